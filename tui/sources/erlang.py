@@ -25,7 +25,7 @@ from urllib.parse import parse_qs
 from cluster.api.http_client import HANGS
 from cluster.membership.members import MemberState, NodeId
 from cluster.runtime import clock
-from cluster.snapshot import EngineInfo
+from cluster.snapshot import EngineInfo, Trouble
 from tui.sources.engines import ForeignError
 from tui.sources.erlang_answers import BeamAnswers, Unheard
 from tui.sources.erlang_handshake import (
@@ -59,8 +59,10 @@ HOSTS_MAX: Final = 16
 PATIENCE_S: Final = 0.2
 """How long a look waits for who does not answer at once; the first one waits for everybody."""
 CREATIONS: Final = (4, 1 << 31)
-CALLER: Final = "masterless-"
-"""Names that this program calls under begin so."""
+CALLER: Final = "remsh-masterless-"
+"""Prefix of the inspector's node name. By default, libring ignores names that start with `remsh`."""
+_INSPECTOR_PREFIXES: Final = (CALLER, "masterless-")
+"""Prefixes of the node names that this release and earlier releases connect with."""
 
 
 class ErlangAdapter:
@@ -85,12 +87,14 @@ class ErlangAdapter:
         self._mapped_at = 0.0
         self._left: set[tuple[NodeId, NodeId]] = set()
         """(observer, subject): connected while we looked on, and gone without being a member."""
+        self._withdrawal = ""
+        """The reason why the adapter has disconnected from all nodes permanently, if it has."""
 
     async def look(self, every_us: int) -> Poll:
         """Ask everybody; whoever is slow is in a later look."""
         # The first waits a little longer than any answer may take, to be told why none came.
         until = self._calling.clock() + PATIENCE_S + (0 if self._looked else WITHIN_S)
-        while self._begin() or self._asking:
+        while not self._withdrawal and (self._begin() or self._asking):
             left = until - self._calling.clock()
             if left <= 0:
                 break
@@ -98,11 +102,30 @@ class ErlangAdapter:
                 self._asking.values(), timeout=left, return_when=asyncio.FIRST_COMPLETED
             )
             self._end()
+            await self._withdraw_if_in_ring()
             if not self._met() and not self._asking:
                 break
+        if self._withdrawal:
+            return self._withdrawn_poll(every_us)
         self._looked = True
         self._map()
         return self._seen(every_us)
+
+    async def _withdraw_if_in_ring(self) -> None:
+        """Disconnect from every node if one ring has the inspector as a member.
+
+        The nodes of a cluster normally share their configuration, so the other nodes' rings would
+        be affected too.
+        """
+        affected = next((node for node in self._members.values() if node.joined_ring), None)
+        if affected is not None:
+            self._withdrawal = affected.why
+            await self.close()
+
+    def _withdrawn_poll(self, every_us: int) -> Poll:
+        silent = dict.fromkeys(self._members, self._withdrawal)
+        finding = Trouble("nobody-reports", "The cluster is not inspected", self._withdrawal)
+        return Poll(clock.now(), every_us, {}, silent, _engine_info(every_us), (finding,))
 
     def _begin(self) -> bool:
         """Ask everybody who is due and not being asked; whether there was anybody."""
@@ -141,7 +164,7 @@ class ErlangAdapter:
         due = [
             name
             for name in sorted(self._known() - {*self._members})
-            if now >= self._sought.get(name, now) and not name.startswith(CALLER)
+            if now >= self._sought.get(name, now) and not name.startswith(_INSPECTOR_PREFIXES)
         ][: max(0, min(SOUGHT_MAX, NODES_MAX - len(self._members)))]
         self._sought = {name: at for name, at in self._sought.items() if at > now}
         self._sought |= dict.fromkeys(due, now + SOUGHT_EVERY_S)
@@ -256,8 +279,7 @@ class ErlangAdapter:
         others = frozenset(n for n in silent if self._members[n].other_cookie)
         self._forget({n for n in strangers if n not in others or n not in known})
         silent = {n: why for n, why in silent.items() if n not in strangers}
-        tells = "memory", "uptime"
-        engine = EngineInfo("Erlang", every_us, tells, suspects=False, mends=MENDS)
+        engine = _engine_info(every_us)
         at = clock.now()
         told = {*self._named, *self._asking, *(name for row in held.values() for name in row)}
         said = {
@@ -294,6 +316,8 @@ class ErlangAdapter:
     @property
     def trouble(self) -> str:
         """The reason none of the named nodes can be read; empty when one can."""
+        if self._withdrawal:
+            return self._withdrawal
         named = [self._members[name] for name in self._named]
         if not all(member.why for member in named):
             return ""
@@ -308,6 +332,10 @@ class ErlangAdapter:
         await asyncio.gather(*tasks, return_exceptions=True)
         self._asking.clear()
         await asyncio.gather(*(member.close() for member in self._members.values()))
+
+
+def _engine_info(every_us: int) -> EngineInfo:
+    return EngineInfo("Erlang", every_us, ("memory", "uptime"), suspects=False, mends=MENDS)
 
 
 def caller_names(chance: Random, host: str) -> Iterator[CallerIdentity]:
@@ -381,7 +409,11 @@ def _answers(member: ErlangNode, told: Set[NodeId]) -> BeamAnswers:
         said.busiest,
         said.waits,
         notices_s,
-        frozenset(n for n in listing.apart | lost if n not in told and not n.startswith(CALLER)),
+        frozenset(
+            n
+            for n in listing.apart | lost
+            if n not in told and not n.startswith(_INSPECTOR_PREFIXES)
+        ),
         refused=said.mnesia_refused,
         reads=said.mnesia_reads,
         tables=said.mnesia_copies,

@@ -92,6 +92,12 @@ COPIES: Final[Term] = [
     )
 ]
 """A match specification: of each of Mnesia's tables, on which nodes its copies are, and of which kind."""
+RING_PREFIX: Final = "libring_"
+"""Prefix of the registered name and the ETS table of each libring ring."""
+RING_MEMBERS: Final[Term] = [
+    ((Atom("ring"), Atom("$1")), [], [(Atom("map_get"), Atom("nodes"), Atom("$1"))])
+]
+"""A match specification that returns the members of a libring ring without its tokens."""
 ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("erlang", "nodes", 0): ANYTHING,
     ("erlang", "nodes", 1): _words("known", "connected"),
@@ -152,6 +158,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
         (MNESIA_STATE, READ_ELSEWHERE),
         (MNESIA_STATE, COPIES),
         (MNESIA_STATE, RUNNING_NODES),
+        (RING_MEMBERS,),
     ),
 }
 """(module, function, arity), and what the arguments have to end with, where that matters."""
@@ -274,6 +281,11 @@ def table_size(table: Atom) -> RemoteCall:
 def presences_here(table: Atom) -> RemoteCall:
     """The number of presences in a tracker's shard that belong to processes of the node that is asked."""
     return RemoteCall("ets", "select_count", (table, PRESENCES_HERE))
+
+
+def ring_members(table: Atom) -> RemoteCall:
+    """Return the call that lists the members of the libring ring in an ETS table."""
+    return RemoteCall("ets", "select", (table, RING_MEMBERS))
 
 
 LOST: Final = RemoteCall("ets", "select", (LOST_TABLE, LOST_NODES))

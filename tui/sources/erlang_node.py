@@ -52,6 +52,7 @@ from tui.sources.erlang_mesh import ConnectedNodes
 from tui.sources.erlang_portrait import ErlangAnswers, ProcessCount
 from tui.sources.erlang_processes import ProcessReader
 from tui.sources.erlang_programs import LOCKS, TABLES
+from tui.sources.erlang_rings import JoinedRingError, RingGuard
 from tui.sources.erlang_stopped import StoppedReader, pairs
 from tui.sources.erlang_terms import Atom, Pid, Term
 
@@ -122,6 +123,9 @@ class ErlangNode:
         """Its host is up, and it is not."""
         self.refuses = False
         """It is up, and does not speak with us: another cookie, TLS."""
+        self.joined_ring = False
+        """Whether one of the node's hash rings took the inspector as a member."""
+        self._ring_guard = RingGuard(name, "", self._asked)
         self._libraries = self._reader()
         self._stopped = StoppedReader(name, self._asked)
         self._busiest = ProcessReader(self._run)
@@ -149,6 +153,7 @@ class ErlangNode:
             self.full = isinstance(error, FullError)
             self.why, self.other_cookie = str(error), isinstance(error, CookieError)
             self.refuses = isinstance(error, LastingError)
+            self.joined_ring = isinstance(error, JoinedRingError)
             lasting = LASTING_RETRY_S if self.refuses else RETRY_S
             self.retry_at = self._calling.clock() + lasting
             await self.close()
@@ -174,6 +179,9 @@ class ErlangNode:
         self._looked_inside = False
         self._sorts_every_s = PROCESSES_EVERY_S
         self.address, self.life = Address(link.address), link.creation
+        self._ring_guard = RingGuard(self.name, myself.name, self._asked)
+        await self._ring_guard.find_rings()
+        await self._ring_guard.check()
         await self._born()
         return True
 
@@ -265,6 +273,8 @@ class ErlangNode:
     async def _round(self) -> None:
         """Whatever is due now; who is connected always."""
         loaded = self._is_due("load", LOAD_EVERY_S)
+        if loaded:
+            await self._check_rings()
         questions = [asking.NODES]
         if loaded:
             questions += [asking.KNOWN, asking.CONNECTED, asking.MEMORY]
@@ -295,6 +305,12 @@ class ErlangNode:
         if sorted_ and self._is_due("processes", self._sorts_every_s):
             self._sorting = asyncio.create_task(self._sort(), name=f"processes of {self.name}")
 
+    async def _check_rings(self) -> None:
+        """Check the rings again, because a ring that starts later adds all connected nodes."""
+        if "libring" in self.said.applications:
+            await self._ring_guard.find_rings()
+        await self._ring_guard.check()
+
     async def _rest(self) -> None:
         """Reads global names, process groups, and what cluster libraries hold."""
         said = self.said
@@ -306,6 +322,7 @@ class ErlangNode:
             pairs = (await self._asked([asking.LOST]))[0]
             said.lost = frozenset(tuple(_node_names(pair)) for pair in items(pairs))
         every = atoms(registered)
+        self._ring_guard.remember_rings(registered)
         said.names_all, said.names = await self._placed(names, asking.NAMES, asking.where_is)
         said.groups_all, said.groups = await self._placed(groups, asking.GROUPS, asking.members_of)
         said.held = await self._libraries.read(every, said.applications)
