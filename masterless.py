@@ -11,7 +11,7 @@ from __future__ import annotations
 import sys
 
 # First of all, and from C: imports take a moment, and a traceback from the middle of one helps nobody.
-# Until there is something to clean up, Ctrl-C just ends the program (`tui.cli.base`). An interrupt that whoever
+# Until there is something to clean up, Ctrl-C just ends the program (`tui.cli.interrupts`). An interrupt that whoever
 # started us wanted ignored stays ignored.
 _SIGNALS = __import__("_signal")
 _STARTED = str(getattr(sys.modules["__main__"], "__file__", ""))
@@ -74,8 +74,10 @@ gc.set_threshold(
     50_000
 )  # what is imported stays: to look for garbage in it takes a tenth of the time
 try:
-    from tui.cli import base
-    from tui.cli.base import FINE, INTERRUPTED, NOT_FINE, CommandError, Commands, Parser
+    from tui.cli.errors import FINE, INTERRUPTED, NOT_FINE, CommandError
+    from tui.cli.interrupts import end_on_interrupt, raise_on_interrupt
+    from tui.cli.output import discard, warn
+    from tui.cli.parser import Commands, Parser
     from tui.terminal import write_plainly
 except ImportError as error:
     _cannot_import(error)
@@ -127,28 +129,28 @@ def main(argv: list[str] | None = None) -> int:
     prog = os.environ.get("MASTERLESS_PROG") or "masterless"
     try:
         args = parser(words, prog).parse_args(words)
-        base.raise_on_interrupt()
+        raise_on_interrupt()
         return args.run(args)
     except CommandError as error:
-        base.end_on_interrupt()  # Ctrl-C while an error is printed ends us without a traceback
-        base.warn(f"{prog}: {error}")
+        end_on_interrupt()  # Ctrl-C while an error is printed ends us without a traceback
+        warn(f"{prog}: {error}")
         return error.code
     except KeyboardInterrupt:
         return INTERRUPTED
     except ImportError as error:
-        base.end_on_interrupt()
+        end_on_interrupt()
         _cannot_import(error)
     except BrokenPipeError:
-        # Whoever read us has gone (`| head`), and the exit code is no answer (see `base.even_unread`).
-        base.discard(sys.stdout)
+        # Whoever read us has gone (`| head`), and the exit code is no answer (see `even_unread`).
+        discard(sys.stdout)
         return FINE
     except OSError as error:
-        base.end_on_interrupt()
-        base.warn(f"{prog}: {error.strerror or error}; where does the output go?")
-        base.discard(sys.stdout)
+        end_on_interrupt()
+        warn(f"{prog}: {error.strerror or error}; where does the output go?")
+        discard(sys.stdout)
         return NOT_FINE
     finally:
-        base.end_on_interrupt()
+        end_on_interrupt()
 
 
 def parser(called: list[str], prog: str) -> Parser:

@@ -1,5 +1,5 @@
 """A masterless cluster: a pure core (`cluster.node`) and what gives it sockets, disks and clocks."""
 
-from cluster.old_imports import install
+from cluster.compat.shim import install
 
 install()

@@ -1,5 +1,5 @@
 """The talk: slides in Markdown, a real cluster beside them, and claims that are checked on stage."""
 
-from cluster.old_imports import install
+from cluster.compat.shim import install
 
 install()

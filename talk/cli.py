@@ -9,21 +9,11 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from tui.cli.base import (
-    FINE,
-    NO_ANSWER,
-    NOT_FINE,
-    WRONG_CALL,
-    CommandError,
-    Commands,
-    add_appearance,
-    appearance_of,
-    port,
-    run_async,
-    say,
-    show,
-    warn,
-)
+from tui.cli.argument_types import port
+from tui.cli.errors import FINE, NO_ANSWER, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.options import add_appearance, appearance_of
+from tui.cli.output import say, show, warn
+from tui.cli.parser import Commands, run_async
 
 if TYPE_CHECKING:
     from talk.check import SlideReport

@@ -13,7 +13,8 @@ from pathlib import Path
 from shutil import get_terminal_size
 from typing import TYPE_CHECKING, Final
 
-from tui.cli.base import FINE, NOT_FINE, WRONG_CALL, CommandError, say, show, warn
+from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.output import say, show, warn
 from tui.saving import is_device, replace_text
 
 if TYPE_CHECKING:

@@ -33,7 +33,7 @@ from talk.report import total
 from talk.stage.claims import Judgement, bound, found, mark_of
 from talk.stage.painting import StageScene, paint
 from talk.stage.performance import Performance
-from tui.cli.base import say
+from tui.cli.output import say
 from tui.draw.svg import svg
 from tui.draw.themes import Palette
 from tui.scene import ON_STAGE, Scene

@@ -1,5 +1,5 @@
 """The terminal UI: sources of facts, one fold, and the screens that draw the view."""
 
-from cluster.old_imports import install
+from cluster.compat.shim import install
 
 install()

@@ -18,8 +18,9 @@ from cluster.api.routes_kv import update_from
 from cluster.membership.members import NodeId
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, removed_story, view_at
 from tui.cli import asking
-from tui.cli.base import address, show, warn
+from tui.cli.argument_types import address
 from tui.cli.kv import KvAnswer, change, kv_notes, kv_value
+from tui.cli.output import show, warn
 from tui.cli.status_text import StatusWatch, status, status_text, to_json
 from tui.view.model import NodeView
 

@@ -18,7 +18,7 @@ import pytest
 import masterless
 from tui.cli import asking
 from tui.cli.asking import ask
-from tui.cli.base import CommandError
+from tui.cli.errors import CommandError
 
 ROOT = Path(__file__).parents[2]
 NOBODY = "127.0.0.1:1"
@@ -50,9 +50,9 @@ def test_help_and_version_import_nothing_heavy(words: list[str]) -> None:
 INTERRUPTED_WHILE_MSGSPEC_ASKS = """\
 import enum, os, signal, sys, time
 signal.signal(signal.SIGINT, signal.SIG_DFL)
-from tui.cli import base
+from tui.cli import interrupts
 import msgspec
-base.raise_on_interrupt()
+interrupts.raise_on_interrupt()
 
 class Colour(enum.Enum):
     RED = "red"

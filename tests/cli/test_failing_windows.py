@@ -13,7 +13,7 @@ from cluster.runtime.clock import now
 from cluster.snapshot import KnownMember
 from tests.tui.story import DEAD, QUIET, table, view_at
 from tui.cli import windows
-from tui.cli.base import CommandError, NoAnswerError
+from tui.cli.errors import CommandError, NoAnswerError
 from tui.cli.status_text import status, status_text
 from tui.cli.windows import look_around
 from tui.status.verdict import verdict

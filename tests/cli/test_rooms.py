@@ -13,7 +13,7 @@ from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import ROOM_NAME_PATTERN, Token
 from cluster.snapshot import RoomRow, RoomState
 from tests.cli.test_calls import run
-from tui.cli.base import ROOM_NAME
+from tui.cli.argument_types import ROOM_NAME
 from tui.cli.rooms import ROOM_ENDS
 from tui.cli.rooms_text import (
     RoomReply,

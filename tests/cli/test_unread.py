@@ -11,7 +11,7 @@ import pytest
 import masterless
 from tests.tui.story import DEAD, QUIET, view_at
 from tui.cli import kv, look, operate
-from tui.cli.base import NO_ANSWER, WRONG_CALL, CommandError
+from tui.cli.errors import NO_ANSWER, WRONG_CALL, CommandError
 
 
 def unread(monkeypatch: pytest.MonkeyPatch, *words: str) -> int:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from tests.tui.story import DEAD, QUIET, view_at
 from tui.cli import look
 from tui.cli.asking import Watched
-from tui.cli.base import NO_ANSWER, CommandError, NoAnswerError
+from tui.cli.errors import NO_ANSWER, CommandError, NoAnswerError
 
 
 def test_another_node_is_asked_when_the_named_one_is_silent() -> None:

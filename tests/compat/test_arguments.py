@@ -2,7 +2,7 @@
 
 `arguments.txt` in each release's folder has a line for each: module, name, and its parameters (`?`: it has
 a default, `*`: from here on by name only). Whoever renames a parameter adds a word to
-`cluster/old_arguments.tsv`; whoever moves a name adds it to `cluster/old_imports.tsv`.
+`cluster/compat/old_arguments.tsv`; whoever moves a name adds it to `cluster/compat/old_imports.tsv`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from cluster.old_imports import MovedNames, arguments, read_arguments
+from cluster.compat.shim import MovedNames, arguments, read_arguments
 
 RELEASES = sorted(Path(__file__).parent.glob("*/arguments.txt"))
 WORDS = {
@@ -85,4 +85,4 @@ def test_moved_names_lead_to_what_there_is() -> None:
 def test_the_table_speaks_of_what_there_is() -> None:
     for place in WORDS:
         module, _, name = place.partition(":")
-        assert hasattr(import_module(module), name), f"{place} in cluster/old_arguments.tsv"
+        assert hasattr(import_module(module), name), f"{place} in cluster/compat/old_arguments.tsv"

@@ -24,7 +24,7 @@ from tests.maelstrom.report import judge, lines
 from tests.maelstrom.runner import Options
 from tests.maelstrom.topologies import KINDS
 from tests.maelstrom.virtual import run
-from tui.cli.base import milliseconds, new_file, new_folder
+from tui.cli.argument_types import milliseconds, new_file, new_folder
 
 
 def main(argv: list[str] | None = None) -> int:

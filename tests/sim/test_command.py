@@ -26,7 +26,7 @@ from cluster.sim.trial import (
     options_of,
     play_trial,
 )
-from tui.cli.base import CommandError
+from tui.cli.errors import CommandError
 from tui.cli.sim import SCHEDULES
 from tui.cli.trials import write_histories
 

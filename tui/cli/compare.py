@@ -13,22 +13,12 @@ import sys
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from cluster.experiments import PAIR_NAMES
-from tui.cli.base import (
-    ARCHITECTURES,
-    FINE,
-    NOT_FINE,
-    THEMES,
-    WRONG_CALL,
-    CommandError,
-    Commands,
-    Parser,
-    end_politely,
-    new_file,
-    run_async,
-    seconds,
-    show,
-    warn,
-)
+from tui.cli.argument_types import new_file, seconds
+from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.interrupts import end_politely
+from tui.cli.options import ARCHITECTURES, THEMES
+from tui.cli.output import show, warn
+from tui.cli.parser import Commands, Parser, run_async
 from tui.cli.progress import ProgressBar
 from tui.cli.sim import jobs
 

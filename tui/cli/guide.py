@@ -9,17 +9,10 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
-from tui.cli.base import (
-    FINE,
-    WRONG_CALL,
-    CommandError,
-    Commands,
-    address,
-    closest,
-    new_file,
-    new_folder,
-    say,
-)
+from tui.cli.argument_types import address, new_file, new_folder
+from tui.cli.errors import FINE, WRONG_CALL, CommandError
+from tui.cli.output import say
+from tui.cli.parser import Commands, closest
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 PACKAGES: Final = ("cluster", "tui", "talk")

@@ -9,22 +9,11 @@ import re
 import sys
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from tui.cli.argument_types import address, header_text, standard_input
 from tui.cli.asking import ask
-from tui.cli.base import (
-    FINE,
-    NOT_FINE,
-    WRONG_CALL,
-    CommandError,
-    Commands,
-    NotANodeError,
-    Parser,
-    address,
-    even_unread,
-    header_text,
-    show,
-    standard_input,
-    warn,
-)
+from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError, NotANodeError
+from tui.cli.output import even_unread, show, warn
+from tui.cli.parser import Commands, Parser
 from tui.terminal import harmless_bytes
 
 if TYPE_CHECKING:

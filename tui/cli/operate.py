@@ -8,24 +8,12 @@ import sys
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
+from tui.cli.argument_types import address, milliseconds, share, whole_number
 from tui.cli.asking import ask, cluster_view, order
-from tui.cli.base import (
-    FINE,
-    NOT_FINE,
-    WRONG_CALL,
-    CommandError,
-    Commands,
-    Parser,
-    add_address,
-    address,
-    discard,
-    milliseconds,
-    run_async,
-    say,
-    share,
-    show,
-    whole_number,
-)
+from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.options import add_address
+from tui.cli.output import discard, say, show
+from tui.cli.parser import Commands, Parser, run_async
 
 if TYPE_CHECKING:
     from tui.actions import LinkFaults

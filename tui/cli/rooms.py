@@ -7,22 +7,12 @@ import os
 import sys
 from typing import Any, Final
 
+from tui.cli.argument_types import address, room_name, standard_input
 from tui.cli.asking import ask
-from tui.cli.base import (
-    FINE,
-    NOT_FINE,
-    WRONG_CALL,
-    CommandError,
-    Commands,
-    NotANodeError,
-    add_address,
-    address,
-    even_unread,
-    room_name,
-    show,
-    standard_input,
-    warn,
-)
+from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError, NotANodeError
+from tui.cli.options import add_address
+from tui.cli.output import even_unread, show, warn
+from tui.cli.parser import Commands
 from tui.terminal import harmless_bytes
 
 ROOMS_END: Final = """\

@@ -6,27 +6,21 @@ import argparse
 import gc
 import os
 
-from tui.cli.base import (
+from tui.cli.argument_types import milliseconds, node_count, seconds
+from tui.cli.errors import NOT_FINE, CommandError
+from tui.cli.options import (
     ARCHITECTURES,
-    NOT_FINE,
-    CommandError,
-    Commands,
-    Parser,
     add_appearance,
     add_log,
     add_serve,
     appearance_of,
     log_of,
-    milliseconds,
-    node_count,
     page_of,
-    run_async,
     say_and,
-    seconds,
     served,
-    stream,
-    warn,
 )
+from tui.cli.output import stream, warn
+from tui.cli.parser import Commands, Parser, run_async
 from tui.terminal import can_draw
 
 

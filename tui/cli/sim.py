@@ -11,23 +11,10 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from tui.cli.base import (
-    ARCHITECTURES,
-    FINE,
-    NOT_FINE,
-    WRONG_CALL,
-    CommandError,
-    Commands,
-    Parser,
-    add_appearance,
-    add_serve,
-    appearance_of,
-    new_file,
-    new_folder,
-    page_of,
-    seconds,
-    served,
-)
+from tui.cli.argument_types import new_file, new_folder, seconds
+from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.options import ARCHITECTURES, add_appearance, add_serve, appearance_of, page_of, served
+from tui.cli.parser import Commands, Parser
 from tui.terminal import can_draw
 
 if TYPE_CHECKING:

@@ -11,7 +11,9 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from tui.cli.base import FINE, NOT_FINE, WRONG_CALL, CommandError, say, seconds, warn
+from tui.cli.argument_types import seconds
+from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.output import say, warn
 
 if TYPE_CHECKING:
     from cluster.sim.watch import ManualFault, Setup, WatchAnswer, WatchSession

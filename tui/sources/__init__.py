@@ -1,1 +1,1 @@
-"""Sources of facts: real and simulated clusters, and those of Redis, etcd, Serf and Erlang."""
+"""Sources of facts: live clusters, simulated clusters and polled external systems."""

@@ -1,1 +1,1 @@
-"""Facts folded into a `ClusterView`."""
+"""The immutable `ClusterView`, and the formatting and time series that are derived from it."""

@@ -1,0 +1,33 @@
+"""Import cycles stay small, so that each module can be read and changed on its own."""
+
+from grimp import build_graph
+
+FILES_PER_CYCLE_MAX = 3
+
+
+def find_cycles(imports):
+    """Return the strongly connected components that have more than one module."""
+    reachable = {}
+    for module in imports:
+        seen, pending = set(), [module]
+        while pending:
+            new = imports[pending.pop()] - seen
+            seen |= new
+            pending += new
+        reachable[module] = seen
+    components = {
+        frozenset(other for other in seen if module in reachable[other])
+        for module, seen in reachable.items()
+    }
+    return [sorted(component) for component in components if len(component) > 1]
+
+
+def test_cycles_are_found():
+    assert find_cycles({"a": {"b"}, "b": {"c"}, "c": {"a", "d"}, "d": set()}) == [["a", "b", "c"]]
+
+
+def test_no_import_cycle_spans_more_than_three_files():
+    """The graph includes imports inside functions and imports for type checking."""
+    graph = build_graph("cluster", "tui", "talk", cache_dir=None)
+    imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
+    assert [cycle for cycle in find_cycles(imports) if len(cycle) > FILES_PER_CYCLE_MAX] == []

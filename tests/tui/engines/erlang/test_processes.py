@@ -1,0 +1,201 @@
+"""The busiest processes of a node: what it is asked to evaluate, and what is made of its answers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from random import Random
+from typing import Any, cast
+
+import pytest
+
+from tui.engines.erlang.calls import ForbiddenError, RemoteCall, call_bytes, is_allowed, program
+from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid, Term
+from tui.engines.erlang.processes import HELD, LEFT, NONE_US, ProcessReader, taken_in
+from tui.engines.erlang.programs import (
+    BUSIEST,
+    DESCRIBED,
+    MONITORS,
+    PROGRAMS,
+    READS,
+    SLICE,
+    TOP,
+    WATCHED,
+)
+
+ME = Pid(Atom("n1@h"), 99, 0, 7)
+ROUTER = Atom("Elixir.Quiz.Router")
+
+
+def process(number: int) -> Pid:
+    return Pid(Atom("n1@h"), number, 0, 7)
+
+
+def calls(form: object) -> Iterator[tuple[str, str, int]]:
+    """All functions that a program names."""
+    match form:
+        case (
+            "call",
+            _,
+            ("remote", _, ("atom", _, module), ("atom", _, function)),
+            list(arguments),
+        ):
+            yield str(module), str(function), len(arguments)
+            yield from calls(arguments)
+        case ("function", ("atom", _, module), ("atom", _, function), ("integer", _, int(arity))):
+            yield str(module), str(function), arity
+        case tuple() | list():
+            for part in cast("tuple[object, ...] | list[object]", form):
+                yield from calls(part)
+        case _:
+            pass
+
+
+def test_programs_name_nothing_but_functions_that_read() -> None:
+    found = {call for each in PROGRAMS for call in calls(each)}
+    assert found == READS
+    modules = {"erlang", "ets", "lists", "mnesia", "timer", "proc_lib", "application_controller"}
+    assert {module for module, _, _ in READS} == modules
+
+
+def test_no_other_program_is_ever_sent() -> None:
+    assert is_allowed(program(BUSIEST, [(Atom("From"), 1)]))
+    changed = (*cast("Any", BUSIEST)[:2], BUSIEST)
+    for question in (program(changed, []), RemoteCall("erl_eval", "exprs", ([BUSIEST], []))):
+        with pytest.raises(ForbiddenError):
+            call_bytes(question, ME, ErlangRef(ME.node, 7, (1, 0, 0)))
+
+
+class Node:
+    """Tells so many processes, each with its number as its queue, memory and work."""
+
+    def __init__(self, count: int) -> None:
+        self.count = count
+        self.asked: list[int] = []
+
+    async def run(self, expression: Term, variables: list[Term]) -> object:
+        ((_, given),) = cast("list[tuple[Atom, Any]]", variables)
+        if expression is DESCRIBED:
+            return (
+                Atom("value"),
+                ([self._info(each) for each in given], [UNTOLD for _ in given]),
+                [],
+            )
+        if expression is WATCHED:
+            return Atom("value"), (0, NONE_US, []), []
+        self.asked.append(given)
+        last = min(self.count, given + SLICE - 1)
+        top = [process(number) for number in range(last, max(given, last - TOP + 1) - 1, -1)]
+        queues = [((Atom("message_queue_len"), each.id), each) for each in top]
+        memory = [((Atom("memory"), each.id), each) for each in top]
+        work: list[Term] = [(1_000_000, ME), *((each.id, each) for each in top)]
+        return Atom("value"), (5_000, 505_000, ME, queues, memory, work), []
+
+    def _info(self, each: Pid) -> Term:
+        name: Term = ROUTER if each.id == self.count else []
+        return [
+            (Atom("registered_name"), name),
+            (Atom("initial_call"), (Atom("erlang"), Atom("apply"), 2)),
+            (Atom("current_function"), (ROUTER, Atom("slow"), 1)),
+            (Atom("message_queue_len"), each.id),
+            (Atom("memory"), each.id),
+        ]
+
+
+UNTOLD: Term = (Atom("proc_lib"), Atom("init_p"), 5)
+
+
+async def test_a_process_is_told_with_its_name_functions_and_work_a_second() -> None:
+    rows = await ProcessReader(Node(200).run).read(200)
+    first = max(rows, key=lambda row: row.queue)
+    assert (first.process, first.name, first.queue, first.grows) == (
+        "<0.200.0>", "Quiz.Router", 200, True,
+    )  # fmt: skip
+    assert (first.begun, first.now) == ("erlang:apply/2", "Quiz.Router.slow/1")
+    assert first.reductions == 400, "200 in half a second"
+    assert all(row.process != "<0.99.0>" for row in rows), "who asks is not among them"
+
+
+SERVER: Term = (Atom("quiz"), Atom("init"), 1)
+LOOK_US = 10_000
+"""Between two looks at these mailboxes."""
+
+
+def mailbox(*lengths: int, begun: Term = SERVER, now: Term = SERVER) -> ProcessReader:
+    """Of a node with one process, whose mailbox has these lengths, and then stays as it is."""
+    looks = 0
+
+    async def run(expression: Term, _: list[Term]) -> object:
+        nonlocal looks
+        if expression is BUSIEST:
+            waits: list[Term] = [((Atom("message_queue_len"), lengths[0]), process(1))]
+            return Atom("value"), (0, 200_000, ME, waits, [], [(900_000, process(1))]), []
+        if expression is WATCHED:
+            told: list[Term] = [[each] for each in (lengths if not looks else lengths[-1:] * 99)]
+            began, looks = looks, looks + len(told)
+            return Atom("value"), (began * LOOK_US, looks * LOOK_US, told), []
+        if expression is MONITORS:
+            return Atom("value"), ([[(Atom("process"), (ROUTER, Atom("n2@h")))]],), []
+        info: Term = [(Atom("message_queue_len"), lengths[0]), (Atom("current_function"), now)]
+        return Atom("value"), ([info], [begun]), []
+
+    return ProcessReader(run)
+
+
+@pytest.mark.parametrize(
+    ("begun", "lengths", "takes_none"),
+    [
+        (SERVER, [200] * 100, True),
+        (SERVER, [*[200] * 50, *[260] * 50], True),
+        (SERVER, [HELD - 1] * 100, False),
+        (SERVER, [*[200] * 50, *[199] * 50], False),
+        (UNTOLD, [LEFT] * 100, False),
+        (UNTOLD, [*[LEFT] * 50, *[LEFT + 5] * 50], True),
+        (SERVER, [200, -1], False),
+    ],
+    ids=[
+        "whose callers all wait, however hard it works", "more come", "few messages", "it is only slow",
+        "messages that it does not care about", "more come, and it takes none", "it has ended",
+    ],
+)  # fmt: skip
+async def test_a_process_hangs_if_it_takes_no_message_whatever_it_does_instead(
+    begun: Term, lengths: list[int], *, takes_none: bool
+) -> None:
+    (row,) = await mailbox(*lengths, begun=begun).read(1)
+    assert row.takes_none == takes_none
+
+
+async def test_a_slow_server_is_told_with_how_many_messages_it_takes() -> None:
+    (row,) = await mailbox(*range(30_000, 29_970, -1)).read(1)
+    assert row.taken == pytest.approx(100, rel=0.1), "one in 10 ms"
+    assert not row.longer
+
+
+def test_messages_that_came_in_the_same_moment_hide_some_that_were_taken() -> None:
+    chance = Random(20)
+    length, lengths, taken = 500, [500], 0
+    for _ in range(NONE_US // 1_000):
+        takes = chance.random() < 0.05
+        taken += takes
+        length += (chance.random() < 0.6) - takes
+        lengths.append(length)
+    assert taken_in(lengths) == pytest.approx(taken, rel=0.35)
+    assert taken_in(range(500, 900)) < 0, "none can be seen"
+
+
+async def test_a_server_that_waits_for_another_is_told_with_whom_it_called() -> None:
+    reader = mailbox(*[200] * 100, now=(Atom("gen"), Atom("do_call"), 4))
+    (row,) = await reader.read(1)
+    assert reader.waits == {row.process: {"n2@h Quiz.Router"}}
+
+
+async def test_of_very_many_processes_a_part_is_looked_at_each_time() -> None:
+    count = 2 * SLICE + 5
+    node = Node(count)
+    reader = ProcessReader(node.run)
+    for _ in range(3):
+        rows = await reader.read(count)
+    assert node.asked == [1, 1 + SLICE, 1 + 2 * SLICE]
+    assert max(row.queue for row in rows) == count
+    assert min(row.queue for row in rows) > SLICE, "the longest of all parts stay"
+    await reader.read(count)
+    assert node.asked[-1] == 1

@@ -1,0 +1,478 @@
+"""Real Erlang nodes, where Debian's package is installed: looked at, and not otherwise touched.
+
+Another OTP is the first in PATH; -m "" takes the slow tests too:
+
+    PATH=OTP/bin:$PATH python -m pytest -m "" tests/tui/engines/erlang/test_real.py
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import signal
+from collections.abc import Callable
+from pathlib import Path
+from time import monotonic, time_ns
+
+import pytest
+
+from cluster.analysis.incident_stages import Incident
+from cluster.membership.members import MemberState, NodeId
+from tests.tui.engines.erlang.beams import ERLANG, Beam, Beams, beams
+from tui.cli.status_text import status
+from tui.engines.erlang.calls import RemoteCall, is_allowed
+from tui.engines.erlang.dist.terms import Atom
+from tui.fold.fold import fold
+from tui.sources.polled import ForeignSource, poll_once
+from tui.status.agreement import agreement
+from tui.status.answers import everybody
+from tui.status.verdict import verdict
+from tui.view.model import ClusterView
+
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.skipif(not ERLANG, reason="Debian's erlang-base is not installed"),
+]
+N1, N2, N3 = (NodeId(f"n{number}@127.0.0.1") for number in (1, 2, 3))
+ALIVE, DEAD = MemberState.ALIVE, MemberState.DEAD
+RESTS = "lists:sort(nodes())"
+
+
+def now() -> int:
+    """The wall's clock."""
+    return time_ns() // 1_000
+
+
+async def three(some: Beams, *options: str) -> list[Beam]:
+    """Three nodes that have heard nothing of each other."""
+    return list(await asyncio.gather(*(some.node(name, *options) for name in (N1, N2, N3))))
+
+
+async def linked(nodes: list[Beam]) -> None:
+    """All of them with each other."""
+    for place, node in enumerate(nodes):
+        for other in nodes[:place]:
+            assert await node.does(f"net_kernel:connect_node('{other.name}')") == "true"
+    for node in nodes:
+        await node.until("length(nodes())", str(len(nodes) - 1))
+
+
+async def seen(source: ForeignSource, *names: NodeId) -> ClusterView:
+    """Look until all of these have been seen."""
+    view, deadline = ClusterView(), monotonic() + 60
+    while not set(names) <= set(view.nodes):
+        view = fold(view, await source.look())
+        assert monotonic() < deadline, (source.trouble, list(view.nodes))
+    return view
+
+
+class Watch:
+    """A source that is followed, and the view of what it told."""
+
+    def __init__(self, address: str) -> None:
+        self.source = ForeignSource(address)
+        self.view = ClusterView()
+
+    async def until(self, what: str, so: Callable[[], bool], within_s: float = 60.0) -> None:
+        """Follow until it is so."""
+        deadline = monotonic() + within_s
+        while True:
+            self.view = fold(self.view, self.source.drain())
+            if so():
+                return
+            assert monotonic() < deadline, f"not seen: {what}; {verdict(self.view, now()).text}"
+            await asyncio.sleep(0.02)
+
+    def agree(self, count: int) -> bool:
+        """Whether so many agree that all is well."""
+        return verdict(self.view, now()).text == f"{count} nodes agree."
+
+    def held(self, observer: NodeId, subject: NodeId) -> MemberState | None:
+        """What one holds of another."""
+        node = self.view.nodes.get(observer)
+        belief = node.beliefs.get(subject) if node is not None else None
+        return belief.state if belief is not None else None
+
+    def incident(self, subject: NodeId) -> Incident | None:
+        """The last one about a node."""
+        found = [each for each in self.view.incidents if each.subject == subject]
+        return found[-1] if found else None
+
+
+async def test_a_killed_node_is_dead_for_all_and_an_incident_and_comes_back(tmp_path: Path) -> None:
+    async with beams(tmp_path) as some:
+        nodes = await three(some)
+        await linked(nodes)
+        assert await nodes[2].does("global:register_name(room, self())") == "yes"
+        watch = Watch(some.address(N1))  # the others are found through it
+        watch.source.start()
+        try:
+            await watch.until("three that agree", lambda: watch.agree(3))
+            assert all(node.ringless for node in watch.view.nodes.values())
+            nodes[2].process.kill()
+            await watch.until(
+                "n3 dead for both",
+                lambda: watch.held(N1, N3) is DEAD and watch.held(N2, N3) is DEAD,
+            )
+            assert not any("is up too" in line.text for line in watch.view.events)
+            view, at, _ = await poll_once(some.address(N1))  # it never saw what n3 ran
+            assert status(view, at).reasons == []
+            assert f"{N3} was connected with {N1} lately" in verdict(view, at).whole
+            view, at, _ = await poll_once(some.address(N1, N2, N3))
+            (reason,) = status(view, at).reasons
+            assert (reason.word, reason.nodes) == ("member-away", [N3])
+            incident = watch.incident(N3)
+            assert incident is not None
+            assert incident.stage("dead").began
+            suspected = incident.stage("suspected")
+            assert suspected.began == suspected.ended, "Erlang suspects nobody"
+            again = await some.node(N3)
+            await linked([nodes[0], again, nodes[1]])
+            await watch.until("three that agree again", lambda: watch.agree(3))
+            back = watch.incident(N3)
+            assert back is not None
+            assert back.stage("back").ended
+        finally:
+            await watch.source.close()
+
+
+@pytest.mark.slow
+async def test_of_named_nodes_one_that_is_away_and_one_that_was_started_again_are_told_apart(
+    tmp_path: Path,
+) -> None:
+    async with beams(tmp_path) as some:
+        one, three = await asyncio.gather(some.node(N1), some.node(N3))
+        await linked([one, three])
+        view, at, _ = await poll_once(some.address(N1, N2, N3))
+        (reason,) = status(view, at).reasons
+        assert (reason.word, reason.nodes) == ("member-away", [N2])
+        assert verdict(view, at).text.startswith(f"{N2} is not up: start it")
+        assert "declared dead" not in verdict(view, at).whole
+        two = await some.node(N2)
+        for _ in range(2):  # never met, then met and started again
+            view, at, _ = await poll_once(some.address(N1, N2, N3))
+            (reason,) = status(view, at).reasons
+            assert (reason.word, reason.nodes) == ("links-missing", [N2])
+            n1, n2, n3 = (name.partition("@")[0] for name in (N1, N2, N3))
+            said = f"{n2} runs, but {n1} and {n3} are not connected to it: net_kernel:connect_node"
+            assert verdict(view, at).text.startswith(said)
+            await linked([one, two, three])
+            two.process.kill()
+            await one.until("length(nodes())", "1")
+            two = await some.node(N2)
+
+
+async def test_a_shell_that_was_closed_is_no_alarm(tmp_path: Path) -> None:
+    async with beams(tmp_path) as some:
+        nodes = await three(some)
+        await linked(nodes)
+        watch = Watch(some.address(N1, N2))
+        watch.source.start()
+        try:
+            await watch.until("three that agree", lambda: watch.agree(3))
+            nodes[2].process.kill()
+            await watch.until(
+                "n3 has left",
+                lambda: {watch.held(N1, N3), watch.held(N2, N3)} == {MemberState.LEFT},
+            )
+            assert status(watch.view, now()).reasons == []
+        finally:
+            await watch.source.close()
+
+
+@pytest.mark.slow
+async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
+    never = ("-kernel", "dist_auto_connect", "never", "prevent_overlapping_partitions", "false")
+    async with beams(tmp_path) as some:
+        nodes = await three(some, *never)
+        await linked(nodes)
+        watch = Watch(some.address(N1, N2, N3))
+        watch.source.start()
+        try:
+            await watch.until("three that agree", lambda: watch.agree(3))
+            for other in (N1, N2):  # n3 is cut off, and lives
+                await nodes[2].does(f"erlang:disconnect_node('{other}')")
+            sides = {
+                (N1, N3): DEAD,
+                (N2, N3): DEAD,
+                (N3, N1): DEAD,
+                (N3, N2): DEAD,
+                (N1, N2): ALIVE,
+            }
+            await watch.until(
+                "two sides",
+                lambda: all(watch.held(*pair) is state for pair, state in sides.items()),
+            )
+            assert not agreement(watch.view, now()).all
+            assert "agree." not in verdict(watch.view, now()).text
+            assert all(node.connected for node in watch.view.nodes.values()), "all three are heard"
+            incident = watch.incident(N3)
+            assert incident is not None
+            assert incident.stage("dead").began
+            late = ForeignSource(some.address(N1, N3))
+            view = await seen(late, N1, N2, N3)
+            await late.close()
+            assert {n: b.state for n, b in view.nodes[N3].beliefs.items()} in (
+                {N1: DEAD, N2: DEAD},
+                {},  # the names it knew have been collected: nothing is invented
+            )
+            assert view.nodes[N1].beliefs[N2].state is ALIVE
+            await nodes[2].does(f"net_kernel:connect_node('{N1}')")
+            await nodes[2].does(f"net_kernel:connect_node('{N2}')")
+            await watch.until("three that agree again", lambda: watch.agree(3))
+            assert watch.view.nodes[N3].incarnation >= 1, "it came back"
+        finally:
+            await watch.source.close()
+
+
+async def test_looking_connects_nobody_with_anybody(tmp_path: Path) -> None:
+    async with beams(tmp_path) as some:
+        nodes = await three(some)
+        source = ForeignSource(some.address(N1, N2, N3))
+        view = await seen(source, N1, N2, N3)
+        assert set(view.nodes) == {N1, N2, N3}
+        assert all(not node.beliefs for node in view.nodes.values()), "they know of nobody"
+        assert verdict(view, now()).text == "3 nodes are up, and none knows of another."
+        for node in nodes:
+            assert await node.does("nodes()") == "[]"
+            assert re.fullmatch(
+                r"\['remsh-masterless-[0-9a-f]{4}@[^']+'\]", await node.does("nodes(hidden)")
+            )
+        await source.close()
+        for node in nodes:
+            await node.until("nodes(hidden)", "[]")
+        await linked(nodes)
+        before = [await node.does(RESTS) for node in nodes]
+        source = ForeignSource(some.address(N2))
+        for _ in range(3):
+            await source.look()
+        assert [await node.does(RESTS) for node in nodes] == before
+        await source.close()
+
+
+TRACES = """
+spawn(fun() ->
+    register(tracer_here, self()),
+    erlang:trace(whereis(rex), true, ['receive']),
+    Word = fun(A) when is_atom(A) -> A; (_) -> no_atom end,
+    Keep = fun(Keep, Seen) -> receive
+        {trace, _, 'receive', {'$gen_call', _, {call, M, F, As, _}}} ->
+            Keep(Keep, lists:usort([{asked, M, F, lists:map(Word, As)} | Seen]));
+        {trace, _, 'receive', {'DOWN', _, _, _, _}} -> Keep(Keep, Seen);
+        {trace, _, 'receive', _} -> Keep(Keep, [something_else | Seen]);
+        {tell, Who} -> Who ! {seen, Seen}, Keep(Keep, Seen)
+    end end,
+    Keep(Keep, [])
+end)
+"""
+
+
+async def test_a_real_node_receives_nothing_that_is_not_on_the_list(tmp_path: Path) -> None:
+    async with beams(tmp_path) as some:
+        node = await some.node(N1)
+        await node.does(" ".join(TRACES.split()))
+        await node.does("global:register_name(leader, self())")
+        source = ForeignSource(some.address(N1))
+        tell = "begin tracer_here ! {tell, self()}, receive {seen, All} -> All end end"
+        all_kinds = {("erlang", "nodes", ""), ("global", "whereis_name", "leader")}
+        calls: list[tuple[str, str, str]] = []
+        deadline = monotonic() + 60
+        while not all_kinds <= set(calls) or not any(f == "expr" for _, f, _ in calls):
+            assert monotonic() < deadline, calls
+            await source.look()
+            said = await node.does(tell)
+            assert "something_else" not in said
+            calls = re.findall(r"\{asked,(\w+),(\w+),\[([^\]]*)\]\}", said)
+            assert len(calls) == said.count("asked")
+        await source.close()
+        for module, function, given in calls:
+            if function in ("expr", "is_regular"):
+                continue  # whole programs and file names: the link refuses others than ours
+            arguments = tuple(map(Atom, given.split(","))) if given else ()
+            assert is_allowed(RemoteCall(module, function, arguments)), (module, function, given)
+
+
+async def test_short_names_and_one_node_with_another_cookie(tmp_path: Path) -> None:
+    async with beams(tmp_path) as some:
+        short, other = await asyncio.gather(
+            some.node("s1@localhost", long_name=False),
+            some.node("s2@localhost", cookie="another", long_name=False),
+        )
+        source = ForeignSource(some.address(short.name, other.name))
+        view = await seen(source, NodeId("s1@localhost"))
+        assert set(view.nodes) == {NodeId("s1@localhost")}
+        assert re.match(r"Erlang/OTP \d\d \(erts \d", view.nodes[NodeId("s1@localhost")].profile)
+        assert abs(view.nodes[NodeId("s1@localhost")].started_at - now()) < 600_000_000
+        assert source.trouble == "", "one of the two can be read"
+        await source.close()
+        wrong = ForeignSource(some.address(other.name))
+        assert await wrong.look() == []
+        assert wrong.trouble.startswith("s2@localhost has another cookie")
+        assert some.cookie not in wrong.trouble
+        await wrong.close()
+
+
+@pytest.mark.slow
+async def test_a_paused_node_falls_silent_and_the_others_go_on(tmp_path: Path) -> None:
+    async with beams(tmp_path) as some:
+        nodes = await three(some)
+        await linked(nodes)
+        watch = Watch(some.address(N1, N2, N3))
+        watch.source.start()
+        try:
+            await watch.until("three that agree", lambda: watch.agree(3))
+            nodes[1].process.send_signal(signal.SIGSTOP)
+            await watch.until("n2 silent", lambda: not watch.view.nodes[N2].connected)
+            assert watch.held(N1, N2) is ALIVE, "Erlang has not noticed"
+            view, at, _ = await poll_once(some.address(N1))
+            (reason,) = status(view, at).reasons
+            assert (reason.word, reason.nodes) == ("member-away", [N2])
+            assert everybody(view, at).text.startswith(f"No, {N2} does not answer")
+            assert verdict(view, at).text.startswith(f"Calls to {N2} hang")
+            _, _, alone = await poll_once(some.address(N2))
+            assert alone.endswith("it is paused or stuck; try another node's name")
+            reported = watch.view.nodes[N1].reported_at
+            await watch.until("news of n1", lambda: watch.view.nodes[N1].reported_at > reported)
+            nodes[1].process.send_signal(signal.SIGCONT)
+            await watch.until("n2 again", lambda: watch.view.nodes[N2].connected)
+        finally:
+            await watch.source.close()
+
+
+async def test_what_a_node_holds_for_the_cluster_is_told_of_it(tmp_path: Path) -> None:
+    async with beams(tmp_path) as some:
+        one, two = await asyncio.gather(some.node(N1), some.node(N2))
+        await linked([one, two])
+        await one.does("global:register_name(leader, self())")
+        await two.until("global:registered_names()", "[leader]")
+        for node in (one, two):
+            await node.does("pg:start_link()")
+        await one.does("pg:join(chat, self())")
+        await two.does("pg:join(chat, self())")
+        await one.until("length(pg:get_members(chat))", "2")
+        sizes = await one.does("{ets:info(pg, size), ets:info(global_names, size)}")
+        assert sizes == "{1,1}", "as many as there are: by these very many are not asked for"
+        stored = await one.does("mnesia:start()") == "ok"  # erlang-mnesia, where it is installed
+        child = "#{id => N, start => {gen_event, start_link, []}}"
+        await one.does(
+            f"[supervisor:start_child(kernel_safe_sup, {child}) || N <- lists:seq(1, 99)]"
+        )
+        children = await one.does("length(supervisor:which_children(kernel_safe_sup))")
+        source = ForeignSource(some.address(N1))
+        view = await seen(source, N1, N2)
+        while not view.nodes[N1].applications:  # it looks inside while other things are asked
+            view = fold(view, await source.look())
+        first, second = (dict(view.nodes[name].extras) for name in (N1, N2))
+        assert first["global names"] == "1, 1 here: leader"
+        assert second["global names"] == "1, 0 here"
+        assert first["pg groups"] == "1, 1 here: chat 1/2"
+        assert first.get("Mnesia", "") == (f"runs on {N1}; 1 table" if stored else "")
+        assert "Mnesia" not in second, "it is asked only where it runs"
+        assert int(first["processes"]) > 20
+        assert first["ETS tables"].partition(":")[0].isdigit()
+        running = {each.name: each.processes for each in view.nodes[N1].applications}
+        assert running["stdlib"] == ()
+        top, *rest = running["kernel"]
+        assert (top.name, top.depth) == ("kernel_sup", 0)
+        assert {"rex", "net_kernel", "global_name_server"} <= {row.name for row in rest}
+        (wide,) = [row for row in rest if row.name == "kernel_safe_sup"]
+        assert wide.children == int(children)
+        await source.close()
+
+
+@pytest.mark.slow
+async def test_mnesia_stays_apart_after_a_healed_netsplit_and_one_link_is_missed(
+    tmp_path: Path,
+) -> None:
+    never = ("-kernel", "dist_auto_connect", "never", "prevent_overlapping_partitions", "false")
+    async with beams(tmp_path) as some:
+        nodes = await three(some, *never)
+        await linked(nodes)
+        for node in nodes:
+            assert await node.does("application:start(mnesia)") == "ok"
+        others = f"['{N2}','{N3}']"
+        assert "ok" in await nodes[0].does(f"mnesia:change_config(extra_db_nodes, {others})")
+        for other in (N1, N2):
+            await nodes[2].does(f"erlang:disconnect_node('{other}')")
+        await nodes[2].until("length(mnesia:system_info(running_db_nodes))", "1")
+        await nodes[0].until("length(mnesia:system_info(running_db_nodes))", "2")
+        await linked(nodes)
+        view, at, _ = await poll_once(some.address(N1))
+        (reason,) = status(view, at).reasons
+        assert reason.word == "data-diverges"
+        assert verdict(view, at).text.startswith("Mnesia is split, ")
+        await nodes[2].does("application:stop(mnesia)")
+        await nodes[2].does(f"erlang:disconnect_node('{N1}')")
+        view, at, _ = await poll_once(some.address(N1))
+        words = [reason.word for reason in status(view, at).reasons]
+        assert words[:2] == ["copies-missing", "links-missing"]
+
+
+QUIZ = """
+{ok, quiz, Code} = compile:forms([{attribute, 1, module, quiz}, {attribute, 1, export, [{start, 2}]},
+    {function, 1, start, 2, [{clause, 1, [{var, 1, '_'}, {var, 1, '_'}], [],
+        [{call, 1, {remote, 1, {atom, 1, gen_event}, {atom, 1, start_link}}, [{tuple, 1,
+            [{atom, 1, local}, {atom, 1, quiz_top}]}]}]}]}]),
+code:load_binary(quiz, "quiz.erl", Code),
+application:load({application, quiz, [{vsn, "1"}, {mod, {quiz, []}}, {applications, [kernel, stdlib]}]}),
+application:start(quiz)
+"""
+"""An application of one process."""
+
+
+@pytest.mark.slow
+async def test_what_has_stopped_on_nodes_that_go_on_is_the_verdict(tmp_path: Path) -> None:
+    async with beams(tmp_path) as some:
+        place = ("-mnesia", "dir", f'"{tmp_path}/db"')
+        one, two = await asyncio.gather(some.node(N1, *place), some.node(N2))
+        await linked([one, two])
+        for node in (one, two):
+            assert await node.does(" ".join(QUIZ.split())) == "ok"
+        view, at, _ = await poll_once(some.address(N1))
+        assert status(view, at).reasons == []
+        await two.does("exit(whereis(quiz_top), kill)")
+        view, at, _ = await poll_once(some.address(N1))
+        (reason,) = status(view, at).reasons
+        assert (reason.word, reason.nodes) == ("application-stopped", [N2])
+        assert verdict(view, at).text.startswith(f"`quiz` has stopped on {N2}; {N1} still runs it")
+        await two.does("application:start(quiz)")
+        if await one.does("mnesia:create_schema([node()])") != "ok":
+            return  # erlang-mnesia is not installed
+        await one.does("mnesia:start()")
+        await one.does("mnesia:stop()")
+        view, at, _ = await poll_once(some.address(N1))
+        (reason,) = status(view, at).reasons
+        assert (reason.word, reason.nodes) == ("queries-refused", [N1])
+        said = "Mnesia's reads and writes are refused: it runs on no node"
+        assert verdict(view, at).text.startswith(said)
+
+
+@pytest.mark.slow
+async def test_a_mailbox_that_does_not_empty_is_the_verdict(tmp_path: Path) -> None:
+    async with beams(tmp_path) as some:
+        node = await some.node(N1)
+        await node.does("register('Elixir.Quiz.Router', spawn(timer, sleep, [infinity]))")
+        await node.does("length(['Elixir.Quiz.Router' ! N || N <- lists:seq(1, 20000)])")
+        view, at, _ = await poll_once(some.address(N1))
+        assert verdict(view, at).text.startswith(
+            f"Calls hang at `Quiz.Router` on {N1}: 20,000 messages wait"
+        )
+        first = max(view.nodes[N1].processes, key=lambda row: row.queue)
+        assert (first.name, first.now) == ("Quiz.Router", "timer:sleep/1")
+        await node.does("exit(whereis('Elixir.Quiz.Router'), kill)")
+        await node.does("element(1, gen_event:start({local, quiz_events}))")
+        await node.does("sys:suspend(quiz_events)")
+        await node.does("length([quiz_events ! N || N <- lists:seq(1, 200)])")
+        view, at, _ = await poll_once(some.address(N1))
+        assert verdict(view, at).text.startswith(
+            f"Calls hang at `quiz_events` on {N1}: 200 messages wait and it took none in 3 s"
+        )
+        await node.does("exit(whereis(quiz_events), kill)")
+        await node.does("element(1, gen_event:start({local, busy_events}))")
+        loops = "fun(_, _, _) -> (fun Again() -> Again() end)() end"
+        await node.does(f"sys:install(busy_events, {{{loops}, nothing}})")
+        await node.does("length([busy_events ! N || N <- lists:seq(0, 200)])")
+        view, at, _ = await poll_once(some.address(N1))
+        assert verdict(view, at).text.startswith(
+            f"Calls hang at `busy_events` on {N1}: 200 messages wait and it took none in 3 s"
+        ), "an endless loop, which works hard"

@@ -1,0 +1,208 @@
+"""Screens of Erlang nodes: names with hosts are told apart, and nobody is drawn as suspecting."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.membership.members import Address, MemberState, NodeId
+from cluster.snapshot import EngineInfo, ProcessRow, RunningApplication, SupervisedProcess
+from tests.tui.picture import assert_golden
+from tests.tui.story import START
+from tui.cli.status_text import status, status_text
+from tui.draw.frame import Frame
+from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
+from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens import applications, events, home, matrix, recovery
+from tui.screens import node as node_screen
+from tui.screens.help import paint_help
+from tui.selection import Selection, after_key
+from tui.sources.poll_facts import PollDiffer
+from tui.status.applications import tree_lines
+from tui.status.verdict import verdict
+from tui.view.model import ClusterView
+
+NAMES = tuple(NodeId(f"shop{number}@10.0.0.5") for number in range(1, 4))
+LOST = NAMES[2]
+SIZES = ((120, 36), (80, 24))
+TELLING = EngineInfo("Erlang", 250_000, ("memory", "uptime"), suspects=False)
+PROCESSES = (
+    ProcessRow(
+        "<0.311.0>", "Quiz.Router", "Quiz.Router.init/1", "Quiz.Router.slow/1", 3_104, 9_100_000, 81_204,
+        grows=True,
+    ),
+    ProcessRow("<0.44.0>", "code_server", "erlang:apply/2", "code_server:loop/1", 0, 264_000, 0),
+    ProcessRow("<0.512.0>", "", "Quiz.Player.init/1", "gen_server:loop/7", 0, 21_000, 1_950_000),
+)  # fmt: skip
+APPLICATIONS = (
+    RunningApplication("quiz", "1.4.0", (
+        SupervisedProcess(0, "<0.300.0>", "Quiz.Supervisor", "Quiz.Supervisor", True, 4, 0),
+        SupervisedProcess(1, "<0.301.0>", "Quiz.Repo", "Ecto.Repo.Supervisor", True, 2, 0),
+        SupervisedProcess(2, "<0.302.0>", "", "DBConnection.ConnectionPool", False, -1, 0),
+        SupervisedProcess(2, "<0.303.0>", "", "DBConnection.Connection", False, -1, 0),
+        SupervisedProcess(1, "<0.311.0>", "Quiz.Router", "Quiz.Router", False, -1, 3_104, 2),
+        SupervisedProcess(1, "<0.312.0>", "Quiz.Players", "Supervisor.Default", True, 100_000, 0),
+        SupervisedProcess(2, "<0.512.0>", "", "Quiz.Player", False, -1, 0),
+        SupervisedProcess(2, "<0.513.0>", "", "Quiz.Player", False, -1, 1),
+        SupervisedProcess(1, "<0.400.0>", "Quiz.Endpoint", "Phoenix.Endpoint", True, 0, 0),
+    )),
+    RunningApplication("ecto", "3.9.4"),
+    RunningApplication("kernel", "8.5.3", (SupervisedProcess(0, "<0.48.0>", "kernel_sup", "kernel", True, 15, 0),)),
+    RunningApplication("stdlib", "4.2"),
+)  # fmt: skip
+SAID = ErlangAnswers(
+    run_queue=2,
+    processes=1_204,
+    processes_max=262_144,
+    schedulers=8,
+    memory={"total": 41_000_000, "processes": 12_000_000, "binary": 800_000, "ets": 1_900_000},
+    busiest=PROCESSES,
+    tick_s=60,
+    release="25",
+    version="13.1.5",
+    names=(ProcessCount("leader", 1, 1),),
+    names_all=1,
+    applications={"elixir": "1.14.0", "libcluster": "3.3.1"},
+)
+
+
+def row(name: NodeId, *, lost: bool) -> PolledNode:
+    """What one node says."""
+    opinions = {
+        other: PolledState(MemberState.DEAD if lost and other == LOST else MemberState.ALIVE)
+        for other in NAMES
+    }
+    opinions[name] = PolledState(MemberState.ALIVE, Address("10.0.0.5:39001"))
+    return PolledNode(
+        name=name,
+        opinions=opinions,
+        engine="Erlang/OTP 25 (erts 13.1.5)",
+        started_at=START - 90_000_000,
+        resident_bytes=41_000_000,
+        extras=extras(SAID),
+        processes=PROCESSES,
+        applications=APPLICATIONS,
+    )
+
+
+def scene() -> Scene:
+    """Six seconds, the last node killed in the third."""
+    teller, view = PollDiffer(START // 1_000), ClusterView()
+    for tick in range(24):
+        lost = tick >= 12
+        rows = {name: row(name, lost=lost) for name in NAMES if not (lost and name == LOST)}
+        silent = {LOST: f"{LOST} hung up"} if lost else {}
+        looked = Poll(START + tick * 250_000, 250_000, rows, silent, TELLING)
+        view = fold(view, teller.diff(looked))
+    return Scene(view, view.at, source=f"erlang://{NAMES[0]}", selected=NAMES[0])
+
+
+def said(frame: Frame) -> list[str]:
+    """Its lines."""
+    return ["".join(chars) for chars in frame.chars]
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> None:
+    frame = recovery.paint(scene(), *size)
+    assert any("times ± 0.25 s; it suspects nobody" in line for line in said(frame))
+    assert not any("2 suspect" in line for line in said(frame))
+    assert_golden(f"foreign-erlang-recovery-{size[0]}x{size[1]}", frame)
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_names_of_one_host_head_the_matrix_without_it(size: tuple[int, int]) -> None:
+    lines = said(matrix.paint(scene(), *size))
+    head = next(line for line in lines if "agrees" in line)
+    assert ("shop1" if size[0] >= 100 else "hop1") in head
+    assert "0.5" not in head
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_home_names_nodes_by_what_tells_them_apart(size: tuple[int, int]) -> None:
+    lines = said(home.paint(scene(), *size))
+    row = next(line for line in lines if "shop1 " in line and "longest queue" in line)
+    assert "@" not in row
+
+
+def test_the_log_names_nodes_without_their_host() -> None:
+    lines = said(events.paint(scene(), 120, 36))
+    assert any("shop1     holds shop3@10.0.0.5 dead" in line for line in lines)
+    assert any("shop3@10.0.0.5 hung up" in line for line in lines)
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_a_node_shows_what_it_told_of_itself(size: tuple[int, int]) -> None:
+    assert_golden(f"foreign-erlang-node-{size[0]}x{size[1]}", node_screen.paint(scene(), *size))
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_an_application_is_shown_as_a_tree(size: tuple[int, int]) -> None:
+    assert_golden(
+        f"foreign-erlang-applications-{size[0]}x{size[1]}", applications.paint(scene(), *size)
+    )
+
+
+def test_of_workers_that_are_alike_the_busiest_are_drawn() -> None:
+    top = SupervisedProcess(0, "<0.1.0>", "Quiz.Players", "Supervisor.Default", True, 50, 0)
+    players = [
+        SupervisedProcess(1, f"<0.{n}.0>", "", "Quiz.Player", False, -1, n % 10)
+        for n in range(2, 42)
+    ]
+    named = SupervisedProcess(1, "<0.99.0>", "Quiz.Router", "Quiz.Router", False, -1, 0)
+    first, *drawn, last, rest = tree_lines((top, *players, named))
+    assert first.process == top
+    assert [line.process.queue for line in drawn if line.process is not None] == [9, 9, 9]
+    assert last.process == named
+    assert rest.more == 46
+
+
+def test_keys_lead_from_a_node_to_its_applications_and_back() -> None:
+    view = scene().view
+    opened = after_key(Selection("node", selected=NAMES[1]), "applications", view, START)
+    assert (opened.screen, opened.selected) == ("applications", NAMES[1])
+    beside = after_key(opened, "right", view, START)
+    assert beside.application == "kernel", "libraries are passed over"
+    assert after_key(beside, "right", view, START).application == "quiz"
+    assert after_key(beside, "back", view, START).screen == "node"
+    untold = fold(ClusterView(), [])
+    assert after_key(Selection("node"), "applications", untold, START).screen == "node"
+
+
+def test_only_where_applications_are_told_the_sheet_names_their_key() -> None:
+    for shown, told in ((scene(), True), (Scene(ClusterView(), START), False)):
+        frame = Frame(120, 55)
+        paint_help(frame, shown, "node")
+        assert any("supervision trees of its" in line for line in said(frame)) == told
+
+
+def test_a_script_finds_each_process_with_its_supervisor() -> None:
+    shown = scene()
+    quiz, *_ = status(shown.view, shown.now).nodes[0].applications
+    router = next(each for each in quiz.processes if each.name == "Quiz.Router")
+    assert (router.type, router.supervisor, router.messages) == ("worker", "<0.300.0>", 3_104)
+    assert quiz.processes[0].children == 4
+
+
+def test_nodes_that_know_nothing_of_each_other_do_not_agree() -> None:
+    rows = {
+        name: replace(row(name, lost=False), opinions={name: PolledState(MemberState.ALIVE)})
+        for name in NAMES
+    }
+    looked = Poll(START, 250_000, rows, {}, TELLING)
+    view = fold(ClusterView(), PollDiffer(START // 1_000).diff(looked))
+    assert verdict(view, START).text == "3 nodes are up, and none knows of another."
+    assert not status(view, START).fine
+
+
+def test_status_has_no_columns_of_what_erlang_does_not_tell() -> None:
+    shown = scene()
+    document = status(shown.view, shown.now)
+    head, *lines = status_text(document)[1:]
+    assert head.split() == ["node", "state", "seen", "by", "says"]
+    assert lines[0].endswith("longest queue 3,104 at Quiz.Router, run queue 2, processes 1,204")
+    assert document.nodes[0].keys is None
+    assert document.nodes[0].says["Elixir"] == "1.14.0"
+    assert document.verdict.count(LOST) == 1, "who is gone is named once"

@@ -1,0 +1,143 @@
+"""Applications that were started on a node and do not run any more, from recorded answers of OTP 25."""
+
+from __future__ import annotations
+
+from tests.tui.engines.erlang.fake import chars
+from tui.engines.erlang.calls import NO_ANSWER, CallAnswer, RemoteCall, is_allowed
+from tui.engines.erlang.dist.terms import Atom, Pid, Term
+from tui.engines.erlang.stopped_applications import NodeApplications, StoppedReader
+
+NAME = "b@h"
+PROCESS = Pid(Atom(NAME), 80, 0, 7)
+QUIZ = frozenset(("quiz",))
+
+
+class Node:
+    """What `application:info()` and the like say of one node."""
+
+    def __init__(self) -> None:
+        self.loaded: list[str] = ["kernel", "quiz"]
+        self.started: dict[str, str] = {"kernel": "permanent", "quiz": "temporary"}
+        self.running: dict[str, Term] = {"kernel": PROCESS, "quiz": PROCESS}
+        self.mode = "embedded"
+        self.settings: dict[str, Term] = {}
+        self.starting: list[str] = []
+        self.modules: set[str] = set()
+        self.files: list[str] = []
+        self.asked: list[str] = []
+
+    async def ask(self, questions: list[RemoteCall]) -> list[CallAnswer]:
+        assert all(map(is_allowed, questions))
+        return [self._answer(each) for each in questions]
+
+    def _answer(self, question: RemoteCall) -> CallAnswer:
+        given = question.arguments
+        match question.function:
+            case "info":
+                return [
+                    (Atom("loaded"), [(Atom(name), [], chars("1.0")) for name in self.loaded]),
+                    (Atom("loading"), []),
+                    (Atom("started"), [(Atom(n), Atom(how)) for n, how in self.started.items()]),
+                    (Atom("start_p_false"), []),
+                    (Atom("running"), [(Atom(n), where) for n, where in self.running.items()]),
+                    (
+                        Atom("starting"),
+                        [
+                            (Atom(n), Atom("temporary"), Atom("normal"), PROCESS)
+                            for n in self.starting
+                        ],
+                    ),
+                ]
+            case "get_mode":
+                return Atom(self.mode)
+            case "get_env":
+                value = self.settings.get(str(given[1]))
+                return Atom("undefined") if value is None else (Atom("ok"), value)
+            case "get_key":
+                return (Atom("ok"), (Atom(f"{given[0]}_app"), []))
+            case "module_loaded":
+                return Atom("true" if given[0] in self.modules else "false")
+            case "is_regular":
+                signs = given[0] if isinstance(given[0], list) else []
+                self.asked.append("".join(chr(sign) for sign in signs if isinstance(sign, int)))
+                return Atom("true" if self.asked[-1] in self.files else "false")
+            case _:
+                return NO_ANSWER
+
+
+async def became(node: Node) -> NodeApplications:
+    found = await StoppedReader(NAME, node.ask).read()
+    assert found is not None
+    return found
+
+
+async def test_who_gave_up_stands_among_the_started_and_not_among_those_that_run() -> None:
+    node = Node()
+    assert (await became(node)).gave_up == frozenset()
+    del node.running["quiz"]
+    assert (await became(node)).gave_up == QUIZ
+    node.started["quiz"] = (
+        "transient"  # it has done what it was started for, else its node had ended
+    )
+    assert (await became(node)).gave_up == frozenset()
+
+
+async def test_while_one_application_starts_the_others_are_not_missed() -> None:
+    node = Node()
+    reader = StoppedReader(NAME, node.ask)
+    await reader.read()
+    node.started, node.running, node.starting = {}, {}, ["mailer"]
+    found = await reader.read()
+    assert found is not None
+    assert (found.starting, found.stopped) == ({"mailer"}, ())
+    node.starting.clear()
+    found = await reader.read()
+    assert found is not None
+    assert "quiz" in found.stopped
+
+
+async def test_what_waits_runs_elsewhere_or_may_not_run_has_not_given_up() -> None:
+    node = Node()
+    node.running["quiz"] = (Atom("distributed"), Atom("a@h"))
+    found = await became(node)
+    assert (found.elsewhere, found.gave_up) == (QUIZ, frozenset())
+    del node.running["quiz"]
+    node.settings["permissions"] = [(Atom("quiz"), Atom("false"))]
+    assert (await became(node)).gave_up == frozenset()
+
+
+async def test_a_library_that_never_ran_is_told_from_what_was_stopped_by_its_first_module() -> None:
+    node = Node()
+    del node.running["quiz"], node.started["quiz"]
+    node.modules = {"quiz_app"}
+    assert (await became(node)).left_code == frozenset(), "a release loads all code at once"
+    node.mode = "interactive"
+    assert (await became(node)).left_code == QUIZ
+    node.modules = set()
+    assert (await became(node)).left_code == frozenset()
+
+
+async def test_who_saw_it_run_knows_that_it_was_stopped_also_after_the_node_was_started_again() -> (
+    None
+):
+    node = Node()
+    reader = StoppedReader(NAME, node.ask)
+    assert await reader.read() == NodeApplications(runs=frozenset(("kernel", "quiz")))
+    node.loaded.remove("quiz")
+    del node.running["quiz"], node.started["quiz"]
+    for _ in range(2):
+        found = await reader.read()
+        assert found is not None
+        assert found.stopped == ("quiz",)
+
+
+async def test_the_schema_of_mnesia_is_looked_for_where_mnesia_would() -> None:
+    node = Node()
+    node.files = ["Mnesia.b@h/schema.DAT"]
+    assert (await became(node)).schema_kept
+    node.settings["dir"] = chars("/data/db")
+    assert not (await became(node)).schema_kept
+    assert node.asked[-1] == "/data/db/schema.DAT"
+    node.running["mnesia"] = PROCESS
+    node.files = ["/data/db/schema.DAT"]
+    assert not (await became(node)).schema_kept, "it runs: others tell more"

@@ -1,0 +1,154 @@
+"""Recorded answers of real clusters' members, and small servers that give them again.
+
+A file has for each port what was answered there, by path. Of a running cluster
+
+    python -m tests.tui.engines.etcd.recorded 2379 2381 2383 > cases/NAME.json
+
+writes one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import sys
+from pathlib import Path
+from urllib.request import Request, urlopen
+
+import msgspec
+import pytest
+from aiohttp import web
+
+from tests.tui.engines.redis.servers import free_port
+from tui.cli.status_text import Status, status
+from tui.engines.etcd import adapter as etcd
+from tui.engines.etcd import client as etcd_member
+from tui.fold.fold import fold
+from tui.sources.poll_facts import PollDiffer
+from tui.view.model import ClusterView
+
+CASES = Path(__file__).with_name("cases")
+START = 1_800_000_000_000_000
+Answers = dict[str, dict[str, str]]
+"""By port and path."""
+
+
+def read_case(name: str) -> Answers:
+    return msgspec.json.decode((CASES / f"{name}.json").read_bytes(), type=Answers)
+
+
+class Recorded:
+    """A cluster that answers from a file, looked at in a time of its own."""
+
+    def __init__(self, patch: pytest.MonkeyPatch, name: str) -> None:
+        self.answers = read_case(name)
+        self.asked: list[str] = []
+        """Every path."""
+        self.token = ""
+        """What is wanted of everybody who asks; empty: nothing."""
+        self.slow: dict[str, float] = {}
+        """How many seconds an answer takes, by its path."""
+        self.paused: set[str] = set()
+        """Recorded ports that take connections and say nothing."""
+        self.at = START
+        self.view = ClusterView()
+        self.unsettled = False
+        self._ports: dict[str, int] = {}
+        """Where each recorded port is played."""
+        self._sites: dict[str, web.AppRunner] = {}
+        self._differ = PollDiffer(1)
+        self.named = [next(iter(self.answers))]
+        """Recorded ports that the address names."""
+        self.adapter: etcd.EtcdAdapter | None = None
+        patch.setattr(etcd.clock, "now", lambda: self.at)
+        patch.setattr(etcd_member, "MEASURED_S", 0)  # the loop's clock is the machine's
+        patch.setattr(etcd, "RETRY_S", 0)
+        patch.setattr(etcd, "PATIENCE_S", 5)  # a busy machine changes nothing
+
+    def port(self, recorded: str) -> int:
+        return self._ports.setdefault(recorded, free_port())
+
+    async def play(self, name: str = "") -> None:
+        """From now on these are the answers."""
+        self.answers = read_case(name) if name else self.answers
+        for port in self.answers.keys() - self._sites.keys():
+            runner = web.AppRunner(self._server(port), access_log=None, shutdown_timeout=0.05)
+            await runner.setup()
+            await web.TCPSite(runner, "127.0.0.1", self.port(port)).start()
+            self._sites[port] = runner
+        for port in self._sites.keys() - self.answers.keys():
+            await self._sites.pop(port).cleanup()
+
+    def _server(self, port: str) -> web.Application:
+        async def answer(request: web.Request) -> web.Response:
+            self.asked.append(request.path)
+            await asyncio.sleep(60 if port in self.paused else self.slow.get(request.path, 0))
+            if request.path == etcd_member.LOGIN:
+                return web.json_response({"token": self.token})
+            if (
+                request.path != etcd_member.METRICS
+                and request.headers.get("Authorization", "") != self.token
+            ):
+                return web.json_response({"message": "etcdserver: invalid auth token"}, status=401)
+            if request.path == etcd_member.RANGE:
+                return web.json_response({"header": {}})
+            said = self.answers[port].get(request.path)
+            if said is None:
+                return web.Response(status=404)
+            places = re.sub(r"127\.0\.0\.1:(\d+)", lambda m: f"127.0.0.1:{self.port(m[1])}", said)
+            return web.Response(text=places)
+
+        app = web.Application()
+        app.router.add_route("*", "/{path:.*}", answer)
+        return app
+
+    async def look(self, seconds: float = 0.25, every: float = 0.25) -> Status:
+        """Poll for so long; what `status` says then."""
+        if self.adapter is None:
+            await self.play()
+            places = ",".join(f"127.0.0.1:{self.port(port)}" for port in self.named)
+            self.adapter = etcd.open_engine("etcd", places, None)
+        for _ in range(max(1, round(seconds / every))):
+            self.at += round(every * 1e6)
+            found = await self.adapter.look(250_000)
+            await self._reads_end()
+            self.view = fold(self.view, self._differ.diff(found))
+            self.unsettled = found.unsettled
+        return status(self.view, self.at)
+
+    async def _reads_end(self) -> None:
+        """They go on between two looks, and would seem to take as long as our time jumps."""
+        quick = self.answers.keys() - self.paused if etcd_member.RANGE not in self.slow else ()
+        names = {f"etcd read 127.0.0.1:{self.port(port)}" for port in quick}
+        reads = [task for task in asyncio.all_tasks() if task.get_name() in names]
+        if reads:
+            await asyncio.wait(reads, timeout=5)
+
+    async def close(self) -> None:
+        if self.adapter is not None:
+            await self.adapter.close()
+        for site in self._sites.values():
+            await site.cleanup()
+
+
+def record(ports: list[str]) -> Answers:
+    """The answers of running members on this machine."""
+    found: Answers = {}
+    for port in ports:
+        for path in (etcd_member.METRICS, etcd_member.MEMBERS, etcd_member.STATUS):
+            body = None if path == etcd_member.METRICS else b"{}"
+            found.setdefault(port, {})
+            try:
+                with urlopen(
+                    Request(f"http://127.0.0.1:{port}{path}", data=body), timeout=9
+                ) as reply:
+                    said = reply.read().decode()
+            except OSError:  # a member that waits for the others takes connections
+                continue
+            kept = [line for line in said.splitlines() if etcd_member.is_read(line)]
+            found[port][path] = "\n".join(kept) if body is None else said
+    return found
+
+
+if __name__ == "__main__":
+    sys.stdout.buffer.write(msgspec.json.format(msgspec.json.encode(record(sys.argv[1:]))) + b"\n")

@@ -1,0 +1,75 @@
+"""Real etcd members for tests, where they are installed: started here, ended here."""
+
+from __future__ import annotations
+
+import shutil
+import signal
+import subprocess
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from tests.tui.engines.redis.servers import free_port
+
+SERVER: Final = shutil.which("etcd")
+MISSING: Final = "Debian's etcd-server is not installed"
+
+
+class Members:
+    """A cluster of n1, n2 ... in one directory."""
+
+    def __init__(self, folder: Path, count: int, *options: str) -> None:
+        self.folder = folder
+        self.clients = [free_port() for _ in range(count)]
+        """Ports; that of its peers is 10,000 above."""
+        self._options = options
+        self._processes: dict[int, subprocess.Popen[bytes]] = {}
+        for place in range(count):
+            self.start(place)
+
+    def address(self, place: int = 0) -> str:
+        return f"127.0.0.1:{self.clients[place]}"
+
+    def start(self, place: int) -> None:
+        """Start it (again)."""
+        assert SERVER is not None
+        port = self.clients[place]
+        peers = [f"n{n}=http://127.0.0.1:{p + 10_000}" for n, p in enumerate(self.clients, 1)]
+        own = peers[place].partition("=")[2]
+        with (self.folder / f"{place}.log").open("ab") as log:
+            self._processes[place] = subprocess.Popen(
+                [
+                    *(
+                        SERVER,
+                        "--name",
+                        f"n{place + 1}",
+                        "--data-dir",
+                        str(self.folder / str(place)),
+                    ),
+                    *("--listen-client-urls", f"http://127.0.0.1:{port}"),
+                    *("--advertise-client-urls", f"http://127.0.0.1:{port}"),
+                    *("--listen-peer-urls", own, "--initial-advertise-peer-urls", own),
+                    *("--initial-cluster", ",".join(peers), "--log-level", "error"),
+                    *self._options,
+                ],
+                stdout=log,
+                stderr=log,
+            )
+
+    def kill(self, place: int) -> None:
+        self._processes[place].kill()
+        self._processes[place].wait()
+
+    def pause(self, place: int) -> None:
+        self._processes[place].send_signal(signal.SIGSTOP)
+
+    def resume(self, place: int) -> None:
+        self._processes[place].send_signal(signal.SIGCONT)
+
+    def end(self) -> None:
+        """All of them."""
+        for process in self._processes.values():
+            with suppress(ProcessLookupError):
+                process.kill()
+        for process in self._processes.values():
+            process.wait()

@@ -1,0 +1,193 @@
+"""Recorded answers of real clusters' nodes, and a reader that is told them instead of asking.
+
+A file has a section for each node that answers: `[PORT]`, or `[HOST/PORT]`, then its `CLUSTER NODES`, then lines
+`info FIELD:VALUE`, `client` and its line of `CLIENT LIST`, and `state fail`. `NOW` and `NOW-8000` are moments in milliseconds. Of a running cluster
+
+    python -m tests.tui.engines.redis.recorded 7801 7802 7803 > cases/NAME.txt
+
+writes one.
+"""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from collections.abc import Sequence
+from errno import ECONNREFUSED
+from pathlib import Path
+
+import pytest
+from msgspec import Struct, field
+
+from cluster.runtime import clock
+from tests.tui.engines.redis.servers import CLI
+from tui.cli.status_text import Status, status
+from tui.engines.redis import adapter as redis
+from tui.engines.redis import client as redis_node
+from tui.fold.fold import fold
+from tui.sources.poll_facts import PollDiffer
+from tui.view.model import ClusterView
+
+CASES = Path(__file__).with_name("cases")
+START = 1_800_000_000_000_000
+KEPT = re.compile(
+    r"(aof_base_size|aof_current_size|aof_enabled|aof_last_write_status|availability_zone|blocked_clients|cluster_current_epoch|cluster_state"
+    r"|cmdstat_client\|pause|cmdstat_cluster\|(?:addslots\w*|meet|setslot)|cmdstat_flush\w+|cmdstat_info|cmdstat_migrate|cmdstat_ping|connected_clients"
+    r"|connected_slaves|db\d+|errorstat_[A-Z]+|loading|master_(?:host|port|link_\w+)|master_sync_\w+|maxmemory"
+    r"|mem_cluster_slot_\w+|valkey_version"
+    r"|maxmemory_policy|mem_not_counted_for_evict|min_slaves_good_slaves|paused_\w+|rdb_changes_since_last_save|rdb_last_bgsave_status|rdb_last_load_keys_loaded|rdb_saves|redis_version"
+    r"|role|run_id|second_repl_offset|total_net_input_bytes|total_net_repl_\w+|uptime_in_seconds|used_memory):"
+)
+"""Fields of `INFO` that are read."""
+
+
+class Answers(Struct):
+    nodes: list[str] = field(default_factory=list[str])
+    info: dict[str, str] = field(default_factory=dict[str, str])
+    clients: list[str] = field(default_factory=list[str])
+
+
+def read_case(name: str) -> dict[str, Answers]:
+    """By HOST:PORT, of a file's name or of its text."""
+    text = name if "\n" in name else (CASES / f"{name}.txt").read_text("utf-8")
+    found: dict[str, Answers] = {}
+    here = Answers()
+    for line in text.splitlines():
+        if section := re.fullmatch(r"\[(?:(\S+)/)?(\d+)\]", line):
+            here = found[f"{section[1] or '127.0.0.1'}:{section[2]}"] = Answers()
+            here.info = {"run_id": section[2], "cluster_state": "ok", "cmdstat_info": "calls=1"}
+        elif line.startswith("info "):
+            what, _, value = line[5:].partition(":")
+            here.info[what] = value
+        elif line.startswith("client "):
+            here.clients.append(line[7:])
+        elif line.startswith("state "):
+            here.info["cluster_state"] = line[6:]
+        elif line and not line.startswith("#"):
+            here.nodes.append(line)
+    return found
+
+
+class Recorded:
+    """A cluster that answers from a file, looked at in a time of its own."""
+
+    def __init__(self, patch: pytest.MonkeyPatch, name: str, *seeds: int) -> None:
+        self.at = START
+        self.play(name)
+        self.view = ClusterView()
+        self._differ = PollDiffer(1)
+
+        self.failing: dict[int, Exception] = {}
+        """By port: nodes that take connections, and what comes of a question."""
+
+        self.paused: set[int] = set()
+        """Of those, who answers other nodes, though a question of ours takes too long."""
+        self._stuck: dict[int, int] = {}
+
+        self.wanted = "1"
+        """Replicas that must answer before a master takes writes."""
+
+        self.shards: list[object] = []
+        """What all say to `CLUSTER SHARDS`."""
+
+        async def answer(
+            server: redis_node.RedisServer, asked: list[tuple[str, ...]], *, strict: bool = True
+        ) -> list[object]:
+            error = self.failing.get(int(server.address.rpartition(":")[2]))
+            if error is not None:
+                server._reads.opened = True
+                raise error
+            return [self._answer(server.address, " ".join(words)) for words in asked]
+
+        patch.setattr(redis_node.RedisServer, "_say", answer)
+        patch.setattr(clock, "now", lambda: self.at)
+        patch.setattr(redis_node, "INFO_S", 0)  # the loop's clock is the machine's
+        ports = seeds or tuple(int(place.rpartition(":")[2]) for place in self.answers)[:1]
+        self.adapter = redis.open_engine("redis", ",".join(f"127.0.0.1:{p}" for p in ports), None)
+
+    def play(self, name: str) -> None:
+        """From now on these are the answers."""
+        self.answers = read_case(name)
+
+    def _answer(self, address: str, asked: str) -> object:
+        if address not in self.answers:
+            raise ConnectionError(f"Error {ECONNREFUSED} connecting to {address}")
+        node = self.answers[address]
+        match asked:
+            case "CLUSTER NODES":
+                return "\n".join(map(self._moments, node.nodes))
+            case "INFO" | "CLUSTER INFO" | "INFO replication":
+                return "\r\n".join(f"{name}:{value}" for name, value in node.info.items())
+            case "CLUSTER SHARDS":
+                return self.shards or ""
+            case "CONFIG GET min-replicas-to-write":
+                return ["min-replicas-to-write", self.wanted]
+            case "CLIENT LIST TYPE normal":
+                return "\n".join(node.clients)
+            case _:
+                return ""
+
+    async def look(self, seconds: float = 0.1) -> Status:
+        """Poll for so long, ten times a second; what `status` says then."""
+        for _ in range(max(1, round(seconds * 10))):
+            self.at += 100_000
+            stuck = {port for port, why in self.failing.items() if isinstance(why, TimeoutError)}
+            self._stuck = {p: self._stuck.get(p, self.at) for p in stuck - self.paused}
+            found = await self.adapter.look(100_000)
+            self.view = fold(self.view, self._differ.diff(found))
+            self.unsettled = found.unsettled
+        return status(self.view, self.at)
+
+    def _moments(self, line: str) -> str:
+        port = re.search(r":(\d+)@", line)
+        at = self._stuck.get(int(port[1]), self.at) if port else self.at
+
+        def moment(found: re.Match[str]) -> str:
+            return str(at // 1_000 - int(found[1] or 0))
+
+        return re.sub(r"NOW(?:-(\d+))?", moment, line)
+
+
+def record(ports: Sequence[str]) -> str:
+    """The answers of running nodes on this machine."""
+    lines: list[str] = []
+
+    def say(port: str, *words: str) -> list[str]:
+        assert CLI is not None
+        done = subprocess.run([CLI, "-p", port, *words], capture_output=True, text=True, timeout=9)
+        return done.stdout.splitlines()
+
+    for port in ports:
+        now = clock.now() // 1_000
+        told = say(port, "CLUSTER", "NODES")
+        if not told:
+            continue
+        lines.append(f"[{port}]")
+        for line in told:
+            words = line.split()
+            words[4:6] = [f"NOW-{max(0, now - int(w))}" if int(w) else "0" for w in words[4:6]]
+            lines.append(" ".join(words))
+        info = [
+            *say(port, "INFO"),
+            *say(port, "INFO", "commandstats"),
+            *say(port, "CLUSTER", "INFO"),
+        ]
+        lines += [f"info {line.strip()}" for line in info if KEPT.match(line)]
+        if "blocked_clients:0" not in info:
+            lines += [f"client {line}" for line in say(port, "CLIENT", "LIST", "TYPE", "normal")]
+    return "\n".join(lines) + "\n"
+
+
+def others_answer(cluster: Recorded, *ports: int) -> None:
+    """As the first does, each from its own place."""
+    first = next(iter(cluster.answers.values()))
+    text = "\n".join(first.nodes).replace("myself,", "")
+    for port in ports:
+        lines = re.sub(rf"(:{port}@\d+ )", r"\1myself,", text).splitlines()
+        info = {**first.info, "run_id": str(port)}
+        cluster.answers[f"127.0.0.1:{port}"] = Answers(lines, info)
+
+
+if __name__ == "__main__":
+    sys.stdout.write(record(sys.argv[1:]))

@@ -1,0 +1,57 @@
+"""A suspicion that an agent logs ends, though only the accused logs that it refuted it."""
+
+from __future__ import annotations
+
+from cluster.facts import Fact, MemberChanged, SuspicionRaised, SuspicionRefuted
+from cluster.membership.members import MemberState, NodeId
+from tui.engines.poll import LoggedFact, Poll, PolledNode, PolledState
+from tui.fold.fold import fold
+from tui.sources.poll_facts import PollDiffer
+from tui.view.model import ClusterView
+
+N1, N2 = NodeId("n1"), NodeId("n2")
+ALL = {name: PolledState(MemberState.ALIVE) for name in (N1, N2)}
+LONGEST = 24_000_000
+TICK = 250_000
+
+
+class Watched:
+    """Two members that hold each other alive, and what n1 logs of n2."""
+
+    def __init__(self) -> None:
+        self.differ, self.view = PollDiffer(1), ClusterView()
+        self.at = 1_000_000_000
+        self.poll()
+        raised = SuspicionRaised(N2, 1, 0, N1, "silent", 0)
+        self.take(self.differ.logged(LoggedFact(self.at, N1, raised, "inferred")))
+        assert self.held() is MemberState.SUSPECT
+
+    def take(self, *facts: Fact | None) -> None:
+        self.view = fold(self.view, [fact for fact in facts if fact is not None])
+
+    def poll(self, after_us: int = TICK) -> list[Fact]:
+        self.at += after_us
+        rows = {name: PolledNode(name, ALL) for name in (N1, N2)}
+        facts = self.differ.diff(Poll(self.at, TICK, rows, suspicion_us=LONGEST))
+        self.take(*facts)
+        return facts
+
+    def held(self) -> MemberState:
+        return self.view.nodes[N1].beliefs[N2].state
+
+
+def test_who_is_not_dead_after_the_longest_suspicion_has_refuted_it() -> None:
+    watched = Watched()
+    watched.poll(LONGEST - TICK)
+    assert watched.held() is MemberState.SUSPECT
+    watched.poll()
+    assert watched.held() is MemberState.ALIVE
+    assert not any(isinstance(fact.payload, MemberChanged) for fact in watched.poll())
+
+
+def test_a_refutation_that_the_accused_logs_ends_it_at_once() -> None:
+    watched = Watched()
+    refuted = SuspicionRefuted(0, MemberState.SUSPECT, N1)
+    watched.take(watched.differ.logged(LoggedFact(watched.at, N2, refuted, "inferred")))
+    watched.poll()
+    assert watched.held() is MemberState.ALIVE

@@ -1,0 +1,217 @@
+"""Exported recordings: pictures that any browser and any terminal can play.
+
+The README's picture is made here: `python -m tests.tui.recording.test_export` makes it anew.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from errno import ENOSPC
+from itertools import pairwise
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+import masterless
+from cluster.membership.members import NodeId
+from tests.chromium import NEEDS_CHROMIUM, chromium
+from tui.draw.svg import QUARTERS
+from tui.export.files import ExportOptions, export
+from tui.recording.reader import Recording
+
+ROOT = Path(__file__).parents[3]
+RECORDING = Path(__file__).parents[1] / "recording" / "killed-n3.rec"
+PICTURE = ROOT / "tui" / "home.svg"
+OPTIONS = ExportOptions(at_us=300_000, lasting_us=4_500_000, selected=NodeId("n3"), live=True)
+
+
+def test_the_readme_shows_the_home_screen_as_it_is_now(tmp_path: Path) -> None:
+    with Recording(RECORDING) as recording:
+        export(recording, tmp_path / "home.svg", OPTIONS)
+    again = "the home screen looks otherwise: python -m tests.tui.recording.test_export"
+    assert (tmp_path / "home.svg").read_text() == PICTURE.read_text(), again
+    assert f"]({PICTURE.relative_to(ROOT)})" in (ROOT / "README.md").read_text()
+
+
+@pytest.mark.parametrize("why", [OSError(ENOSPC, "No space left on device"), KeyboardInterrupt()])
+def test_a_picture_that_cannot_be_written_leaves_the_one_that_was_there(
+    why: BaseException, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / "kept.svg"
+    file.write_text("an older picture")
+
+    def full(path: Path, _text: str, **_options: object) -> int:
+        path.touch()
+        raise why
+
+    with Recording(RECORDING) as recording, monkeypatch.context() as patched:
+        patched.setattr(Path, "write_text", full)
+        with pytest.raises(type(why)):
+            export(recording, file, ExportOptions(at_us=300_000))
+    assert file.read_text() == "an older picture"
+    assert [path.name for path in tmp_path.iterdir()] == ["kept.svg"]
+
+
+def test_each_row_of_a_moving_picture_is_shown_once_at_any_time() -> None:
+    svg = "{http://www.w3.org/2000/svg}"
+    shown: dict[str, list[tuple[float, float]]] = {}
+    for row in ElementTree.parse(PICTURE).iter(f"{svg}g"):
+        step = row.find(f"{svg}animate")
+        text = row.find(f"{svg}text")
+        if step is None or text is None:
+            continue
+        times = [float(time) for time in step.attrib["keyTimes"].split(";")]
+        at = step.attrib["values"].split(";").index("visible")
+        end = times[at + 1] if at + 1 < len(times) else 1.0
+        shown.setdefault(text.attrib["y"], []).append((times[at], end))
+    assert len(shown) > 10
+    for spans in shown.values():
+        assert all(end <= begin for (_, end), (begin, _) in pairwise(spans))
+
+
+def test_a_terminals_recording_ends_with_the_same_text_as_the_picture(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    cast, svg = tmp_path / "a.cast", tmp_path / "a.svg"
+    where = ["--at", "4", "--screen", "matrix"]
+    assert masterless.main(["replay", str(RECORDING), "--export", str(cast), *where]) == 0
+    assert masterless.main(["replay", str(RECORDING), "--export", str(svg), *where]) == 0
+    head, only = map(json.loads, cast.read_text().splitlines())
+    assert (head["version"], head["width"], head["height"]) == (2, 110, 34)
+    plain = re.sub(r"\x1b\[[?\d;]*[a-zA-Z]", "", only[2])
+    drawn = "".join(ElementTree.parse(svg).getroot().itertext())
+    shapes = dict.fromkeys(map(ord, QUARTERS))  # no text there, but paths
+    assert plain.translate(shapes) == "".join(drawn.split())
+    assert "matrix" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("words", "why"),
+    [
+        (["a.gif"], "agg makes a GIF"),
+        (["a.svg", "--at", "900"], "is not in this recording of 5 s"),
+        (["a.svg", "--at", "noon"], "noon"),
+        (["a.svg", "--select", "n9"], "there is no node n9, only n1"),
+        (["a.svg", "--serve", "0"], "leave out --serve"),
+    ],
+)
+def test_what_cannot_be_exported_is_one_sentence(
+    words: list[str],
+    why: str,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert masterless.main(["replay", str(RECORDING), "--export", *words]) == 2
+    assert why in capsys.readouterr().err
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("words", [["--at", "0"], ["--for", "2"], ["--screen", "ring"]])
+def test_an_option_that_would_do_nothing_is_refused(
+    words: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert masterless.main(["replay", str(RECORDING), *words]) == 2
+    assert "add --export FILE" in capsys.readouterr().err
+
+
+def test_a_moving_picture_ends_with_its_recording(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """What follows would say that its nodes are silent."""
+    file = tmp_path / "A.CAST"
+    words = ["--at", "4", "--for", "60", "--glyphs", "ascii"]
+    assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
+    assert "home, 1.25 s, " in capsys.readouterr().out
+    assert json.loads(file.read_text().splitlines()[-1])[0] == 1.25
+    assert "●" not in file.read_text()
+    assert "REPLAY" in file.read_text()
+    assert "LIVE" not in file.read_text()
+    assert "quit" not in file.read_text()
+
+
+@NEEDS_CHROMIUM
+async def test_a_page_plays_every_screen_and_says_what_its_words_mean(tmp_path: Path) -> None:
+    file = tmp_path / "My lecture.html"
+    words = ["--for", "2", "--screen", "matrix", "--theme", "light"]
+    assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
+    shown = "document.getElementById('picture')?.textContent"
+    async with chromium(tmp_path) as browser:
+        page = await browser.open(file.as_uri())
+        await page.until("document.querySelectorAll('nav button').length >= 7")
+        assert "agrees" in await page.evaluate(shown)
+        assert "n3 was killed" not in await page.evaluate(shown)
+        await page.press("]")
+        await page.until(f"{shown}.includes('n3 was killed')")
+        await page.evaluate("document.getElementById('speed').value = 4")
+        await page.press("5", "Space")
+        await page.until(
+            "document.getElementById('at').value === document.getElementById('at').max"
+        )
+        await page.until("document.getElementById('play').textContent === '▶'")
+        assert "declared dead" in await page.evaluate(shown)
+        await page.evaluate(
+            "document.querySelector('[data-word=stage]')"
+            ".dispatchEvent(new MouseEvent('click', {bubbles: true}))"
+        )
+        said = await page.evaluate("document.getElementById('meaning').textContent")
+        assert said.startswith("stage – ")
+        address = await page.evaluate("location.href")
+        phone = await browser.open(address, size=(390, 760), phone=True)
+        await phone.until(f"{shown}.includes('dead for all')")
+        assert await phone.evaluate("document.documentElement.scrollWidth") <= 390
+        assert (page.errors, phone.errors) == ([], [])
+        assert {*page.requests, *phone.requests} <= {file.as_uri(), address}
+
+
+def test_a_moving_picture_begins_before_the_first_mark(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A failure teaches nothing to who has not seen the cluster well."""
+    file = tmp_path / "a.cast"
+    words = ["--for", "3", "--size", "120x36"]
+    assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
+    _head, first, *rest = map(json.loads, file.read_text().splitlines())
+    assert "all 5 nodes are alive" in first[2]
+    assert "dead" in "".join(said for _at, _o, said in rest)
+    assert "home, 3 s" in capsys.readouterr().out
+
+
+def test_a_page_plays_unless_a_moment_was_named(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """The first mark alone shows a failure of 0 ms."""
+    words = ["replay", str(RECORDING), "--export", str(tmp_path / "a.html")]
+    assert masterless.main(words) == 0
+    assert re.search(r"a page, [\d.]+ s, ", capsys.readouterr().out)
+    assert masterless.main([*words, "--at", "3"]) == 0
+    assert re.search(r"a page, \d+ kB", capsys.readouterr().out)
+
+
+def test_the_shipped_recording_is_exported_from_its_first_picture_on(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Its first marks are from before any node was there."""
+    recording = str(ROOT / "talk" / "slides" / "road.rec")
+    export_to = ["replay", recording, "--export", str(tmp_path / "a.svg")]
+    assert masterless.main(export_to) == 0
+    assert masterless.main([*export_to, "--at", "0"]) == 2
+    found = re.search(r"try (--at) ([\d.]+)$", capsys.readouterr().err.strip())
+    assert found is not None
+    assert masterless.main([*export_to, *found.groups()]) == 0
+
+
+def test_a_recording_whose_name_is_no_text_is_exported(tmp_path: Path) -> None:
+    strange = tmp_path / os.fsdecode(b"caf\xe9.rec")
+    strange.write_bytes(RECORDING.read_bytes())
+    assert masterless.main(["replay", str(strange), "--export", str(tmp_path / "a.svg")]) == 0
+    ElementTree.parse(tmp_path / "a.svg")
+
+
+if __name__ == "__main__":
+    with Recording(RECORDING) as shown_recording:
+        export(shown_recording, PICTURE, OPTIONS)

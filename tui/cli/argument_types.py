@@ -1,0 +1,163 @@
+"""Converters that validate the text of command-line arguments."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import sys
+from typing import TYPE_CHECKING, Final
+
+from tui.cli.errors import WRONG_CALL, CommandError
+from tui.engines.registry import ENGINES, examples
+
+if TYPE_CHECKING:
+    pass
+
+
+ROOM_NAME: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
+"""As `cluster.rooms.behaviour.ROOM_NAME_PATTERN`, which `--help` has no time to import."""
+HOST = r"|\[[0-9A-Fa-f:.]+\]|[0-9A-Fa-f]*:[0-9A-Fa-f:.]*|[\w-]{1,63}(\.[\w-]{1,63})*"
+
+
+ERLANG: Final = re.compile(r"[\w.+~-]+@[\w.-]+(,[\w.+~-]+@[\w.-]+)*(\?\S*)?\Z", re.ASCII)
+"""Names of Erlang nodes: without a port, and so without a password, which stands behind a colon."""
+
+
+def address(text: str) -> str:
+    """HOST:PORT, or only PORT for this machine; also as `up` prints it, http://HOST:PORT, or https://.
+
+    With another scheme it names a cluster of another engine (`tui.sources.polled`). A word alone is the
+    name of a cluster in the settings.
+    """
+    if re.fullmatch(r"[\w-]*[^\W\d][\w-]*", text):
+        from tui.cli.settings import address_of_name, settings_path
+
+        if named := address_of_name(text):
+            try:
+                return _written_address(named)
+            except argparse.ArgumentTypeError as error:
+                raise CommandError(
+                    f"{settings_path()}, cluster {text}: {error}", WRONG_CALL
+                ) from None
+    return _written_address(text)
+
+
+def _written_address(text: str) -> str:
+    scheme, mark, rest = text.partition("://")
+    scheme = scheme.lower()
+    if mark and scheme in ENGINES:
+        return f"{scheme}://{rest}"
+    if mark and scheme in ("http", "https"):
+        text = rest
+    host, _, port = text.removesuffix("/").rpartition(":")
+    good_host = len(host) <= 253 and re.fullmatch(HOST, host)
+    if not mark and ERLANG.match(text):
+        raise argparse.ArgumentTypeError(f"of Erlang nodes write erlang://{text}")
+    if not good_host or not (port.isascii() and port.isdigit() and 0 < int(port) < 65_536):
+        raise argparse.ArgumentTypeError(
+            # A password may stand before the last @.
+            f"{text.rpartition('@')[2]!r} is not a node's window; write HOST:PORT, "
+            f"or {', '.join(examples())}"
+        )
+    if scheme == "https":
+        from cluster.api.http_client import speak_tls
+
+        speak_tls()
+    if ":" in host and not host.startswith("["):
+        host = f"[{host}]"
+    return f"{host or '127.0.0.1'}:{port}"
+
+
+def room_name(text: str) -> str:
+    if not re.match(ROOM_NAME, text):
+        wanted = "1 to 64 letters, digits, - _ . ~, not beginning with a dot"
+        raise argparse.ArgumentTypeError(f"{text!r} is not a room's name: {wanted}")
+    return text
+
+
+def header_text(text: str) -> str:
+    """Checks text for a header: a context, a media type."""
+    if not (text.isascii() and text.isprintable()):
+        raise argparse.ArgumentTypeError("this must be printable ASCII, as a read gave it")
+    return text
+
+
+def node_count(text: str) -> int:
+    if not (text.isascii() and text.isdigit() and 1 <= int(text) <= 30):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number of nodes from 1 to 30")
+    return int(text)
+
+
+def port(text: str) -> int:
+    """A TCP port; 0 is any that is free."""
+    if not (text.isascii() and text.isdigit() and int(text) <= 65_535):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a port from 0 to 65535")
+    return int(text)
+
+
+def seconds(text: str) -> float:
+    """A positive duration; a trailing s is allowed."""
+    try:
+        value = float(text.removesuffix("s"))
+    except ValueError:
+        value = 0.0
+    if not 0 < value < 1e6:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number of seconds")
+    return value
+
+
+def share(text: str) -> float:
+    try:
+        value = float(text)
+    except ValueError:
+        value = -1.0
+    if not 0 <= value <= 1:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a share from 0 to 1")
+    return value
+
+
+def whole_number(text: str) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) <= 12):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number")
+    return int(text)
+
+
+def milliseconds(text: str) -> int:
+    """A whole number of them, from 0 to a minute."""
+    if not (text.isascii() and text.isdigit() and int(text) <= 60_000):
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a number of milliseconds from 0 to 60000"
+        )
+    return int(text)
+
+
+def standard_input() -> bytes:
+    """All that can be read there, for a value given as `-`."""
+    if sys.stdin.name == os.devnull:  # see `masterless.main`
+        raise CommandError("standard input is closed: nothing can be read there", WRONG_CALL)
+    return sys.stdin.buffer.read()
+
+
+def new_file(text: str) -> str:
+    """A file that can be written; looked at before there is anything to write, and not made yet."""
+    folder = os.path.dirname(text) or "."
+    if os.path.isdir(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is a directory; name a file")
+    if not os.path.isdir(folder):
+        raise argparse.ArgumentTypeError(f"{text!r} cannot be written: there is no {folder!r}")
+    if not os.access(text if os.path.exists(text) else folder, os.W_OK):
+        raise argparse.ArgumentTypeError(f"{text!r} cannot be written: no permission")
+    return text
+
+
+def new_folder(text: str) -> str:
+    """A directory in which files can be made; what is missing of it is made later."""
+    nearest = os.path.abspath(text)
+    while not os.path.lexists(nearest):
+        nearest = os.path.dirname(nearest)
+    if not os.path.isdir(nearest):
+        raise argparse.ArgumentTypeError(f"{text!r} cannot be made: {nearest!r} is no directory")
+    if not os.access(nearest, os.W_OK | os.X_OK):
+        raise argparse.ArgumentTypeError(f"{text!r} cannot be written: no permission")
+    return text

@@ -1,0 +1,196 @@
+"""Options that several commands share, and the objects that are built from them."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
+from importlib import import_module
+from typing import TYPE_CHECKING, Final
+
+from tui.cli.argument_types import address, new_file, port
+from tui.cli.errors import NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.output import say, stream
+from tui.cli.parser import Parser, Run
+from tui.engines.registry import ENGINES, SecretFileOption, examples
+
+if TYPE_CHECKING:
+    from tui.cli.live_text import LogFile
+    from tui.draw.themes import AppearanceOptions
+    from tui.web.dashboard_page import DashboardPage
+
+
+ARCHITECTURES: Final = ("single", "primary", "failover", "majority", "masterless")
+"""As `cluster.config.ArchitectureName`, which `--help` has no time to import."""
+THEMES: Final = ("dark", "light", "contrast", "mono")
+"""As `tui.draw.themes.PALETTES`, which `--help` has no time to import."""
+GLYPHS: Final = ("unicode", "braille", "block", "ascii")
+"""As `tui.draw.themes.GLYPHS`, for the same reason."""
+MOTIONS: Final = ("full", "reduced")
+"""As `tui.draw.themes.MOTION`."""
+
+
+WHERE: Final = f"a node's window; also {', '.join(examples())}"
+"""The address that words take which look at other engines too."""
+
+
+def add_address(word: Parser, *, json: bool = False, engines: bool = False) -> None:
+    """A node's window, and perhaps `--json`. `engines`: or one of another engine."""
+    where = WHERE if engines else "a node's window"
+    word.add_argument("address", type=address, metavar="ADDRESS", help=where)
+    if json:
+        word.add_argument("--json", action="store_true", help="one document with stable names")
+
+
+def add_engine_files(word: Parser) -> None:
+    """`--cookie` and its like, for words that read other engines too: the file goes into the address."""
+    files: dict[str, dict[str, SecretFileOption]] = {}
+    for scheme, engine in ENGINES.items():
+        if engine.file is not None and not engine.same_as:
+            files.setdefault(engine.file.option, {})[scheme] = engine.file
+    for option, by in files.items():
+        text = "; ".join(f"for {_example(scheme)}: {file.text}" for scheme, file in by.items())
+        word.add_argument(f"--{option}", metavar="FILE", help=text)
+    run: Run = word.get_default("run")
+
+    def with_files(args: argparse.Namespace) -> int:
+        from urllib.parse import quote
+
+        for option, by in files.items():
+            given = getattr(args, option.replace("-", "_"))
+            if given is None:
+                continue
+            named = (args.address or "").partition("://")[0]
+            file = by.get(ENGINES[named].same_as or named) if named in ENGINES else None
+            if file is None:
+                examples = " and ".join(map(_example, by))
+                raise CommandError(f"--{option} is for {examples} only: leave it out", WRONG_CALL)
+            joint = "&" if "?" in args.address else "?"
+            args.address = f"{args.address}{joint}{file.query}={quote(given)}"
+        return run(args)
+
+    word.set_defaults(run=with_files)
+
+
+def _example(scheme: str) -> str:
+    return f"{scheme}://{ENGINES[scheme].where}"
+
+
+def add_appearance(word: Parser) -> None:
+    """`--theme`, `--glyphs` and `--reduced-motion`, for every command that opens a dashboard."""
+    word.add_argument("--theme", choices=THEMES, metavar="NAME", help=f"{', '.join(THEMES)} (dark)")
+    word.add_argument(
+        "--glyphs", choices=GLYPHS, metavar="SET", help=f"{', '.join(GLYPHS)} (unicode)"
+    )
+    word.add_argument(
+        "--reduced-motion", action="store_true", help="nothing flies, figures change once a second"
+    )
+
+
+def appearance_of(args: argparse.Namespace, *, here: bool = True) -> AppearanceOptions:
+    """The appearance asked for, here or in the settings. `here`: else what suits this terminal, in which a dashboard
+    is drawn next: it is imported while the terminal answers.
+    """
+    from tui.cli.settings import settings
+    from tui.terminal import has_unicode, is_light
+
+    chosen = settings().choices
+    theme, glyphs = args.theme or chosen.get("theme"), args.glyphs or chosen.get("glyphs")
+    motion = "reduced" if args.reduced_motion else chosen.get("motion")
+    if here and glyphs is None and not has_unicode(sys.__stderr__):  # which Textual writes to
+        glyphs = "ascii"
+    if here and theme is None and is_light(os.environ, lambda: import_module("tui.app")):
+        theme = "light"
+    from tui.draw.themes import GLYPHS as SETS
+    from tui.draw.themes import MOTION, THEMES
+    from tui.draw.themes import AppearanceOptions as Options
+
+    return Options(
+        palette=THEMES[theme] if theme else None,
+        glyphs=SETS[glyphs] if glyphs else None,
+        motion=MOTION[motion] if motion else None,
+    )
+
+
+def add_log(word: Parser) -> None:
+    word.add_argument(
+        "--log", type=new_file, metavar="FILE", help="also write down what happens, a line each"
+    )
+
+
+def log_of(args: argparse.Namespace) -> LogFile | None:
+    if not args.log:
+        return None
+    from tui.cli.live_text import LogFile as Log
+
+    try:
+        return Log(args.log)
+    except OSError as error:
+        raise CommandError(f"{args.log}: {error.strerror or error}", WRONG_CALL) from None
+
+
+def say_and(log: LogFile | None, *, ends: bool = False) -> Callable[[str], None]:
+    """Prints a line, and writes it down. `ends`: the command does by itself, also if nobody reads it."""
+
+    def both(line: str) -> None:
+        (say if ends else stream)(line)
+        if log is not None:
+            log.write(line)
+
+    return both
+
+
+HERE: Final = "127.0.0.1"
+"""Where a page is served unless another address is named: only this machine sees it."""
+
+
+def add_serve(word: Parser) -> None:
+    word.add_argument(
+        "--serve", type=port, metavar="PORT", help="also as a web page, to look on (0: any port)"
+    )
+    word.add_argument(
+        "--host",
+        metavar="HOST",
+        help=f"for whom the page is: the address to listen at ({HERE}: only this machine)",
+    )
+
+
+def page_of(
+    args: argparse.Namespace,
+    title: str,
+    *,
+    acts: bool = False,
+    simulated: bool = False,
+    recording: str = "",
+) -> DashboardPage | None:
+    """The page that was asked for. `acts`: viewers with a token may do what keys here do."""
+    if args.serve is None and args.host is not None:
+        raise CommandError("--host says for whom a page is: add --serve PORT", WRONG_CALL)
+    if args.serve is None:
+        return None
+    if getattr(args, "plain", False):
+        raise CommandError("--serve shows a dashboard: leave out --plain", WRONG_CALL)
+    from tui.web.dashboard_page import DashboardPage
+
+    return DashboardPage(
+        args.host or HERE,
+        args.serve,
+        title,
+        acts=acts,
+        simulated=simulated,
+        appearance=appearance_of(args, here=False),
+        recording=recording,
+    )
+
+
+@contextmanager
+def served() -> Generator[None]:
+    """End the command with one sentence when its page cannot be served."""
+    from tui.web.dashboard_page import ServeError
+
+    try:
+        yield
+    except ServeError as error:
+        raise CommandError(str(error), NOT_FINE) from None

@@ -1,0 +1,114 @@
+"""The argument parser and the registry of commands.
+
+A command module has a function `add(commands)`. For each command, that function calls
+`commands.add(name, run, help)` and adds arguments to the returned parser. `run(args)` returns an
+exit status or raises `CommandError`. To keep `--help` fast, a command module imports heavy modules
+only inside `run`. `masterless.py` lists the command modules.
+"""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable, Coroutine, Iterable, Sequence
+from typing import TYPE_CHECKING, Any, Final, Never
+
+from tui.cli.errors import WRONG_CALL
+from tui.cli.output import warn
+
+if TYPE_CHECKING:
+    pass
+
+
+Run = Callable[[argparse.Namespace], int]
+
+
+def closest(word: str, words: Iterable[str]) -> str:
+    """A question for who has misspelled one of these words; "" if none is like it."""
+    from difflib import get_close_matches
+
+    by_letters = {each.lower(): each for each in words}
+    found = get_close_matches(word.lower(), by_letters, 1)
+    return f"did you mean {by_letters[found[0]]}?" if found else ""
+
+
+FREE: Final = "\0"
+"""Marks each word after `--` while it is parsed, so that it is taken for no option. No argument can hold it."""
+
+
+class Parser(argparse.ArgumentParser):
+    """Says what is wrong in one sentence, without a page of usage."""
+
+    _mixes = False
+
+    def error(self, message: str) -> Never:
+        warn(f"{self.prog}: {message} (see {self.prog} --help)")
+        raise SystemExit(WRONG_CALL)
+
+    def _check_value(self, action: argparse.Action, value: Any) -> None:
+        words = [str(choice) for choice in action.choices or ()]
+        if words and value not in words and (meant := closest(str(value), words)):
+            raise argparse.ArgumentError(action, f"there is no {value!r}; {meant}")
+        super()._check_value(action, value)
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+        """Options may stand anywhere among the other words, also between two of them."""
+        if self._mixes or self._subparsers is not None:
+            return super().parse_known_args(args, namespace)
+        self._mixes = True
+        try:
+            found, unknown = self.parse_known_intermixed_args(_marked(args), namespace)
+        finally:
+            self._mixes = False
+        for word in unknown:
+            option = word.partition("=")[0]
+            if option.startswith("--") and (meant := closest(option, self._option_string_actions)):
+                self.error(f"there is no {option}; {meant}")
+        return found, [word.removeprefix(FREE) for word in unknown]
+
+    def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
+        return super()._get_value(action, arg_string.removeprefix(FREE))
+
+
+def _marked(words: list[str]) -> list[str]:
+    """These words, with `FREE` before those after `--`: argparse reads them twice, and forgets the `--` in between.
+
+    Who has learned to write `-- --` for that reason means the same.
+    """
+    if "--" not in words:
+        return words
+    free = words.index("--") + 1
+    twice = words[free : free + 1] == ["--"] and len(words) > free + 1
+    return [*words[:free], *(FREE + word for word in words[free + twice :])]
+
+
+class Commands:
+    """The commands so far. `called`: what the user typed, for commands with costly arguments."""
+
+    def __init__(self, top: Parser, called: Sequence[str]) -> None:
+        self.called = called
+        self.top = top
+        self.parsers: dict[str, Parser] = {}
+        self._commands: Any = top.add_subparsers(
+            metavar="COMMAND", required=True, parser_class=Parser
+        )
+
+    def add(self, name: str, run: Run | None, text: str) -> Parser:
+        """Without `run` the command needs verbs. `text`: its help, without a full stop."""
+        about = text[0].upper() + text[1:] + "."
+        word: Parser = self._commands.add_parser(name, help=text, description=about)
+        self.parsers[name] = word
+        if run:
+            word.set_defaults(run=run)
+        return word
+
+
+def run_async(coroutine: Coroutine[Any, Any, int]) -> int:
+    from cluster.runtime.process import run
+
+    return run(coroutine)
+
+
+def wait_a_second() -> None:
+    import time
+
+    time.sleep(1)
