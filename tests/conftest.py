@@ -25,6 +25,12 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--without-wording", action="store_true", help="Leave out the tests marked `wording`"
+    )
+
+
 def pytest_configure(config: pytest.Config) -> None:
     settings.load_profile("quick" if config.option.markexpr == "not slow" else "thorough")
 
@@ -44,7 +50,10 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> LoadGro
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if config.option.without_wording:
+        config.hook.pytest_deselected(items=[i for i in items if i.get_closest_marker("wording")])
+        items[:] = [item for item in items if not item.get_closest_marker("wording")]
     for item in items:
         call = getattr(item, "callspec", None)
         if call is not None and call.indices.get("seed", 0) >= SEEDS_QUICK:
