@@ -23,6 +23,7 @@ from msgspec import Struct
 
 from cluster.config import ArchitectureName
 from cluster.faults import FaultKind
+from cluster.findings import Finding
 from cluster.membership.members import Address, Claim, MemberState, NodeId
 from cluster.rooms.behaviour import Token
 from cluster.snapshot import (
@@ -45,7 +46,6 @@ from cluster.snapshot import (
     TopicCounts,
     TransferRow,
     TreeComparison,
-    Trouble,
 )
 from cluster.streams.pipeline import StageRow, Way
 
@@ -929,7 +929,7 @@ class WatchSampled(Struct, frozen=True, array_like=True, tag="watch.sample"):
 class ServiceObserved(Struct, frozen=True, array_like=True, tag="service.seen"):
     """An observer of another engine's cluster judged its service anew, or polls it at another pace."""
 
-    troubles: tuple[Trouble, ...]
+    troubles: tuple[Finding, ...]
     """All there are now, the worst first."""
     every_us: int
     """How long a poll lately took until the next."""

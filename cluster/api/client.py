@@ -1,6 +1,6 @@
 """Clients over the nodes' TCP ports: `PeerClient` calls one node, `RingClient` the owners of a key.
 
-Many calls are outstanding on one connection and are answered in any order. Trouble is a value, and
+Many calls are outstanding on one connection and are answered in any order. Finding is a value, and
 says whether it is definite: a call that never left is "not written", one whose connection broke
 is "maybe written".
 """

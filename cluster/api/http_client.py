@@ -1,7 +1,7 @@
 """HTTP from this process to nodes: its credentials, and clients of a node's HTTP API.
 
 `HttpApiClient` is for dashboards, tools and tests. `LocalApiClient` is for the lab, which starts nodes while its own
-process has no time to import aiohttp. Trouble is one error with one sentence and the status that came with it (0:
+process has no time to import aiohttp. Finding is one error with one sentence and the status that came with it (0:
 nothing answered). A command that prints and ends has no event loop either and asks by itself (`tui.cli.asking`), with
 the credentials from here; for its sake nothing heavy is imported at the top.
 

@@ -83,9 +83,10 @@ from cluster.facts import (
     WorkloadCounted,
     WritesDiscarded,
 )
+from cluster.findings import Finding
 from cluster.membership.members import Address, Claim, MemberState, NodeId
 from cluster.rooms.behaviour import Token
-from cluster.snapshot import DrainRow, HintCount, OperationRates, Trouble
+from cluster.snapshot import DrainRow, HintCount, OperationRates
 from cluster.streams.pipeline import StageRow
 from tests.tui.story import SECOND, START, table
 
@@ -174,6 +175,6 @@ EVERY: list[Payload] = [
     FlowLost("quiz", "grade", N2, 4),
     KindUnknown("moon.phase"),
     WatchSampled(100, (N1, N2), 2, 99),
-    ServiceObserved((Trouble("writes-refused", "n2 refuses writes", "its disk is full", (N2,)),), 100_000),
+    ServiceObserved((Finding("writes-refused", "n2 refuses writes", "its disk is full", (N2,)),), 100_000),
     FlowStopped("quiz", (StageRow("grade", 1, "relay", 3, 5, 8, 9, 6, 2, 1),), N2),
 ]  # fmt: skip

@@ -97,6 +97,6 @@ async def test_inspector_leaves_a_ring_that_starts_while_it_is_connected(tmp_pat
                 view = fold(view, await source.look())
                 await asyncio.sleep(0.02)
             await node.until("nodes(hidden)", "[]")
-            assert [finding.word for finding in view.troubles] == ["nobody-reports"]
+            assert [finding.code for finding in view.troubles] == ["nobody-reports"]
         finally:
             await source.close()

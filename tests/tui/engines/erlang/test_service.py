@@ -6,8 +6,9 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from cluster.findings import Finding
 from cluster.membership.members import NodeId
-from cluster.snapshot import ProcessRow, Trouble
+from cluster.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid
 from tui.engines.erlang.health import LASTS_US, ErlangServiceJudge
 from tui.engines.erlang.health_mnesia import LOCKED_US
@@ -33,7 +34,7 @@ def lasting(
     registered: frozenset[NodeId] = frozenset(),
     *,
     at_once: bool = False,
-) -> list[Trouble]:
+) -> list[Finding]:
     """What is told when it has been so for long enough."""
     judge = ErlangServiceJudge()
     assert bool(judge.judge(answers, unheard, registered, 1)[0]) == at_once
@@ -45,9 +46,11 @@ def lasting(
 def test_mnesia_that_came_apart_keeps_two_databases_though_all_are_connected_again() -> None:
     sides = {A: (A, B), B: (A, B), C: (C, D), D: (C, D)}
     (trouble,) = lasting({name: node(name, databases=side) for name, side in sides.items()})
-    assert trouble.word == "data-diverges"
-    assert trouble.what == ("Mnesia is split, a@h b@h | c@h d@h, and each side keeps its own data")
-    assert trouble.why == "stop Mnesia on all nodes but those of the side to keep, then start it"
+    assert trouble.code == "data-diverges"
+    assert trouble.impact == (
+        "Mnesia is split, a@h b@h | c@h d@h, and each side keeps its own data"
+    )
+    assert trouble.detail == "stop Mnesia on all nodes but those of the side to keep, then start it"
     assert trouble.nodes == (A, B, C, D)
 
 
@@ -57,7 +60,7 @@ def test_while_they_are_apart_the_same_is_to_be_done_after_they_are_connected() 
     answers = {name: node(name, apart=apart[name], databases=sides[name]) for name in ALL}
     (trouble,) = lasting(answers)
     assert (
-        trouble.why
+        trouble.detail
         == "when they are connected stop Mnesia on all nodes but those of the side to keep, then start it"
     )
 
@@ -65,8 +68,8 @@ def test_while_they_are_apart_the_same_is_to_be_done_after_they_are_connected() 
 def test_one_missing_link_is_named_with_those_who_see_both() -> None:
     answers = {A: node(A, apart=(C,)), B: node(B), C: node(C, apart=(A,)), D: node(D)}
     (trouble,) = lasting(answers)
-    assert trouble.word == "links-missing"
-    assert trouble.what == "a@h and c@h are not connected; b@h and d@h see both"
+    assert trouble.code == "links-missing"
+    assert trouble.impact == "a@h and c@h are not connected; b@h and d@h see both"
 
 
 def test_a_clean_split_is_no_missing_link() -> None:
@@ -78,20 +81,20 @@ def test_a_node_whose_copies_mnesia_counts_on_is_named_though_nobody_saw_it() ->
     here = (A, B, C)
     answers = {name: node(name, apart=(D,), databases=here) for name in here}
     (trouble,) = lasting(answers)
-    assert (trouble.word, trouble.nodes) == ("copies-missing", (D,))
-    assert trouble.what == "Mnesia does not run on d@h"
+    assert (trouble.code, trouble.nodes) == ("copies-missing", (D,))
+    assert trouble.impact == "Mnesia does not run on d@h"
 
 
 def test_of_dead_nodes_with_copies_it_is_said_first_that_they_are_dead() -> None:
     answers = {name: node(name, apart=(D,), databases=(A, B, C)) for name in (A, B, C)}
     (trouble,) = lasting(answers, Unheard(missed=frozenset((D,))))
-    assert trouble.what == "d@h is dead; a@h, b@h and c@h still answer"
-    assert trouble.why == "start it; Mnesia counts on its copies"
+    assert trouble.impact == "d@h is dead; a@h, b@h and c@h still answer"
+    assert trouble.detail == "start it; Mnesia counts on its copies"
     (trouble,) = lasting(
         {A: answers[A]._replace(databases=frozenset((A, B)))}, Unheard(missed=ALL - {A, B})
     )
-    assert trouble.what == "c@h and d@h are dead; a@h still answers"
-    assert (trouble.word, trouble.start) == ("copies-missing", (C, D))
+    assert trouble.impact == "c@h and d@h are dead; a@h still answers"
+    assert (trouble.code, trouble.must_start) == ("copies-missing", (C, D))
 
 
 def test_of_a_paused_node_with_copies_it_is_said_first_that_it_is_silent() -> None:
@@ -99,8 +102,8 @@ def test_of_a_paused_node_with_copies_it_is_said_first_that_it_is_silent() -> No
     paused = frozenset((D,))
     for unheard in (Unheard(stuck=paused), Unheard(stuck=paused, missed=paused)):
         (trouble,) = lasting(answers, unheard)
-        assert trouble.what == "d@h is paused or stuck; a@h, b@h and c@h still answer"
-        assert trouble.why == "end it and start again; kill -CONT would split Mnesia"
+        assert trouble.impact == "d@h is paused or stuck; a@h, b@h and c@h still answer"
+        assert trouble.detail == "end it and start again; kill -CONT would split Mnesia"
 
 
 def test_what_is_over_at_once_is_not_told() -> None:
@@ -116,14 +119,14 @@ def test_what_is_over_at_once_is_not_told() -> None:
 def test_a_peer_with_another_cookie_is_said_to_have_one() -> None:
     here = {name: node(name, apart=(D,)) for name in (A, B, C)}
     (trouble,) = lasting(here, Unheard(other_cookie=frozenset((D,))), registered=ALL)
-    assert trouble.what == "d@h has another cookie than a@h, b@h and c@h"
+    assert trouble.impact == "d@h has another cookie than a@h, b@h and c@h"
     assert trouble.alarm
 
 
 def test_a_name_that_only_epmd_knows_is_mentioned_and_no_alarm() -> None:
     here = {name: node(name, apart=(D,)) for name in (A, B, C)}
     (trouble,) = lasting(here, registered=ALL, at_once=True)
-    assert trouble.what == "d@h is up too, and nobody here is connected with it"
+    assert trouble.impact == "d@h is up too, and nobody here is connected with it"
     assert not trouble.alarm
 
 
@@ -141,26 +144,26 @@ def with_processes(**found: tuple[ProcessRow, ...]) -> dict[NodeId, BeamAnswers]
 def test_a_mailbox_that_does_not_empty_is_named_with_where_its_process_is() -> None:
     hung = replace(SERVER, takes_none=True, taken=0.0)
     (trouble,) = lasting(with_processes(b=(hung,)), at_once=True)
-    assert trouble.what == "Calls hang at `Quiz.Router` on b@h"
-    assert trouble.why == (
+    assert trouble.impact == "Calls hang at `Quiz.Router` on b@h"
+    assert trouble.detail == (
         "200,000 messages wait and it took none in 3 s; it is in Quiz.Router.slow/1"
     )
     (trouble,) = lasting(with_processes(b=(replace(SERVER, longer=True),)), at_once=True)
-    assert trouble.what.startswith("Calls wait longer and longer at")
-    assert trouble.why.startswith("200,000 messages wait and more come than it takes")
+    assert trouble.impact.startswith("Calls wait longer and longer at")
+    assert trouble.detail.startswith("200,000 messages wait and more come than it takes")
     few = replace(hung, name="db", process="<0.8.0>", queue=60)
     (trouble,) = lasting(with_processes(b=(SERVER, few)), at_once=True)
-    assert trouble.what == "Calls hang at `db` on b@h", "though another has more messages"
+    assert trouble.impact == "Calls hang at `db` on b@h", "though another has more messages"
     assert lasting(with_processes(b=(replace(SERVER, grows=False),))) == [], "it gets shorter"
 
 
 def test_a_server_that_is_only_slow_is_told_with_how_long_its_callers_wait() -> None:
     slow = replace(SERVER, queue=30_000, taken=10.0, grows=False)
     (trouble,) = lasting(with_processes(b=(slow,)), at_once=True)
-    assert trouble.what == "Calls wait 50 min at `Quiz.Router` on b@h"
-    assert trouble.why.startswith("30,000 messages wait and it takes 10 a second; it is in")
+    assert trouble.impact == "Calls wait 50 min at `Quiz.Router` on b@h"
+    assert trouble.detail.startswith("30,000 messages wait and it takes 10 a second; it is in")
     (trouble,) = lasting(with_processes(b=(replace(slow, queue=60, taken=0.5),)), at_once=True)
-    assert trouble.why.startswith("60 messages wait and it takes 30 a minute")
+    assert trouble.detail.startswith("60 messages wait and it takes 30 a minute")
     passes = replace(slow, queue=200)
     assert lasting(with_processes(b=(passes,))) == [], "it is over in 20 s"
     worker = replace(slow, begun="quiz:work/1")
@@ -183,9 +186,9 @@ def test_who_takes_connections_and_does_not_answer_is_an_alarm_while_the_others_
     stuck = Unheard(stuck=frozenset((D,)))
     here = {name: node(name) for name in (A, B, C)}
     (trouble,) = lasting(here, stuck)
-    assert (trouble.word, trouble.alarm, trouble.nodes) == ("member-away", True, (D,))
-    assert trouble.what == "Calls to d@h hang"
-    assert trouble.why == "it is paused or stuck; the others notice within 75 s"
+    assert (trouble.code, trouble.alarm, trouble.nodes) == ("member-away", True, (D,))
+    assert trouble.impact == "Calls to d@h hang"
+    assert trouble.detail == "it is paused or stuck; the others notice within 75 s"
     dropped = {name: node(name, apart=(D,)) for name in (A, B, C)}
     assert lasting(dropped, stuck) == [], "they hold it dead now, which says it"
 
@@ -193,7 +196,7 @@ def test_who_takes_connections_and_does_not_answer_is_an_alarm_while_the_others_
 def test_who_cannot_be_reached_from_here_is_an_alarm_only_if_it_could_before() -> None:
     here = {name: node(name) for name in (A, B, C)}
     (trouble,) = lasting(here, Unheard(lost={D: "no route to h"}))
-    assert (trouble.word, trouble.why) == ("member-away", "no route to h")
+    assert (trouble.code, trouble.detail) == ("member-away", "no route to h")
     (notice,) = lasting(here, Unheard(unmet=frozenset((D,))), at_once=True)
     assert (notice.word, notice.alarm) == ("out-of-reach", False)
 
@@ -201,19 +204,22 @@ def test_who_cannot_be_reached_from_here_is_an_alarm_only_if_it_could_before() -
 def test_who_was_named_and_is_not_up_is_an_alarm_though_nobody_knows_it() -> None:
     here = {name: node(name, apart=(D,)) for name in (A, B, C)}
     (trouble,) = lasting(here, Unheard(absent={D: ""}))
-    assert (trouble.word, trouble.alarm, trouble.nodes) == ("member-away", True, (D,))
-    assert trouble.what == "d@h is not up"
-    assert trouble.why == "start it, or correct the address"
+    assert (trouble.code, trouble.alarm, trouble.nodes) == ("member-away", True, (D,))
+    assert trouble.impact == "d@h is not up"
+    assert trouble.detail == "start it, or correct the address"
     (trouble,) = lasting(here, Unheard(absent={D: "no port mapper (epmd) answers at h"}))
-    assert (trouble.what, trouble.why) == ("d@h is away", "no port mapper (epmd) answers at h")
+    assert (trouble.impact, trouble.detail) == ("d@h is away", "no port mapper (epmd) answers at h")
 
 
 def test_a_node_that_runs_and_knows_nobody_is_to_be_connected_not_started() -> None:
     here = {name: node(name, apart=(D,)) for name in (A, B, C)}
     here[D] = BeamAnswers(frozenset(), alone_of=frozenset((A, B, C)))
     (trouble,) = lasting(here)
-    assert trouble.what == "d@h runs, but a@h, b@h and c@h are not connected to it"
-    assert (trouble.word, trouble.why) == ("links-missing", "net_kernel:connect_node('d@h') at a@h")
+    assert trouble.impact == "d@h runs, but a@h, b@h and c@h are not connected to it"
+    assert (trouble.code, trouble.detail) == (
+        "links-missing",
+        "net_kernel:connect_node('d@h') at a@h",
+    )
 
 
 def test_tables_that_are_loaded_nowhere_are_refused_until_the_last_who_had_them_is_back() -> None:
@@ -221,14 +227,14 @@ def test_tables_that_are_loaded_nowhere_are_refused_until_the_last_who_had_them_
     quiz = frozenset(("quiz",))
     answers = {name: node(name, apart=(D,), databases=here)._replace(refused=quiz) for name in here}
     (trouble,) = lasting(answers, Unheard(missed=frozenset((D,))))
-    assert (trouble.word, trouble.start) == ("queries-refused", (D,))
-    assert trouble.what == "Reads and writes of quiz are refused"
-    assert trouble.why == "d@h has its newest copy; start it"
+    assert (trouble.code, trouble.must_start) == ("queries-refused", (D,))
+    assert trouble.impact == "Reads and writes of quiz are refused"
+    assert trouble.detail == "d@h has its newest copy; start it"
     whole = {name: node(name, databases=(*ALL,)) for name in ALL}
     whole[A] = whole[A]._replace(refused=quiz)
     (trouble,) = lasting(whole)
-    assert trouble.what == "Reads and writes of quiz are refused at a@h"
-    assert trouble.why == "Mnesia is loading it"
+    assert trouble.impact == "Reads and writes of quiz are refused at a@h"
+    assert trouble.detail == "Mnesia is loading it"
 
 
 def test_who_has_the_newest_copy_and_is_paused_is_to_be_ended_first() -> None:
@@ -236,8 +242,10 @@ def test_who_has_the_newest_copy_and_is_paused_is_to_be_ended_first() -> None:
     said = BeamAnswers(frozenset(here), databases=frozenset(here), schema=schema)
     answers = {name: said._replace(refused=frozenset(("quiz",))) for name in here}
     (trouble,) = lasting(answers, Unheard(stuck=frozenset((C,)), missed=frozenset((C,))))
-    assert trouble.what == "Reads and writes of quiz are refused"
-    assert trouble.why == "end c@h and start it again, as it hangs; kill -CONT would split Mnesia"
+    assert trouble.impact == "Reads and writes of quiz are refused"
+    assert (
+        trouble.detail == "end c@h and start it again, as it hangs; kill -CONT would split Mnesia"
+    )
 
 
 def test_where_only_mnesia_does_not_run_it_is_started_there_and_not_the_node() -> None:
@@ -246,9 +254,9 @@ def test_where_only_mnesia_does_not_run_it_is_started_there_and_not_the_node() -
     answers = {name: node(name, databases=here)._replace(refused=quiz) for name in here}
     answers[C] = node(C)
     (trouble,) = lasting({n: said._replace(schema=ALL - {D}) for n, said in answers.items()})
-    assert trouble.why == "start Mnesia on c@h (mnesia:start()), which has its newest copy"
+    assert trouble.detail == "start Mnesia on c@h (mnesia:start()), which has its newest copy"
     (trouble,) = lasting(answers, Unheard(missed=frozenset((D,))))
-    assert trouble.why == "start d@h, start Mnesia on c@h"
+    assert trouble.detail == "start d@h, start Mnesia on c@h"
 
 
 QUIZ = frozenset(("quiz",))
@@ -265,8 +273,8 @@ def test_an_application_that_gave_up_on_one_node_is_named_with_those_that_still_
     assert lasting(running()) == []
     for fate in (NodeApplications(gave_up=QUIZ), NodeApplications(left_code=QUIZ)):
         (trouble,) = lasting(running(b=fate))
-        assert (trouble.word, trouble.nodes) == ("application-stopped", (B,))
-        assert trouble.what == "`quiz` has stopped on b@h; a@h, c@h and d@h still run it"
+        assert (trouble.code, trouble.nodes) == ("application-stopped", (B,))
+        assert trouble.impact == "`quiz` has stopped on b@h; a@h, c@h and d@h still run it"
 
 
 def test_an_application_that_runs_nowhere_any_more_is_an_alarm_if_it_is_known_to_have_run() -> None:
@@ -274,16 +282,16 @@ def test_an_application_that_runs_nowhere_any_more_is_an_alarm_if_it_is_known_to
     (trouble,) = lasting(
         running(a=gone, b=NodeApplications(stopped=("quiz",)), c=nothing, d=nothing)
     )
-    assert trouble.what == "No node runs `quiz` any more"
-    assert trouble.why == "it has stopped on a@h and b@h; application:start(quiz) there"
+    assert trouble.impact == "No node runs `quiz` any more"
+    assert trouble.detail == "it has stopped on a@h and b@h; application:start(quiz) there"
     library = NodeApplications(left_code=QUIZ)
     assert lasting(running(a=library, b=library, c=library, d=library)) == []
 
 
 def test_an_application_that_hangs_in_its_start_is_told_once_its_node_had_time_for_it() -> None:
     (trouble,) = lasting(running(b=NodeApplications(starting=QUIZ)))
-    assert (trouble.word, trouble.nodes) == ("application-stopped", (B,))
-    assert trouble.what == "`quiz` is still starting on b@h"
+    assert (trouble.code, trouble.nodes) == ("application-stopped", (B,))
+    assert trouble.impact == "`quiz` is still starting on b@h"
     young = running(b=NodeApplications(starting=QUIZ))
     young[B] = young[B]._replace(began_at=LASTS_US)
     assert lasting(young) == []
@@ -294,8 +302,8 @@ def test_a_named_node_that_came_back_without_what_all_others_run_is_told() -> No
     assert lasting(answers) == [], "it may be a shell"
     answers[B] = answers[B]._replace(named=True)
     (trouble,) = lasting(answers)
-    assert trouble.what == "`quiz` does not run on b@h"
-    assert trouble.why == "a@h, c@h and d@h run it; application:ensure_all_started(quiz) there"
+    assert trouble.impact == "`quiz` does not run on b@h"
+    assert trouble.detail == "a@h, c@h and d@h run it; application:ensure_all_started(quiz) there"
     answers[B] = answers[B]._replace(applications=NodeApplications(runs=frozenset(("web",))))
     assert lasting(answers) == [], "it has another task"
 
@@ -303,8 +311,8 @@ def test_a_named_node_that_came_back_without_what_all_others_run_is_told() -> No
 def test_a_node_that_takes_no_new_connections_is_an_alarm() -> None:
     here = {name: node(name) for name in (A, B, C)}
     (trouble,) = lasting(here, Unheard(full=frozenset((D,))))
-    assert (trouble.word, trouble.alarm, trouble.nodes) == ("member-away", True, (D,))
-    assert trouble.what == "d@h accepts no new connections"
+    assert (trouble.code, trouble.alarm, trouble.nodes) == ("member-away", True, (D,))
+    assert trouble.impact == "d@h accepts no new connections"
 
 
 def test_a_distributed_application_runs_on_one_node_of_several() -> None:
@@ -315,13 +323,13 @@ def test_a_distributed_application_runs_on_one_node_of_several() -> None:
 def test_mnesia_that_runs_on_no_node_refuses_all_if_its_schema_is_on_a_disk() -> None:
     kept, nothing = NodeApplications(schema_kept=True), NodeApplications()
     (trouble,) = lasting(running(a=kept, b=kept, c=nothing, d=nothing))
-    assert (trouble.word, trouble.nodes) == ("queries-refused", (A, B))
-    assert trouble.what == "Mnesia's reads and writes are refused"
-    assert trouble.why == "it runs on no node; mnesia:start() on a@h and b@h"
+    assert (trouble.code, trouble.nodes) == ("queries-refused", (A, B))
+    assert trouble.impact == "Mnesia's reads and writes are refused"
+    assert trouble.detail == "it runs on no node; mnesia:start() on a@h and b@h"
     lost = NodeApplications(left_code=frozenset(("mnesia",)))
     (trouble,) = lasting(running(a=lost, b=nothing, c=nothing, d=nothing))
-    assert trouble.what == "Mnesia's reads and writes are refused on a@h"
-    assert trouble.why.startswith("it has stopped, and kept nothing on disk")
+    assert trouble.impact == "Mnesia's reads and writes are refused on a@h"
+    assert trouble.detail.startswith("it has stopped, and kept nothing on disk")
     elsewhere = running(b=lost, c=kept, d=nothing)
     elsewhere[A] = elsewhere[A]._replace(databases=frozenset((A,)), schema=frozenset((A,)))
     assert lasting(elsewhere) == [], "they were taken out of its schema"
@@ -382,9 +390,11 @@ def test_of_a_table_that_was_only_in_memory_it_is_told_how_to_save_it_or_that_it
     }
     gone = frozenset((D,))
     (trouble,) = lasting(answers, Unheard(stuck=gone, missed=gone))
-    assert trouble.why == ("d@h hangs with the only copy of sess; kill -CONT it, and do not end it")
+    assert trouble.detail == (
+        "d@h hangs with the only copy of sess; kill -CONT it, and do not end it"
+    )
     (trouble,) = lasting(answers, Unheard(missed=gone))
-    assert trouble.why == "sess was only in memory there; start d@h, and fill it again"
+    assert trouble.detail == "sess was only in memory there; start d@h, and fill it again"
 
 
 def test_tables_that_want_most_of_their_copies_refuse_writes_where_too_few_are_left() -> None:
@@ -392,15 +402,15 @@ def test_tables_that_want_most_of_their_copies_refuse_writes_where_too_few_are_l
     answers = {A: node(A, apart=(B, C), databases=(A, D)), D: node(D, databases=(A, D))}
     answers = {name: said._replace(tables=maj) for name, said in answers.items()}
     (trouble,) = lasting(answers, Unheard(missed=frozenset((B, C))))
-    assert (trouble.word, trouble.start) == ("writes-refused", (B, C))
-    assert trouble.what == "Writes of maj are refused"
-    assert trouble.why == "too few of its copies can be reached; start b@h and c@h"
+    assert (trouble.code, trouble.must_start) == ("writes-refused", (B, C))
+    assert trouble.impact == "Writes of maj are refused"
+    assert trouble.detail == "too few of its copies can be reached; start b@h and c@h"
     enough = {n: node(n, databases=(A, B, D))._replace(tables=maj) for n in (A, B, D)}
     assert [each.word for each in lasting(enough)] == ["copies-missing"]
 
 
 def test_who_holds_a_lock_for_long_is_named_and_not_many_who_follow_each_other() -> None:
-    def look(judge: ErlangServiceJudge, number: int, at: int) -> tuple[Trouble, ...]:
+    def look(judge: ErlangServiceJudge, number: int, at: int) -> tuple[Finding, ...]:
         first = (Atom("tid"), number, Pid(Atom(B), 620, 0, 7))
         other = (Atom("tid"), 30, Pid(Atom(A), 9, 0, 7))
         told = (2, [Atom("score")] * 2, [other, (Atom("tid"), 31, None)], [other, first])
@@ -412,8 +422,8 @@ def test_who_holds_a_lock_for_long_is_named_and_not_many_who_follow_each_other()
     judge = ErlangServiceJudge()
     assert look(judge, 20, 1) == ()
     (trouble,) = look(judge, 20, 1 + LOCKED_US)
-    assert trouble.what == "Transactions on score hang"
-    assert trouble.why == (
+    assert trouble.impact == "Transactions on score hang"
+    assert trouble.detail == (
         "2 wait for a lock that <0.620.0> on b@h holds; see what it does, or end it"
     )
     judge = ErlangServiceJudge()

@@ -1,0 +1,92 @@
+"""A finding: one conclusion about the health of a cluster.
+
+The adapters of external systems and the health checks for masterless nodes both produce findings.
+The verdict, the exit status of `status`, its `--json` reasons and the dashboard's click targets are
+all derived from one list of them.
+
+A finding keeps its meaning apart from its text. Logic reads `code`, `nodes`, `alarm` and the other
+structured fields. The text fields are only ever displayed. A finding carries its own short forms, so
+no code has to cut a sentence to make it fit.
+
+Recordings store findings by position. Add new fields at the end, each with a default.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, Literal
+
+from msgspec import Struct, field
+
+from cluster.membership.members import NodeId
+
+AlarmCode = Literal[
+    "queries-refused", "owners-disagree", "writes-refused", "data-lost", "data-diverges", "move-stuck",
+    "answers-slow", "copies-missing", "no-spare", "space-short", "too-few-owners", "application-stopped",
+    "messages-wait", "no-master", "split",
+    "links-missing", "unconnected", "member-away", "views-differ", "nobody-reports",
+]  # fmt: skip
+"""Codes of findings that need an operator's action. Scripts depend on them."""
+NoticeCode = Literal[
+    "leader-changed", "not-started", "versions-differ", "slots-moving", "not-connected", "was-connected",
+    "out-of-reach", "began-empty",
+]  # fmt: skip
+"""Codes of informational findings that adapters report. Scripts depend on them."""
+if TYPE_CHECKING:
+    FindingCode = AlarmCode | NoticeCode
+else:
+    FindingCode = str  # A recording of a later release can contain other codes, and still opens.
+
+Severity = Literal["critical", "warning", "info"]
+
+
+class Finding(Struct, frozen=True, array_like=True):
+    """One conclusion about a cluster. No text field ends with a period."""
+
+    code: FindingCode = field(name="word")
+    """Stable identifier of the kind of finding."""
+    impact: str = field(name="what")
+    """The effect on clients, such as "Slots 0-5460 have one copy left"."""
+    cause: str = field(name="why", default="")
+    """The reason for the impact. In recordings of release 0.1, it includes the next step."""
+    nodes: tuple[NodeId, ...] = ()
+    """The nodes involved."""
+    since: int = 0
+    """Start time in microseconds since 1970, or 0 if it is unknown."""
+    alarm: bool = True
+    """Whether an operator needs to act. `status` exits with 1 if any finding is an alarm."""
+    must_start: tuple[NodeId, ...] = field(name="start", default=())
+    """Nodes that an operator must start, because no other node can take over from them."""
+    outlook: str = field(name="due", default="")
+    """The next event if no operator acts. Empty if nothing will change."""
+    next_step: str = ""
+    """The action that fixes the problem."""
+    short: str = ""
+    """A short form of `impact` for narrow terminals. Empty if there is none."""
+    link: str = ""
+    """The name of the dashboard screen that explains the finding. Empty to choose by `code`."""
+    clients_served: bool = False
+    """Whether every client request still succeeds, so that the alarm reports only a risk."""
+    short_cause: str = ""
+    """A short form of `cause`. Empty if there is none."""
+    short_step: str = ""
+    """A short form of `next_step`. Empty if there is none."""
+    subcode: str = ""
+    """Identifies the diagnosis among those that share `code`, such as "replica-link-down"."""
+
+    @property
+    def severity(self) -> Severity:
+        """The urgency: critical if clients are affected, warning if they are only at risk."""
+        if not self.alarm:
+            return "info"
+        return "warning" if self.clients_served else "critical"
+
+    @property
+    def detail(self) -> str:
+        """The cause followed by the next step."""
+        return "; ".join(part for part in (self.cause, self.next_step) if part)
+
+
+ANSWERED: Final = "All is answered; "
+"""The first words of an alarm that doesn't affect clients yet."""
+OUT_OF_REACH: Final = "out-of-reach"
+"""The code for members that their peers can reach but the inspector cannot."""
