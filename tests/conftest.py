@@ -58,3 +58,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         call = getattr(item, "callspec", None)
         if call is not None and call.indices.get("seed", 0) >= SEEDS_QUICK:
             item.add_marker(pytest.mark.slow)
+        if item.get_closest_marker("real") is None:
+            # This mark overrides --reruns: a deterministic test that fails once fails the run.
+            item.add_marker(pytest.mark.flaky(reruns=0), append=False)
