@@ -62,9 +62,9 @@ def speaks_tls() -> bool:
     return bool(os.environ.get(TLS))
 
 
-REFUSES: Final = "refuses connections"
-HANGS: Final = "takes connections and does not answer"
-"""The two ways in which a window fails its clients, as verdicts word them."""
+REFUSES: Final = "refuses connections"  # verbatim
+HANGS: Final = "takes connections and does not answer"  # verbatim
+"""The two ways in which a node's HTTP API fails. Facts store these values, so they never change."""
 
 
 def origin(window: str) -> str:

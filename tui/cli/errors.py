@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
-
-if TYPE_CHECKING:
-    pass
-
+from typing import Final, Literal
 
 FINE: Final = 0
 NOT_FINE: Final = 1
@@ -17,26 +13,48 @@ NO_ANSWER: Final = 3
 INTERRUPTED: Final = 130
 
 
-class CommandError(Exception):
-    """One sentence that says what to do next, and the exit code that goes with it."""
+CommandErrorKind = Literal[
+    "usage", "failed", "rejected", "connection-refused", "hangs", "no-node", "no-answer", "tls",
+    "outcome-unknown",
+]  # fmt: skip
+"""The class of a failure.
 
-    def __init__(self, sentence: str, code: int) -> None:
+- usage: the arguments or the settings are invalid.
+- failed: the command was valid but didn't succeed.
+- rejected: a node responded with an error.
+- connection-refused: nothing listens at the address.
+- hangs: the server accepted the connection but didn't respond in time.
+- no-node: the server is not a masterless node.
+- tls: the server's certificate was rejected.
+- outcome-unknown: a change was sent, and no response arrived.
+- no-answer: no node responded, for any other reason.
+"""
+_KIND_OF_STATUS: Final[dict[int, CommandErrorKind]] = {WRONG_CALL: "usage", NO_ANSWER: "no-answer"}
+
+
+class CommandError(Exception):
+    """An error that ends a command. Logic reads `code` and `kind`, and only people read the text."""
+
+    def __init__(self, sentence: str, code: int, kind: CommandErrorKind | None = None) -> None:
+        """`code` is the exit status. By default, `kind` is the general kind for that status."""
         super().__init__(sentence)
         self.code = code
+        self.kind: CommandErrorKind = kind or _KIND_OF_STATUS.get(code, "failed")
 
 
 class NoAnswerError(CommandError):
-    """Nobody answers at an address."""
+    """No node responds at an address."""
 
-    def __init__(self, sentence: str, how: str = "") -> None:
-        """`how`: what became of the connection, where somebody is there: "refuses connections"."""
-        super().__init__(sentence, NO_ANSWER)
+    def __init__(self, sentence: str, how: str = "", kind: CommandErrorKind | None = None) -> None:
+        """`how` is the value that facts store for the failure: `REFUSES`, `HANGS` or empty."""
+        super().__init__(sentence, NO_ANSWER, kind)
         self.how = how
 
 
 class NotANodeError(CommandError):
-    """Something answers at an address that is no node's window."""
+    """The server at an address is not a masterless node."""
 
     def __init__(self, at: str) -> None:
         where = "look for it in what `up` printed"
-        super().__init__(f"something answers at {at} that is no node's window; {where}", NO_ANSWER)
+        sentence = f"something answers at {at} that is no node's window; {where}"
+        super().__init__(sentence, NO_ANSWER, "no-node")
