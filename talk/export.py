@@ -216,7 +216,7 @@ def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, notes: bool = 
 {script}</script>
 </body>
 </html>
-"""
+"""  # verbatim
 
 
 def _slide(report: SlideReport, whole: DeckReport, shots: Sequence[Shot], *, notes: bool) -> str:

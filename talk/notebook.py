@@ -67,7 +67,7 @@ def _program(project: Path) -> str:
     """A list of all modules: what `defmodule` returns can be given to other nodes."""
     files = sorted((project / "lib").rglob("*.ex"))
     program = ",\n\n".join(file.read_text("utf-8").strip() for file in files)
-    return f"modules = [\n{indent(program, '  ')}\n]"
+    return f"modules = [\n{indent(program, '  ')}\n]"  # verbatim
 
 
 def _tried(block: Block) -> Path:

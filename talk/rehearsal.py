@@ -126,8 +126,8 @@ def keep(deck: Deck, timing: TalkTiming) -> Path:
 
 KIND: Final = "talk"
 """Of the marks that a rehearsal makes."""
-RENEWED: Final = "another cluster"
-LEFT: Final = "slide left"
+RENEWED: Final = "another cluster"  # verbatim
+LEFT: Final = "slide left"  # verbatim
 GAP_US: Final = 1_000
 """Between the last moment of one cluster and the first of the next, in the file's time."""
 
@@ -166,7 +166,7 @@ class Rehearsal:
         """Another cluster took the place of the one before."""
         self._later = max(0, self._last + GAP_US - now) if self._last else 0
         self._write(lambda: self._recorder.renew(now, self._later))
-        self._mark(f"{RENEWED}, {self._later} later: {label}", now)
+        self._mark(f"{RENEWED}, {self._later} later: {label}", now)  # verbatim
 
     def folded(self, facts: Sequence[Fact], now: int) -> None:
         self._write(lambda: self._recorder.observe(facts, now))

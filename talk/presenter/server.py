@@ -148,7 +148,7 @@ class NotesSite(Site):
         text = self._stage()
         if not text:
             raise web.HTTPNoContent
-        headers = {
+        headers = {  # verbatim
             "Cache-Control": "no-store",
             "X-Content-Type-Options": "nosniff",
             "Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'",

@@ -35,7 +35,7 @@ from aiohttp.typedefs import Middleware
 from tui.web.options import LOOPBACK, SiteOptions
 
 OWN: Final = "'self'"
-POLICY: Final = (
+POLICY: Final = (  # verbatim
     "default-src 'none'; script-src 'self'; style-src {styles}; font-src 'self'; "
     "img-src 'self' data:; connect-src 'self' ws://{host} wss://{host}; base-uri 'none'; "
     "form-action 'none'; frame-ancestors 'none'"
