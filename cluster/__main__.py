@@ -36,6 +36,8 @@ if TYPE_CHECKING:
     from cluster.sealing import Keyring
 
 NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}\Z")
+PREFIX: Final = "masterless: "  # verbatim
+"""The start of every line on standard error."""
 PARTITIONS_MAX: Final = 4_096
 REPLICAS_MAX: Final = 9
 QUEUE_HELP: Final = "requests that may wait for the one process of `primary`; 0 is no limit"
@@ -181,10 +183,10 @@ def run_node(options: NodeOptions) -> int:
                 LOG.info("did not start: %s", error)
                 raise
     except WrongCallError as error:
-        print(f"masterless: {error}", file=sys.stderr)  # noqa: T201
+        print(f"{PREFIX}{error}", file=sys.stderr)  # noqa: T201
         return 2
     except (BindError, StoreError) as error:
-        print(f"masterless: {error}", file=sys.stderr)  # noqa: T201
+        print(f"{PREFIX}{error}", file=sys.stderr)  # noqa: T201
         return 1
 
 
@@ -481,9 +483,10 @@ def main() -> int:
 
     class Parser(ArgumentParser):
         def error(self, message: str) -> NoReturn:
-            self.exit(2, f"masterless: {message}; see --help.\n")
+            self.exit(2, f"{PREFIX}{message}; see --help.\n")
 
-    parser = Parser(prog="python -m cluster", description="Run one node of a cluster.")
+    command = "python -m cluster"  # verbatim
+    parser = Parser(prog=command, description="Run one node of a cluster.")
     add_arguments(parser)
     try:
         return run_node(options_from(parser.parse_args()))

@@ -202,11 +202,37 @@ class ReadResponse(Struct, frozen=True, array_like=True, gc=False, tag=24):
     """With no siblings: members that nobody could ask, and that may have taken the key together since."""
 
 
+ErrorCode = Literal[
+    "absent", "bad act", "bad address", "bad behaviour", "bad fault", "bad flow", "bad header",
+    "bad keep", "bad key", "bad message", "bad name", "bad number", "bad order", "bad peer",
+    "bad query", "bad request", "bad room name", "bad topic", "bad type", "bad update",
+    "body too long", "changed", "context too long", "crashed", "damaged", "defect",
+    "does not fit", "elsewhere", "empty key", "faults not allowed", "fenced", "flow runs",
+    "given up", "headers too long", "hung up", "key too long", "leaving", "mailbox full",
+    "message too long", "method not allowed", "no answer", "no conditions", "no home",
+    "no master", "no quorum", "no rooms", "no such count", "no such flow", "no such member",
+    "no such path", "no such room", "no such topic", "no such transfer", "no token", "nonsense",
+    "not allowed", "not forgotten", "not known", "not started", "not stored", "not understood",
+    "nothing to drain", "overload", "quorum fixed", "quorum not reached", "quorum too large",
+    "reserved key", "reserved topic", "reserved type", "room full", "stopped", "too many flows",
+    "too many hints", "too many listeners", "too many observers", "too many rooms",
+    "too many siblings", "too many subscribers", "too many topics", "too slow", "unknown",
+    "unknown behaviour", "unknown parameter", "unreachable", "upgrade required", "value too long",
+    "version not supported", "wrong host", "wrong origin",
+]  # fmt: skip
+"""The values of `Refusal.error` and of the `error` key in an HTTP error body.
+
+Clients and scripts depend on these codes, so they are never reworded. A node of a later release can
+send other codes, which is why the field itself is a plain string.
+"""
+
+
 class Refusal(Struct, frozen=True, array_like=True, tag=25):
     """The request was not done. `status` is the HTTP status that says so."""
 
     status: int
     error: str
+    """A stable code; see `ErrorCode`."""
     detail: str
 
 

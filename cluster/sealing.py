@@ -93,7 +93,7 @@ class Keyring:
     def _read(self) -> tuple[Secret, ...]:
         lines, path = self._file.lines(), self._file.path
         found = [line for line in lines if line != CLEAR]
-        way = f"openssl rand -base64 32 > {path}"
+        way = f"openssl rand -base64 32 > {path}"  # verbatim
         if not found:
             raise SecretError(f"{path} holds no secret; make one with: {way}")
         if min(map(len, found)) < SECRET_CHARACTERS_MIN:

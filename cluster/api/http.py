@@ -1,7 +1,8 @@
 """HTTP as values: requests read whole, answers written whole, and the table of routes.
 
 A route is one path with its methods, in the `ROUTES` of a `routes_*.py`; the server reads nothing
-else. Whatever goes wrong has one JSON shape: `{"error", "detail"}`.
+else. Whatever goes wrong has one JSON shape: `{"error", "detail"}`. `error` is a stable code
+(`cluster.messages.ErrorCode`), and `detail` is a message for people.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from cluster.messages import BroadcastItem, Refusal
 JSON: Final = "application/json"
 RAW: Final = "application/octet-stream"
 JSON_LINES: Final = "application/x-ndjson"
-INERT: Final = {
+INERT: Final = {  # verbatim
     "X-Content-Type-Options": "nosniff",
     "Content-Security-Policy": "sandbox; default-src 'none'",
 }
@@ -109,7 +110,8 @@ class Upgrade(Exception):  # noqa: N818 - not an error: how a handler hands its 
 def unescaped(text: str, what: str) -> bytes:
     """A part of a path without its percent signs. `what` it is, for the refusal."""
     if _BAD_ESCAPE.search(text):
-        raise HttpError(400, f"bad {what}", "a % is followed by two hexadecimal digits")
+        code = f"bad {what}"  # verbatim
+        raise HttpError(400, code, "a % is followed by two hexadecimal digits")
     return unquote_to_bytes(text)
 
 
@@ -131,7 +133,8 @@ def choice(given: dict[str, str], name: str, words: tuple[_Word, ...], default: 
     for word in words:
         if word == text:
             return word
-    raise HttpError(400, f"bad {name}", f"{name} is one of {', '.join(words)}")
+    code = f"bad {name}"  # verbatim
+    raise HttpError(400, code, f"{name} is one of {', '.join(words)}")
 
 
 Direction = Literal["both", "in", "out"]

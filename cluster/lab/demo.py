@@ -388,4 +388,5 @@ class UpCommand:
 def _line(ready: Ready, *, json: bool) -> str:
     if json:
         return msgspec.json.encode(ready).decode()
-    return f"{ready.name}  window http://{ready.window}  gossip {ready.gossip}  pid {ready.pid}"
+    addresses = f"window http://{ready.window}  gossip {ready.gossip}"  # verbatim
+    return f"{ready.name}  {addresses}  pid {ready.pid}"  # verbatim

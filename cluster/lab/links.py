@@ -161,7 +161,8 @@ class LabLinks:
             alone = self._cuts.isolation_of(name)
             acts = [alone] if alone is not None else []
         if not acts:
-            bad = ["lose nothing"] * bool(self._lost) + [f"slow {n} nothing" for n in self._late]
+            bad = ["lose nothing"] * bool(self._lost)  # verbatim
+            bad += [f"slow {n} nothing" for n in self._late]  # verbatim
             also = f" Other faults end with: {', '.join(bad)}." if bad else ""
             raise LabError(f"No link is cut.{also}" if name is None else f"{name} is not cut off.")
         said = await self._mend(acts)

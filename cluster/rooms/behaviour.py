@@ -122,7 +122,7 @@ def highest_token(versions: Versions) -> Token:
 
 def fence_text(above: Token, where: str) -> str:
     """The detail of a refused write, which `fence_number` reads."""
-    return f"{FENCED} by token {above.number} of {above.node or 'nobody'}, known to {where}"
+    return f"{FENCED} by token {above.number} of {above.node or 'nobody'}, known to {where}"  # verbatim
 
 
 def fence_number(text: str) -> int:

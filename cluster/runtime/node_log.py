@@ -118,7 +118,7 @@ def node_log(name: str, file: LineFile | None) -> Generator[None]:
     """Print what `LOG` is warned of, and write all that it is told to the file."""
     printed = logging.StreamHandler(sys.stderr)
     printed.setLevel(logging.WARNING)
-    printed.setFormatter(logging.Formatter(f"masterless: {name}: %(message)s"))
+    printed.setFormatter(logging.Formatter(f"masterless: {name}: %(message)s"))  # verbatim
     level, propagate = LOG.level, LOG.propagate
     LOG.setLevel(logging.INFO if file is not None else logging.WARNING)
     LOG.propagate = False
