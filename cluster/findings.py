@@ -72,6 +72,8 @@ class Finding(Struct, frozen=True, array_like=True):
     """A short form of `next_step`. Empty if there is none."""
     subcode: str = ""
     """Identifies the diagnosis among those that share `code`, such as "replica-link-down"."""
+    ongoing: bool = False
+    """Whether `impact` is a lasting state whose age reads "for 12 s" instead of "(12 s)"."""
 
     @property
     def severity(self) -> Severity:

@@ -1,0 +1,75 @@
+"""Renders one finding as text: in full, or in the longest form that fits a width."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from typing import Final
+
+from cluster.findings import ANSWERED, Finding
+from tui.status.legacy_findings import is_legacy, legacy_details, upgrade
+from tui.view.format import NAME, short_names
+
+ANSWERED_BRIEF: Final = "All answered; "
+"""The short form of `ANSWERED`."""
+
+
+def mid_sentence(text: str, names: Container[str]) -> str:
+    """Return `text` with a lowercase first letter, unless it starts with one of the node names."""
+    return text if text.partition(" ")[0] in names else text[:1].lower() + text[1:]
+
+
+def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:
+    """Return the impact with its age, preceded by a note if all clients are still served."""
+    finding = upgrade(finding)
+    text = (brief and finding.short) or finding.impact
+    if finding.clients_served:
+        text = f"{ANSWERED_BRIEF if brief else ANSWERED}{mid_sentence(text, finding.nodes)}"
+    if not age:
+        return text
+    if text.endswith(")"):
+        return f"{text[:-1]}, {age})"
+    return f"{text} for {age}" if finding.ongoing else f"{text} ({age})"
+
+
+def describe(finding: Finding, age: str = "") -> str:
+    """Return the impact, the cause and the next step, without a final period."""
+    return _with_detail(headline(finding, age), finding.detail)
+
+
+def describe_within(
+    finding: Finding, width: int, nodes: Container[str], age: str = "", *, brief: bool = False
+) -> str:
+    """Return the longest description that fits `width` columns, or else the bare impact.
+
+    The age is dropped first, then the names in `nodes` are abbreviated, and only then is the detail shortened.
+    """
+    names = [name for name in dict.fromkeys(NAME.findall(describe(finding))) if name in nodes]
+    abbreviations = [cut for room in (64, 24, 16, 10, 6) if (cut := short_names(names, room))]
+    heads = [headline(finding, each, brief=brief) for each in dict.fromkeys((age, ""))]
+    for detail in _details(finding):
+        for cut in abbreviations or [{}]:
+            for head in heads if abbreviations else heads[-1:]:
+                text = _with_detail(head, detail)
+                text = NAME.sub(lambda word, cut=cut: cut.get(word[0], word[0]), text)
+                if len(text) <= width:
+                    return text
+    return heads[-1]
+
+
+def _with_detail(head: str, detail: str) -> str:
+    return f"{head}: {detail}" if detail else head
+
+
+def _details(finding: Finding) -> Iterator[str]:
+    """Yield the forms of the detail, from the most to the least informative."""
+    if is_legacy(finding):
+        yield from legacy_details(finding)
+        return
+    yield finding.detail
+    if finding.must_start:
+        cause = finding.short_cause or finding.cause
+        for step in filter(None, (finding.next_step, finding.short_step)):
+            yield f"{cause}; {step}" if cause else step
+            yield step
+    yield from filter(None, (finding.cause, finding.short_cause))
+    yield ""

@@ -1,0 +1,56 @@
+"""Reads findings from recordings of release 0.1, which packed their structure into two strings.
+
+This is the only module that parses the text of a finding. The phrases here are those of the old
+recordings, and don't follow changes to current messages.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.findings import Finding
+
+_ANSWERED: Final = "All is answered; "  # verbatim
+_ONGOING: Final = re.compile(r"\bholds? ")  # verbatim
+_STEP_ENDS: Final = (" at ", ", else ")  # verbatim
+_CAUSE_END: Final = " from "  # verbatim
+_FIRST_CLAUSE: Final = re.compile(r"^(?:[\w.@-]+, )*[^,]*")
+"""Matches a cause up to its first comma, except for commas in a list of names."""
+
+
+def is_legacy(finding: Finding) -> bool:
+    """Return whether the finding has none of the fields that release 0.2 added."""
+    return not (finding.subcode or finding.next_step or finding.short_cause or finding.short_step)
+
+
+def upgrade(finding: Finding) -> Finding:
+    """Return the finding with the flags that release 0.1 expressed in its impact."""
+    if not is_legacy(finding):
+        return finding
+    impact = finding.impact.removeprefix(_ANSWERED)
+    return replace(
+        finding,
+        impact=impact,
+        clients_served=finding.clients_served or impact != finding.impact,
+        ongoing=finding.ongoing or _ONGOING.search(impact) is not None,
+    )
+
+
+def legacy_details(finding: Finding) -> tuple[str, ...]:
+    """Return ever shorter forms of a cause that includes the next step."""
+    cause, _, advice = finding.cause.partition("; ")
+    first = _FIRST_CLAUSE.findall(cause)[0]
+    step = advice.partition("; ")[0]
+    steps = dict.fromkeys((advice, step, *(step.partition(end)[0] for end in _STEP_ENDS)))
+    with_step = [text for each in steps for text in (f"{first}; {each}", each)]
+    return (
+        finding.cause,
+        *(with_step if finding.must_start else ()),
+        cause,
+        first,
+        first.partition(_CAUSE_END)[0],
+        "",
+    )
