@@ -25,6 +25,8 @@ RINGS_PER_REQUEST: Final = 128
 class JoinedRingError(ErlangError):
     """A hash ring has the inspector as a member, so the connection harms the application."""
 
+    default_kind = "would-harm"
+
 
 class RingGuard:
     """Checks the libring rings of one node for the inspector's name."""

@@ -20,9 +20,11 @@ from hashlib import md5
 from hmac import compare_digest
 from pathlib import Path
 from struct import pack, unpack_from
-from typing import Final
+from typing import ClassVar, Final
 
 from msgspec import Struct
+
+from tui.engines.errors import PollError, PollErrorKind
 
 # --- the port mapper (epmd) of a host: at which port does this node listen? ----------------------
 
@@ -39,12 +41,19 @@ NODE: Final = re.compile(r"[A-Za-z0-9_.+~-]{1,120}@[A-Za-z0-9_.:\[\]-]{1,120}\Z"
 """A node's name. What is listed and is none is not spoken of, and nobody is called by it."""
 
 
-class ErlangError(Exception):
-    """The reason a node cannot be read, in one sentence."""
+class ErlangError(PollError):
+    """A failure to read an Erlang node. Without a `kind`, it has the default kind of its class."""
+
+    default_kind: ClassVar[PollErrorKind] = "other"
+
+    def __init__(self, detail: str = "", kind: PollErrorKind | None = None) -> None:
+        super().__init__(kind or self.default_kind, detail)
 
 
 class EndedError(ErlangError):
     """The node's host is up, and the node is not."""
+
+    default_kind = "unreachable"
 
 
 class LastingError(ErlangError):
@@ -54,13 +63,25 @@ class LastingError(ErlangError):
 class CookieError(LastingError):
     """The node knows another cookie than we do."""
 
+    default_kind = "auth"
+
 
 class StuckError(ErlangError):
     """The node took a connection or a question, and no answer came in time."""
 
+    default_kind = "timeout"
+
+
+class NoResponseError(ErlangError):
+    """The node didn't respond, and the cause is either the node or the network."""
+
+    default_kind = "unreachable"
+
 
 class FullError(ErlangError):
     """The node took the connection and ended it at once: it could begin no process for it."""
+
+    default_kind = "closed"
 
 
 def epmd_port(text: str) -> int:
@@ -86,25 +107,21 @@ def port_in_answer(raw: bytes, node: str) -> int:
     name, _, host = node.partition("@")
     if len(raw) < 2 or raw[0] != HERE_IT_IS:
         raise ErlangError(
-            f"what listens at {host} is no port mapper (epmd), so {node} is not found"
-        )
+            f"what listens at {host} is no port mapper (epmd), so {node} is not found", "wrong-protocol")
     if raw[1]:
         raise EndedError(f"{node} is not up: the port mapper (epmd) of {host} knows no {name}")
     if len(raw) < 10:
         raise ErlangError(
-            f"the port mapper (epmd) of {host} hung up before it said where {node} is"
-        )
+            f"the port mapper (epmd) of {host} hung up before it said where {node} is", "closed")
     port, highest, lowest = *unpack_from(">H", raw, 2), *unpack_from(">HH", raw, 6)
     if highest < SPEAKS:
         raise ErlangError(
             f"{node} speaks version {highest} of Erlang's distribution, and only {SPEAKS} is read "
-            "here (OTP 23 and later)"
-        )
+            "here (OTP 23 and later)", "wrong-protocol")
     if lowest > SPEAKS:
         raise ErlangError(
             f"{node} speaks version {lowest} of Erlang's distribution or later, and only {SPEAKS} "
-            "is read here"
-        )
+            "is read here", "wrong-protocol")
     return int(port)
 
 
@@ -151,9 +168,13 @@ async def port_of(node: str, epmd: int) -> int:
         ended = isinstance(error, ConnectionRefusedError)
         step = ": start epmd; nodes that run register again" if ended else ""
         raise ErlangError(
-            f"no port mapper (epmd) answers at {host}:{epmd} ({why}), so {node} is not found{step}"
-        ) from None
+            f"no port mapper (epmd) answers at {host}:{epmd} ({why}), so {node} is not found{step}", connect_failure_kind(error)) from None
     return port_in_answer(raw, node)
+
+
+def connect_failure_kind(error: OSError | UnicodeError) -> PollErrorKind:
+    """Classify the error of an attempt to connect."""
+    return "refused" if isinstance(error, ConnectionRefusedError) else "unreachable"
 
 
 def epmd_silent(node: str, epmd: int) -> str:
@@ -279,11 +300,10 @@ def welcomed(raw: bytes, node: str) -> bool:
         return False
     if status == "not_allowed":
         raise ErlangError(
-            f"{node} lets only nodes in that it was told of (net_kernel:allow), and not this program"
-        )
+            f"{node} lets only nodes in that it was told of (net_kernel:allow), and not this program", "auth")
     if status == "nok":
-        raise ErlangError(f"{node} would not speak now; it is asked again")
-    raise ErlangError(f"what listens for {node} does not speak as an Erlang node does")
+        raise ErlangError(f"{node} would not speak now; it is asked again", "not-ready")
+    raise ErlangError(f"what listens for {node} does not speak as an Erlang node does", "wrong-protocol")
 
 
 def challenged(raw: bytes, node: str) -> Challenge:
@@ -291,12 +311,11 @@ def challenged(raw: bytes, node: str) -> Challenge:
     if raw[:1] != b"N" or len(raw) < NAME_AT:
         raise ErlangError(
             f"{node} speaks a version of Erlang's distribution that is not read here (OTP 23 and "
-            "later are)"
-        )
+            "later are)", "wrong-protocol")
     flags, challenge, creation, length = unpack_from(">QIIH", raw, 1)
     name = raw[NAME_AT : NAME_AT + length].decode(errors="replace")
     if not flags & HANDSHAKE_23:
-        raise ErlangError(f"{node} is older than OTP 23, which is the oldest that is read here")
+        raise ErlangError(f"{node} is older than OTP 23, which is the oldest that is read here", "wrong-protocol")
     if name != node:
         raise ErlangError(f"the node at {node} calls itself {name}: write erlang://{name}")
     return Challenge(flags, challenge, creation, name)
@@ -315,4 +334,4 @@ def reply(cookie: str, challenge: int, ours: int) -> bytes:
 def proved(raw: bytes, cookie: str, ours: int, node: str) -> None:
     """Raises ErlangError unless the other knows the cookie too."""
     if raw[:1] != b"a" or not compare_digest(raw[1 : 1 + DIGEST], proof(cookie, ours)):
-        raise ErlangError(f"{node} could not prove that it knows the cookie, so it is not believed")
+        raise ErlangError(f"{node} could not prove that it knows the cookie, so it is not believed", "auth")
