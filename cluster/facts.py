@@ -242,11 +242,22 @@ class MessageDropped(Struct, frozen=True, array_like=True, tag="msg.drop"):
     peer: str
     """A node's name where known, else an address."""
     detail: str
+    code: str = ""
+    """A stable code that refines `reason`, such as a `cluster.wire.SealErrorCode`. It may be empty."""
 
     @property
     def other_secret(self) -> bool:
         """Whether the sender knows another secret than this node, or one of them has none; not of damage."""
-        return self.reason == "secret" and not self.detail.startswith("sent ")
+        if self.reason != "secret":
+            return False
+        if not self.code:
+            return not _is_legacy_damage_report(self.detail)
+        return self.code not in ("damaged", "replayed")
+
+
+def _is_legacy_damage_report(detail: str) -> bool:
+    """Classify the text of a node or recording whose release predates `MessageDropped.code`."""
+    return detail.startswith("sent ")
 
 
 # --- who is alive --------------------------------------------------------------------------------
@@ -429,6 +440,19 @@ class DrainEnded(Struct, frozen=True, array_like=True, tag="drain.end"):
 # --- keys ----------------------------------------------------------------------------------------
 
 Outcome = Literal["ok", "absent", "not written", "maybe written", "failed"]
+RefusalCode = Literal[
+    "bad flow", "changed", "context too long", "crashed", "damaged", "does not fit", "elsewhere",
+    "empty key", "fenced", "flow runs", "given up", "key too long", "leaving", "mailbox full",
+    "message too long", "no answer", "no home", "no master", "no quorum", "no rooms",
+    "no such count", "no such flow", "no such member", "no such room", "no such topic",
+    "no such transfer", "nonsense", "not forgotten", "not known", "not started", "not stored",
+    "not the master", "not understood", "nothing to drain", "overload", "quorum fixed",
+    "quorum too large", "reserved key", "reserved type", "room full", "stopped", "too many flows",
+    "too many hints", "too many listeners", "too many rooms", "too many siblings",
+    "too many subscribers", "too many topics", "unknown", "unknown behaviour", "unreachable",
+    "value too long",
+]  # fmt: skip
+"""Stable values of `cluster.messages.Refusal.error`, which is a `str` so that newer nodes can add codes."""
 ClientOperationKind = Literal["put", "get", "delete", "update"]
 
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import lru_cache
 from operator import attrgetter
 from struct import Struct as Layout
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -32,8 +32,15 @@ class MalformedMessageError(ValueError):
     """The bytes are no message. The text says why, for people."""
 
 
+SealErrorCode = Literal["", "unencrypted", "other-secret", "no-secret", "damaged", "replayed"]
+
+
 class SealError(MalformedMessageError):
     """It does not come from who shares this node's secret, or came before (`cluster.sealing`)."""
+
+    def __init__(self, message: str = "", code: SealErrorCode = "") -> None:
+        super().__init__(message)
+        self.code: SealErrorCode = code
 
 
 DATAGRAM_MARK: Final = b"\xc1"

@@ -12,7 +12,7 @@ use a new kind of fact: see `incidents`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final, Literal, get_args
 
 from msgspec import Struct
@@ -69,6 +69,35 @@ _STAGE_INDEX: Final = {name: index for index, name in enumerate(STAGES)}
 _MILESTONE_INDEX: Final = {name: index for index, name in enumerate(MILESTONES)}
 
 
+WaitCode = Literal[
+    "",  # the stage is not waiting
+    "detection",  # for the first node to suspect the subject
+    "refutation",  # for the subject to answer a suspicion
+    "gossip",  # for nodes to learn that the subject is dead, or alive again
+    "hints-stored",  # for the subject to return, while other nodes store hints for it
+    "hints-delivered",  # for the stored hints to reach the subject
+    "ring-removal",  # for nodes to remove the subject from their rings
+    "same-ring",
+    "same-members",
+    "transfers",  # for partitions to be copied
+    "reports",  # for newer reports from nodes
+    "tree-comparison",
+    "tree-repair",
+    "election",  # for a replica to become master
+    "routing",  # for nodes to send clients to the new master
+    "first-report",  # for the first report of the subject's new process
+    "reconnection",  # for the other nodes to reach a subject that is running
+    "response",  # for a subject that is running to respond
+    "restart",
+    "resume",
+    "heal",
+]
+"""The event that a stage is waiting for."""
+
+OPERATOR_WAITS: Final[tuple[WaitCode, ...]] = ("restart", "resume", "heal")
+"""Waits that end only when an operator undoes the fault."""
+
+
 class Milestone(Struct, frozen=True):
     name: MilestoneName
     at: int = 0
@@ -99,6 +128,10 @@ class IncidentStage(Struct, frozen=True):
     dead."""
     due: int = 0
     """When it ends by itself, where that is known: a suspicion's first deadline."""
+    wait_code: WaitCode = ""
+    """The code for the text in `waiting_on`."""
+    wait_nodes: tuple[NodeId, ...] = ()
+    """The nodes that `waiting_on` lists, apart from the subject."""
 
     @property
     def open(self) -> bool:
@@ -211,6 +244,8 @@ class IncidentUpdate:
                 witness=witness or stage.witness,
                 causes=self._causes(witness) or stage.causes,
                 waiting_on="",
+                wait_code="",
+                wait_nodes=(),
                 overtaken=overtaken,
                 due=0,
             )
@@ -233,12 +268,31 @@ class IncidentUpdate:
         """Marks those of these stages that have not begun: they will not happen."""
         for name in names:
             if not self.stages[name].began:
-                self._put(replace(self.stages[name], skipped=True, waiting_on=""))
+                self._put(
+                    replace(
+                        self.stages[name], skipped=True, waiting_on="", wait_code="", wait_nodes=()
+                    )
+                )
 
-    def wait(self, name: StageName, sentence: str, due: int = 0) -> None:
+    def wait(
+        self,
+        name: StageName,
+        sentence: str,
+        due: int = 0,
+        *,
+        code: WaitCode = "",
+        nodes: Iterable[NodeId] = (),
+    ) -> None:
+        """Record what a stage is waiting for, unless the stage has ended or was skipped."""
         stage = self.stages[name]
-        if not stage.settled and (stage.waiting_on, stage.due) != (sentence, due):
-            self._put(replace(stage, waiting_on=sentence, due=due))
+        if stage.settled:
+            return
+        wait_nodes = tuple(sorted(nodes))
+        waiting = replace(
+            stage, waiting_on=sentence, due=due, wait_code=code, wait_nodes=wait_nodes
+        )
+        if waiting != stage:
+            self._put(waiting)
 
     def count(self, name: StageName, number: int) -> None:
         if self.stages[name].count != number:
@@ -418,7 +472,7 @@ def _noticed(update: IncidentUpdate) -> None:
     epoch = update.incident.epoch
     told = update.incident.milestone("fault").causes
     update.begin("silent", update.incident.began, NOBODY, told)
-    update.wait("silent", "nobody has noticed yet")
+    update.wait("silent", "nobody has noticed yet", code="detection")
     accused = {n: o for n, o in update.accusing.items() if o.epoch == epoch}
     if not accused or (len(accused) < len(update.views) and not _fresh(update, accused)):
         return
@@ -432,7 +486,7 @@ def _noticed(update: IncidentUpdate) -> None:
     if not dead:
         due = min((o.due for o in accused.values() if o.due), default=0)
         waiting = f"{update.subject} to answer; {_verb(list(accused), 'suspects', 'suspect')} it"
-        update.wait("suspected", waiting, due)
+        update.wait("suspected", waiting, due, code="refutation", nodes=accused)
         return
     killer = min(_fresh(update, dead) or dead, key=lambda n: (dead[n].since, n))
     update.turned_earlier("suspected", "dead", dead[killer].since, killer)
@@ -441,7 +495,9 @@ def _noticed(update: IncidentUpdate) -> None:
         update.begin("dead", max(dead[killer].since, suspected.began), killer)
     unaware = [n for n in update.views if n not in dead]
     if unaware:
-        update.wait("dead", f"{_verb(unaware, 'has', 'have')} not heard yet")
+        update.wait(
+            "dead", f"{_verb(unaware, 'has', 'have')} not heard yet", code="gossip", nodes=unaware
+        )
     elif not update["dead"].settled:
         last = max(dead, key=lambda n: (dead[n].since, n))
         update.end("dead", dead[last].since, last)
@@ -475,7 +531,12 @@ def _hints(update: IncidentUpdate) -> None:
     if update["hints"].began:
         update.count("hints", max(update["hints"].count, total + update["returned"].count))
     if total:
-        update.wait("hints", f"{total:,} kept for {update.subject} at {name_list(keepers)}")
+        update.wait(
+            "hints",
+            f"{total:,} kept for {update.subject} at {name_list(keepers)}",
+            code="hints-stored",
+            nodes=keepers,
+        )
 
 
 def to_deliver(hints: IncidentStage, returned: IncidentStage, left: int, *, removed: bool) -> int:
@@ -503,15 +564,22 @@ def _rebuilt(update: IncidentUpdate) -> None:
     rings = {cluster.node(n).ring for n in update.views}
     stale = [n for n in update.views if cluster.node(n).pulsed <= update["rebuilt"].began]
     if late:
-        update.wait("rebuilt", f"{name_list(late)} to take {update.subject} off the ring")
+        update.wait(
+            "rebuilt",
+            f"{name_list(late)} to take {update.subject} off the ring",
+            code="ring-removal",
+            nodes=late,
+        )
     elif filling:
         left = sum(filling.values())
         update.wait(
             "rebuilt",
             f"{_verb(list(filling), 'is', 'are')} still copying {partitions(left)}",
+            code="transfers",
+            nodes=filling,
         )
     elif len(rings) > 1 or stale:
-        update.wait("rebuilt", "all to follow the new ring")
+        update.wait("rebuilt", "all to follow the new ring", code="same-ring")
     else:
         update.end("rebuilt", update.fact.at, update.fact.node)
 
@@ -533,7 +601,8 @@ def _back(update: IncidentUpdate) -> None:
     if not update["back"].began:
         at = _returned_at(update, reborn)
         if not at:
-            update.wait("back", _missing(update))
+            code, text = _missing(update)
+            update.wait("back", text, code=code)
             return
         update.begin("back", at, update.subject)
     wanted = node.epoch if reborn else incident.epoch
@@ -542,9 +611,14 @@ def _back(update: IncidentUpdate) -> None:
     }
     missing = [n for n in update.views if n not in well]
     if not cluster.live(update.subject):
-        update.wait("back", f"{update.subject} to report")
+        update.wait("back", f"{update.subject} to report", code="reports")
     elif missing:
-        update.wait("back", f"{_verb(missing, 'does', 'do')} not see it alive yet")
+        update.wait(
+            "back",
+            f"{_verb(missing, 'does', 'do')} not see it alive yet",
+            code="gossip",
+            nodes=missing,
+        )
     elif well and update["back"].open and _noticed_or_old(update):
         last = max(well, key=lambda n: (well[n].since, n))
         at = max(update["back"].began, well[last].since)
@@ -596,21 +670,23 @@ def _returned_at(update: IncidentUpdate, reborn: bool) -> int:
     return max(incident.began, min(moments))
 
 
-def _missing(update: IncidentUpdate) -> str:
+def _missing(update: IncidentUpdate) -> tuple[WaitCode, str]:
     node = update.cluster.node(update.subject)
     match update.incident.fault:
         case "kill" if not node.present and update.cluster.fault_on(update.subject) is None:
-            return f"the first word of {update.subject}'s new process"
+            return "first-report", f"the first word of {update.subject}'s new process"
         case "kill":
-            return f"{update.subject} to be started again"
+            return "restart", f"{update.subject} to be started again"
         case "pause":
-            return f"{update.subject} to be resumed"
+            return "resume", f"{update.subject} to be resumed"
         case kind if kind in FAULTS and FAULTS[kind].on_links:
-            return "the links to be mended"
+            return "heal", "the links to be mended"
         case _ if node.present and node.reachable and node.at > update.incident.began:
-            return "the others to reach it again"  # it speaks, and not with them
+            return "reconnection", "the others to reach it again"  # it speaks, and not with them
+        case _ if node.present:
+            return "response", f"{update.subject} to answer"
         case _:
-            return f"{update.subject} to {'answer' if node.present else 'be started again'}"
+            return "restart", f"{update.subject} to be started again"
 
 
 def _false_alarm(update: IncidentUpdate) -> bool:
@@ -675,11 +751,16 @@ def _returned(update: IncidentUpdate) -> None:
         if cluster.live(n)
     )
     if left:
-        update.wait("returned", f"hints: {left:,} of {total:,} at {name_list(keepers)}")
+        update.wait(
+            "returned",
+            f"hints: {left:,} of {total:,} at {name_list(keepers)}",
+            code="hints-delivered",
+            nodes=keepers,
+        )
     elif own:
-        update.wait("returned", f"{subject} is still copying {partitions(own)}")
+        update.wait("returned", f"{subject} is still copying {partitions(own)}", code="transfers")
     elif not fresh:
-        update.wait("returned", "fresh reports")
+        update.wait("returned", "fresh reports", code="reports")
     else:
         update.end("returned", update.fact.at, update.fact.node)
 
@@ -700,7 +781,9 @@ def _trees(update: IncidentUpdate) -> None:
     ]
     if not pairs:
         if stale:
-            update.wait("trees clean", f"the next report of {name_list(stale)}")
+            update.wait(
+                "trees clean", f"the next report of {name_list(stale)}", code="reports", nodes=stale
+            )
         else:
             update.skip("trees clean")  # nobody compares copies with it
         return
@@ -713,13 +796,20 @@ def _trees(update: IncidentUpdate) -> None:
             f"{name_list(late)} to check its copies against {subject}'s"
             if len(late) == 1
             else f"{name_list(late)} to check their copies against {subject}'s",
+            code="tree-comparison",
+            nodes=late,
         )
     elif unlike:
         update.wait(
-            "trees clean", f"{subject} to repair copies that differ from {name_list(unlike)}"
+            "trees clean",
+            f"{subject} to repair copies that differ from {name_list(unlike)}",
+            code="tree-repair",
+            nodes=unlike,
         )
     elif stale:
-        update.wait("trees clean", f"the next report of {name_list(stale)}")
+        update.wait(
+            "trees clean", f"the next report of {name_list(stale)}", code="reports", nodes=stale
+        )
     else:
         update.end("trees clean", update.fact.at, update.fact.node)
 
@@ -745,15 +835,19 @@ def _one_view(update: IncidentUpdate) -> None:
     stale = [n for n in live if cluster.node(n).pulsed < update["one view"].began]
     own = cluster.node(update.subject)
     if len(views) > 1:
-        update.wait("one view", f"{len(live)} nodes to agree who is alive")
+        update.wait("one view", f"{len(live)} nodes to agree who is alive", code="same-members")
     elif len(rings) > 1:
-        update.wait("one view", f"{len(live)} nodes to use the same ring")
+        update.wait("one view", f"{len(live)} nodes to use the same ring", code="same-ring")
     elif home and own.table is not None and own.filling:  # it follows a master, and lacks its data
         update.wait(
-            "one view", f"{update.subject} to copy {partitions(own.filling)} from its master"
+            "one view",
+            f"{update.subject} to copy {partitions(own.filling)} from its master",
+            code="transfers",
         )
     elif stale:
-        update.wait("one view", f"the next report of {name_list(stale)}")
+        update.wait(
+            "one view", f"the next report of {name_list(stale)}", code="reports", nodes=stale
+        )
     elif live:
         update.end("one view", update.fact.at, update.fact.node)
     if not update["one view"].ended:
@@ -795,13 +889,18 @@ def _promotion(update: IncidentUpdate) -> None:
     heirs = {n: cluster.node(n).heirs.get(subject) for n in held if n not in late}
     heir = next((heir for heir in heirs.values() if heir is not None), None)
     if heir is None:
-        update.wait("promoted", f"a replica of {subject} to be elected")
+        update.wait("promoted", f"a replica of {subject} to be elected", code="election")
         return
     update.end("promoted", update.fact.at, heir)
     update.begin("covered", update["promoted"].ended, heir)
     if late:
         verb = "sends" if len(late) == 1 else "send"
-        update.wait("covered", f"{name_list(late)} still {verb} clients to {subject}")
+        update.wait(
+            "covered",
+            f"{name_list(late)} still {verb} clients to {subject}",
+            code="routing",
+            nodes=late,
+        )
     else:
         update.end("covered", update.fact.at, update.fact.node)
 

@@ -479,7 +479,11 @@ def progressed(old: Incident, new: Incident) -> bool:
     if replace(new, stages=old.stages) != old or len(new.stages) != len(old.stages):
         return True
     pairs = zip(old.stages, new.stages, strict=True)
-    return any(a is not b and replace(b, waiting_on=a.waiting_on, due=a.due) != a for a, b in pairs)
+    return any(a is not b and _without_wait(a) != _without_wait(b) for a, b in pairs)
+
+
+def _without_wait(stage: IncidentStage) -> IncidentStage:
+    return replace(stage, waiting_on="", due=0, wait_code="", wait_nodes=())
 
 
 def _says_the_same(old: ObservedNode, new: ObservedNode) -> bool:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from cluster.facts import Outcome
+from cluster.facts import Outcome, RefusalCode
 from cluster.inputs import TimerKey
 from cluster.membership.members import MemberState, NodeId
 from cluster.membership.membership import Membership
@@ -157,10 +157,11 @@ class ForwardedRequests:
         key = op.request.key
         self._out.send(master, address, "stream", body, traced=op.traced, key=key)
 
-    def refuse(self, op: Operation, error: str, why: str) -> None:
+    def refuse(self, op: Operation, error: RefusalCode, why: str) -> None:
         """Finish an operation that was certainly not done."""
-        done = "not read" if isinstance(op.request, GetRequest) else "not written"
-        outcome: Outcome = "failed" if done == "not read" else "not written"
+        is_read = isinstance(op.request, GetRequest)
+        done = "not read" if is_read else "not written"
+        outcome: Outcome = "failed" if is_read else "not written"
         self._operations.finish(op, Refusal(503, error, f"{done}: {why}"), outcome)
 
     def doubt(self, op: Operation, why: str) -> None:

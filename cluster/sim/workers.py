@@ -28,7 +28,7 @@ from typing import IO, Any, Final, Generic, TypeVar, get_type_hints
 import msgspec
 
 ROOT: Final = Path(__file__).resolve().parents[2]
-SERVE: Final = "from cluster.sim.workers import serve; serve"
+SERVE: Final = "from cluster.sim.workers import serve; serve"  # verbatim
 ENDS_WITHIN_S: Final = 5.0
 ORPHANED: Final = 3
 """The exit code of a worker whose parent has gone."""
