@@ -192,6 +192,11 @@ class DeliverToListeners(Struct, frozen=True):
     """Only to the listener of that number, from 1 in the order in which they came; 0: to all."""
 
 
+HaltKind = Literal[
+    "other", "left", "partitions-differ", "name-taken", "forgotten", "newer-disk", "older-copy"
+]
+
+
 class Halt(Struct, frozen=True):
     """This node must end: it has left, or its name now belongs to a later life."""
 
@@ -201,6 +206,8 @@ class Halt(Struct, frozen=True):
     """The boot epoch of that later life: whoever starts here next must begin after it."""
     older_copy: bool = False
     """Its disk is an older copy of what it was: nobody should start with it again by mistake."""
+    kind: HaltKind = "other"
+    """The cause as a stable code. Only people read `reason`."""
 
 
 Effect = Send | SetTimer | CancelTimer | Persist | Reply | Emit | DeliverToListeners | Halt

@@ -65,6 +65,8 @@ class Rejected(Struct, frozen=True):
     reason: DropReason
     peer: str
     detail: str
+    code: str = ""
+    """A stable code that refines `reason`; see `cluster.facts.MessageDropped.code`."""
 
 
 class LinkClosed(Struct, frozen=True):

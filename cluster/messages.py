@@ -11,6 +11,7 @@ from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct
 
+from cluster.facts import RefusalCode
 from cluster.membership.members import (
     NOBODY,
     Address,
@@ -203,24 +204,16 @@ class ReadResponse(Struct, frozen=True, array_like=True, gc=False, tag=24):
 
 
 ErrorCode = Literal[
-    "absent", "bad act", "bad address", "bad behaviour", "bad fault", "bad flow", "bad header",
-    "bad keep", "bad key", "bad message", "bad name", "bad number", "bad order", "bad peer",
-    "bad query", "bad request", "bad room name", "bad topic", "bad type", "bad update",
-    "body too long", "changed", "context too long", "crashed", "damaged", "defect",
-    "does not fit", "elsewhere", "empty key", "faults not allowed", "fenced", "flow runs",
-    "given up", "headers too long", "hung up", "key too long", "leaving", "mailbox full",
-    "message too long", "method not allowed", "no answer", "no conditions", "no home",
-    "no master", "no quorum", "no rooms", "no such count", "no such flow", "no such member",
-    "no such path", "no such room", "no such topic", "no such transfer", "no token", "nonsense",
-    "not allowed", "not forgotten", "not known", "not started", "not stored", "not understood",
-    "nothing to drain", "overload", "quorum fixed", "quorum not reached", "quorum too large",
-    "reserved key", "reserved topic", "reserved type", "room full", "stopped", "too many flows",
-    "too many hints", "too many listeners", "too many observers", "too many rooms",
-    "too many siblings", "too many subscribers", "too many topics", "too slow", "unknown",
-    "unknown behaviour", "unknown parameter", "unreachable", "upgrade required", "value too long",
+    RefusalCode,
+    "absent", "bad act", "bad address", "bad behaviour", "bad fault", "bad header", "bad keep",
+    "bad key", "bad message", "bad name", "bad number", "bad order", "bad peer", "bad query",
+    "bad request", "bad room name", "bad topic", "bad type", "bad update", "body too long",
+    "defect", "faults not allowed", "headers too long", "hung up", "method not allowed",
+    "no conditions", "no such path", "no token", "not allowed", "quorum not reached",
+    "reserved topic", "too many observers", "too slow", "unknown parameter", "upgrade required",
     "version not supported", "wrong host", "wrong origin",
 ]  # fmt: skip
-"""The values of `Refusal.error` and of the `error` key in an HTTP error body.
+"""The values of the `error` key in an HTTP error body: the codes of refusals, and those of the server.
 
 Clients and scripts depend on these codes, so they are never reworded. A node of a later release can
 send other codes, which is why the field itself is a plain string.
@@ -232,8 +225,11 @@ class Refusal(Struct, frozen=True, array_like=True, tag=25):
 
     status: int
     error: str
-    """A stable code; see `ErrorCode`."""
+    """A stable code; see `RefusalCode`."""
     detail: str
+    fence: Count = 0
+    """The number of the fencing token that forbids the write, or 0. Nodes of release 0.1 don't send
+    this field, so read it through `cluster.rooms.behaviour.read_fence`."""
 
 
 class RoomRequest(Struct, frozen=True, array_like=True, tag=60):
@@ -310,6 +306,9 @@ class ReplicaWritten(Struct, frozen=True, array_like=True, gc=False, tag=7):
 
     number: Number
     refused: str = ""
+    fence: Count = 0
+    """The number of the fencing token that forbids the write, or 0. Nodes of release 0.1 don't send
+    this field, so read it through `cluster.rooms.behaviour.read_fence`."""
 
 
 REPAIR_NUMBERS: Final = -(2**60)

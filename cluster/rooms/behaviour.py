@@ -35,7 +35,7 @@ PREFIX: Final = b"room/"
 CONTENT_TYPE: Final = "application/x-masterless.room"
 
 FENCED: Final = "fenced"
-"""How the detail of a refusal begins when another process holds a higher token."""
+"""The error code of a write that is rejected because another process holds a higher token."""
 
 Keep = Literal["memory", "heir", "checkpoint"]
 """What the state outlives. `memory`: nothing, it dies with the process. `heir`: a crash of the process, but
@@ -121,14 +121,26 @@ def highest_token(versions: Versions) -> Token:
 
 
 def fence_text(above: Token, where: str) -> str:
-    """The detail of a refused write, which `fence_number` reads."""
+    """Return the message that accompanies a fenced write.
+
+    Nodes of release 0.1 parse the token out of this sentence, so its wording is part of the protocol.
+    """
     return f"{FENCED} by token {above.number} of {above.node or 'nobody'}, known to {where}"  # verbatim
 
 
 def fence_number(text: str) -> int:
-    """The number of the token that a refusal names; 0: it names none."""
+    """Parse the token number out of the message of a release 0.1 node. Return 0 if it has none."""
     found = re.match(rf"{FENCED} by token (\d{{1,16}}) ", text)
     return int(found.group(1)) if found else 0
+
+
+def read_fence(fence: int, text: str) -> int:
+    """Return the number of the token that fenced off a write, or 0 if the write was not fenced.
+
+    `fence` and `text` are the field and the message of a `Refusal` or a `ReplicaWritten`. The message
+    is read only if the field is unset, which is the case if a node of release 0.1 sent or relayed it.
+    """
+    return fence or fence_number(text)
 
 
 def fencing_token(held: Versions, coming: Versions) -> Token:

@@ -45,7 +45,7 @@ from cluster.rooms.behaviour import (
     Token,
     UnknownMessageError,
     encode_checkpoint,
-    fence_number,
+    read_fence,
     room_key,
 )
 from cluster.rooms.registry import RoomHomes, RoomRegistry
@@ -625,7 +625,7 @@ class RoomRunner:
         if isinstance(response, WriteResponse):
             self.learn(process, response)
         if isinstance(response, Refusal) and response.status == 409:
-            process.floor = max(process.floor, fence_number(response.detail))
+            process.floor = max(process.floor, read_fence(response.fence, response.detail))
             process.reread = True
             self.on_rival(process)
         else:
@@ -686,7 +686,7 @@ class RoomRunner:
             self.resume(process)
             return
         # Its record may be gone, or another's: whatever is acknowledged from now on needs a claim of its own.
-        fenced = fence_number(response.detail) if isinstance(response, Refusal) else 0
+        fenced = read_fence(response.fence, response.detail) if isinstance(response, Refusal) else 0
         process.floor = max(process.floor, process.token.number, fenced)
         process.reread = True
         self.on_rival(process)
