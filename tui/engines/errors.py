@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from typing import Literal
 
 PollErrorKind = Literal[
@@ -31,3 +32,12 @@ class PollError(Exception):
         super().__init__(detail)
         self.kind: PollErrorKind = kind
         self.detail = detail
+
+
+def kind_of_errno(code: int) -> PollErrorKind:
+    """Classify the error number of a failed socket operation."""
+    if code == errno.ECONNREFUSED:
+        return "refused"
+    if code in (errno.ECONNRESET, errno.ECONNABORTED, errno.EPIPE):
+        return "closed"
+    return "unreachable"

@@ -12,7 +12,7 @@ import re
 import ssl
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeVar
 
 from msgspec import Struct, field
 from msgspec.json import Decoder
@@ -21,12 +21,13 @@ from cluster.api.http_client import HANGS
 from cluster.membership.members import Address
 from cluster.runtime import clock
 from cluster.snapshot import RingTable
+from tui.engines.errors import PollError, PollErrorKind, kind_of_errno
 
 if TYPE_CHECKING:
     from aiohttp import ClientSession
 
 
-NO_PATH: Final = "no such path"
+NO_PATH: Final = "no such path"  # verbatim
 """So our own nodes answer."""
 STATUS: Final = "/v3/maintenance/status"
 MEMBERS: Final = "/v3/cluster/member/list"
@@ -180,8 +181,21 @@ SETTLES_US: Final = 1_000_000
 """How long after we came it may turn out that a member has died."""
 
 
-class EtcdError(Exception):
-    """The reason a member cannot be read, in one sentence."""
+EtcdErrorCode = Literal[
+    "common-name", "masterless-node", "wrong-password", "needless-user", "user-required",
+    "no-permission", "certificate", "",
+]  # fmt: skip
+"""The diagnosis of a failed poll, if it is more specific than its kind."""
+
+
+class EtcdError(PollError):
+    """A failed poll of one etcd member."""
+
+    def __init__(
+        self, detail: str, kind: PollErrorKind = "other", subcode: EtcdErrorCode = ""
+    ) -> None:
+        super().__init__(kind, detail)
+        self.subcode: EtcdErrorCode = subcode
 
 
 class Access:
@@ -204,7 +218,7 @@ class Access:
                     self._token = await self._log_in(at)
             code, answer = await self._send(at, path, body, self._token)
         if code != 200:
-            raise EtcdError(self._refusal(at, code, answer))
+            raise self._refusal(at, code, answer)
         return answer
 
     async def _log_in(self, at: Address) -> str:
@@ -213,7 +227,7 @@ class Access:
         login = encode({"name": self._user, "password": self._password})
         code, answer = await self._send(at, LOGIN, login, "")
         if code != 200:
-            raise EtcdError(self._refusal(at, code, answer))
+            raise self._refusal(at, code, answer)
         return read(answer, Token).token
 
     async def _send(
@@ -242,10 +256,10 @@ class Access:
             async for part in answer.content.iter_chunked(65_536):
                 said += part
                 if len(said) > ANSWER_MAX:
-                    raise EtcdError(f"{at} says more than an etcd member does")
+                    raise EtcdError(f"{at} says more than an etcd member does", "wrong-protocol")
             return answer.status, bytes(said)
 
-    def _refusal(self, at: Address, code: int, answer: bytes) -> str:
+    def _refusal(self, at: Address, code: int, answer: bytes) -> EtcdError:
         """The reason a member does not answer what was asked, and what to do."""
         try:
             refusal = read(answer, Refusal)
@@ -253,23 +267,31 @@ class Access:
             refusal = Refusal()
         said = (refusal.error or refusal.message).removeprefix("etcdserver: ")
         if b"CommonName" in answer:
-            return (
+            detail = (
                 f"{at} takes no certificate with a common name here: give one without, and a user"
             )
+            return EtcdError(detail, "auth", "common-name")
         if not said or code == 404:
-            why = f"{at} speaks, but not as an etcd member does (HTTP {code})"
-            return f"{why}; for a node of ours leave etcd:// out" if said == NO_PATH else why
+            detail = f"{at} speaks, but not as an etcd member does (HTTP {code})"
+            if said == NO_PATH:
+                detail += "; for a node of ours leave etcd:// out"
+                return EtcdError(detail, "wrong-protocol", "masterless-node")
+            return EtcdError(detail, "wrong-protocol")
         if "invalid user ID or password" in said:
-            return f"{at} refused the user or the password"
+            return EtcdError(f"{at} refused the user or the password", "auth", "wrong-password")
         if "authentication is not enabled" in said:
-            return f"{at} has no users, and one was given: leave it out (also $ETCDCTL_USER)"
+            detail = f"{at} has no users, and one was given: leave it out (also $ETCDCTL_USER)"
+            return EtcdError(detail, "auth", "needless-user")
         if _wants_login(answer):
-            return f"{at} wants a user: write {self.scheme.replace('http', 'etcd')}://USER@HOST:PORT, and give --password-file FILE"
+            detail = f"{at} wants a user: write {self.scheme.replace('http', 'etcd')}://USER@HOST:PORT, and give --password-file FILE"
+            return EtcdError(detail, "auth", "user-required")
         if "permission denied" in said:
-            return f"the user at {at} may not ask; it needs the role root"
+            detail = f"the user at {at} may not ask; it needs the role root"
+            return EtcdError(detail, "auth", "no-permission")
         if "no leader" in said or "timed out" in said:
-            return f"{at} checks no password now: it has no leader, and refuses every write"
-        return f"{at} refused: {said}"
+            detail = f"{at} checks no password now: it has no leader, and refuses every write"
+            return EtcdError(detail, "not-ready")
+        return EtcdError(f"{at} refused: {said}")
 
     async def close(self) -> None:
         session, self._session = self._session, None
@@ -281,8 +303,8 @@ def _wants_login(answer: bytes) -> bool:
     return any(said in answer for said in (b"user name is empty", b"invalid auth token"))
 
 
-def connection_trouble(at: Address, error: Exception, *, tls: bool) -> str:
-    """The reason nothing was heard, in one sentence."""
+def classify_error(at: Address, error: Exception, *, tls: bool) -> EtcdError:
+    """Convert an exception of aiohttp or the operating system to an `EtcdError`."""
     from aiohttp import (
         ClientConnectorCertificateError,
         ClientSSLError,
@@ -291,21 +313,29 @@ def connection_trouble(at: Address, error: Exception, *, tls: bool) -> str:
     )
 
     if isinstance(error, ConnectionTimeoutError):
-        return f"no etcd member answers at {at} (it takes no connection)"
+        return EtcdError(f"no etcd member answers at {at} (it takes no connection)", "unreachable")
     if isinstance(error, TimeoutError):
-        return f"{at} {HANGS}"
+        return EtcdError(f"{at} {HANGS}", "timeout")
     if isinstance(error, ClientConnectorCertificateError):
         why = str(error.certificate_error).rpartition("verify failed:")[2].partition(" (_")[0]
-        return f"{at}'s certificate is not taken ({why.strip()}); give its CA as ?cacert=FILE"
+        detail = f"{at}'s certificate is not taken ({why.strip()}); give its CA as ?cacert=FILE"
+        return EtcdError(detail, "tls", "certificate")
     if isinstance(error, ClientSSLError) or "SSL" in (getattr(error, "strerror", None) or ""):
-        return f"{at} does not speak TLS as asked: write etcd://, or give ?cert=FILE&key=FILE"
+        detail = f"{at} does not speak TLS as asked: write etcd://, or give ?cert=FILE&key=FILE"
+        return EtcdError(detail, "tls")
     if isinstance(error, InvalidURL | UnicodeError):
-        return f"no etcd member answers at {at} (that can be no host's name)"
+        detail = f"no etcd member answers at {at} (that can be no host's name)"
+        return EtcdError(detail, "unreachable")
     if isinstance(error, OSError) and error.errno:
         why = os.strerror(error.errno) if error.errno > 0 else error.strerror
-        return f"no etcd member answers at {at} ({why})"
+        return EtcdError(f"no etcd member answers at {at} ({why})", kind_of_errno(error.errno))
     hint = "" if tls else "; if it speaks TLS, write etcds://"
-    return f"{at} speaks, but not as an etcd member does{hint}"
+    return EtcdError(f"{at} speaks, but not as an etcd member does{hint}", "wrong-protocol")
+
+
+def connection_trouble(at: Address, error: Exception, *, tls: bool) -> str:
+    """Return only the message of `classify_error`."""
+    return classify_error(at, error, tls=tls).detail
 
 
 class EtcdMember:
@@ -315,8 +345,8 @@ class EtcdMember:
         self.address = places[0]
         self.id = known
         """0: it was named by its address, and has not told yet."""
-        self.why = ""
-        """Why it cannot be read now; empty when it can."""
+        self.error: EtcdError | None = None
+        """The failure of the last poll, or None if it succeeded."""
         self.met = False
         """It answered once."""
         self.starts = True
@@ -353,13 +383,13 @@ class EtcdMember:
         self._asked_at = -MEASURED_S
 
     def due(self, now: float) -> bool:
-        return not self.why or now >= self.retry_at
+        return not self.error or now >= self.retry_at
 
-    def silence(self, now: float) -> str:
-        """The reason it counts as silent; empty: it does not."""
+    def silence(self, now: float) -> EtcdError | None:
+        """Return the failure for which the member counts as silent, including an overdue reply."""
         patience = LATE_S if now - self._late_at < LATELY_S else WAITED_S
         waits = self.pending and not self.told and now - self.pending_since > patience
-        return self.why or (f"{self.address} {HANGS}" if waits else "")
+        return self.error or (EtcdError(f"{self.address} {HANGS}", "timeout") if waits else None)
 
     def try_elsewhere(self) -> None:
         """Ask at the next of its addresses, if it never answered."""
@@ -378,11 +408,11 @@ class EtcdMember:
             async with asyncio.timeout((LATE_S if late else WITHIN_S) if self.met else FIRST_S):
                 status = read(await ask(at, STATUS, b"{}"), Status)
             if not status.header.member_id:
-                raise EtcdError(f"{at} speaks, but not as an etcd member does")
+                raise EtcdError(f"{at} speaks, but not as an etcd member does", "wrong-protocol")
             self.status, self.id, self.met = status, status.header.member_id, True
             self.answered_at, self.told, self.starts = clock.now(), True, False
             took = asyncio.get_running_loop().time() - now
-            if took > WAITED_S or HANGS in self.why:
+            if took > WAITED_S or (self.error and self.error.kind == "timeout"):
                 self._late_at = now + took
             if whole or now - self._asked_at >= MEASURED_S:
                 with suppress(TimeoutError):
@@ -399,7 +429,7 @@ class EtcdMember:
             raise
         except Exception as error:
             tls = self._access.scheme == "https"
-            raise EtcdError(connection_trouble(at, error, tls=tls)) from None
+            raise classify_error(at, error, tls=tls) from None
 
     async def try_read(self) -> None:
         """Read as clients do, for how long it takes."""
