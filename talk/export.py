@@ -28,7 +28,7 @@ from talk.pictures.appendix import SLOWER
 from talk.pictures.appendix import TAKES_US as QUIZ_US
 from talk.pictures.films import FLOOD, KIND, MOVING, Film, FilmPlayer, Flood
 from talk.pictures.overlay import DRAWN_US, STANDS_US, length_us
-from talk.pictures.slide import Playing, label
+from talk.pictures.slide import Playing, label, shows_recording
 from talk.report import total
 from talk.stage.claims import Judgement, bound, found, mark_of
 from talk.stage.painting import StageScene, paint
@@ -165,6 +165,11 @@ def stage_scene(performance: Performance, *, zone_us: int = 0, elapsed_s: int = 
             director.live,
             backend.label(),
             recorded=bool(performance.beam.cluster.result.recorded),
+        ),
+        recorded=shows_recording(
+            director.live,
+            cluster_recorded=not backend.makes,
+            beam_recorded=bool(performance.beam.cluster.result.recorded),
         ),
         beside=performance.beam.beside,
         following=following.title if following is not None else "",

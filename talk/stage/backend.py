@@ -7,7 +7,7 @@ on real processes, while on simulated nodes time passes only in `pass_time`.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Protocol
+from typing import Final, Protocol
 
 from msgspec import Struct
 
@@ -18,6 +18,10 @@ from tui.view.model import ClusterView
 
 Progress = Callable[[str], None]
 """Called with progress in a few words, for the presenter who waits."""
+
+SIMULATED_PREFIX: Final = "simulated"
+"""The start of a simulated backend's label. Rehearsal recordings store the label, so this prefix is
+part of their format."""
 
 
 class TalkBackendError(Exception):

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable
 from typing import Final, TypeVar
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.analysis.incident_stages import Incident
 from cluster.config import MS
@@ -637,14 +638,26 @@ class Measure(Struct, frozen=True):
     """What it is where nothing is missing, if a slow machine alone makes something missing. That much
     more may then be missing as the machine is slow: as times stretch, so does what ran out of time."""
     counted: str = ""
-    """What is said between its number and of how many, for who reads "0 of 64 partitions" as a loss:
-    "0 unserved of 64 partitions". What stands in brackets goes where the number is 1."""
+    """The noun after the value, as in "0 unserved of 64 partitions". Text in parentheses is omitted
+    if the value is 1."""
+    preposition: str = "of"
+    """The word between `counted` and the total."""
+    template: str = ""
+    """A form of `says` with `{}` in place of the argument. Empty if it doesn't mention one."""
 
     def allowed(self, bound: float, relation: Relation, stretch: float) -> float:
         """The bound on a machine that takes `stretch` times as long as planned."""
         if not self.whole or relation not in (">", ">="):
             return bound
         return max(0.0, self.whole - (self.whole - bound) * stretch)
+
+
+def _about(
+    name: str, args: tuple[str, ...], unit: str, template: str, read: Read, **wording: str
+) -> Measure:
+    """Return a measure whose description mentions its argument."""
+    measure = Measure(name, args, unit, template.format("it"), read, template=template)
+    return replace(measure, **wording)
 
 
 def _all(*measures: Measure) -> dict[str, Measure]:
@@ -654,61 +667,61 @@ def _all(*measures: Measure) -> dict[str, Measure]:
 NODE: Final = ("NODE",)
 MEASURES: Final = _all(
     # who is alive
-    Measure("views", (), "", "different views of the members among nodes that report", views, counted="view(s) at"),
-    Measure("rings", (), "", "different rings among nodes that report", rings, counted="ring(s) at"),
-    Measure("members", (), "", "nodes that the others hold alive", members, counted="alive of"),
-    Measure("suspecting", NODE, "", "nodes that suspect it now, or hold it dead", suspecting),
-    Measure("believing-dead", NODE, "", "nodes that hold it dead now", believing_dead),
-    Measure("believing-alive", NODE, "", "nodes that hold it alive now", believing_alive),
-    Measure("suspicions", (), "", "suspicions raised", suspicions, counted="suspicion(s) in"),
-    Measure("deaths", (), "", "times that a node declared another dead", deaths, counted="verdict(s) in"),
-    Measure("deaths-of", NODE, "", "nodes that declared it dead", deaths_of, counted="verdict(s) in"),
-    Measure("refutations", (), "", "accusations that the accused answered", refutations, counted="refutation(s) in"),
-    Measure("incarnations", NODE, "", "how much it raised its incarnation", incarnations),
+    Measure("views", (), "", "different views of the members among nodes that report", views, counted="view(s)", preposition="at"),
+    Measure("rings", (), "", "different rings among nodes that report", rings, counted="ring(s)", preposition="at"),
+    Measure("members", (), "", "nodes that the others hold alive", members, counted="alive"),
+    _about("suspecting", NODE, "", "nodes that suspect {} now, or hold it dead", suspecting),
+    _about("believing-dead", NODE, "", "nodes that hold {} dead now", believing_dead),
+    _about("believing-alive", NODE, "", "nodes that hold {} alive now", believing_alive),
+    Measure("suspicions", (), "", "suspicions raised", suspicions, counted="suspicion(s)", preposition="in"),
+    Measure("deaths", (), "", "times that a node declared another dead", deaths, counted="verdict(s)", preposition="in"),
+    _about("deaths-of", NODE, "", "nodes that declared {} dead", deaths_of, counted="verdict(s)", preposition="in"),
+    Measure("refutations", (), "", "accusations that the accused answered", refutations, counted="refutation(s)", preposition="in"),
+    _about("incarnations", NODE, "", "how much {} raised its incarnation", incarnations),
     Measure("noticed-s", NODE, "s", "from the fault to the first suspicion", noticed),
-    Measure("declared-s", NODE, "s", "from the fault to the first that declared it dead", declared),
-    Measure("spread-s", NODE, "s", "from the first that declared it dead to the last", spread),
-    Measure("back-s", NODE, "s", "from its return until every node holds it alive", back),
-    Measure("ring-changes", (), "", "times that a node took another ring", ring_changes, counted="change(s) in"),
+    _about("declared-s", NODE, "s", "from the fault to the first that declared {} dead", declared),
+    _about("spread-s", NODE, "s", "from the first that declared {} dead to the last", spread),
+    _about("back-s", NODE, "s", "from its return until every node holds {} alive", back),
+    Measure("ring-changes", (), "", "times that a node took another ring", ring_changes, counted="change(s)", preposition="in"),
     Measure("messages-per-node", (), "/s", "messages that one node sends a second", messages),
     Measure("lag", (), "ms", "the worst lateness of any node's loop", lag),
     # data
-    Measure("answers", (), "", "answers acknowledged", answers, counted="answer(s) in"),
-    Measure("answers-failed", (), "", "answers refused", answers_failed, counted="refused of"),
+    Measure("answers", (), "", "answers acknowledged", answers, counted="answer(s)", preposition="in"),
+    Measure("answers-failed", (), "", "answers refused", answers_failed, counted="refused"),
     Measure("availability", (), "%", "operations answered, of all that ended", availability, whole=100),
     Measure("silence", (), "s", "the longest time in which no player was answered", silence),
-    Measure("lost", (), "", "acknowledged answers that the audit could not read back", lost, counted="lost of"),
-    Measure("hints", (), "", "writes kept for somebody absent", hints, counted="hint(s) at"),
-    Measure("hints-for", NODE, "", "writes kept for it", hints_for, counted="hint(s) at"),
-    Measure("hints-stored", (), "", "writes that a fallback took (of traced ones)", hints_stored, counted="hint(s) in"),
-    Measure("hints-delivered", (), "", "of them, brought home", hints_delivered, counted="hint(s) in"),
-    Measure("unserved", (), "", "partitions that no owner serves", unserved, counted="unserved of"),
-    Measure("short", (), "", "partitions with fewer than all copies serving", short, counted="short of copies, of"),
-    Measure("filling", (), "", "partitions being filled", filling, counted="to fill, at"),
-    Measure("unequal-trees", (), "", "pairs of owners whose hash trees are not known to be equal", unequal, counted="unequal of"),
-    Measure("keys-repaired", (), "", "keys that a comparison of trees brought back", repaired, counted="key(s) in"),
-    Measure("share", NODE, "%", "of all places on the ring, held by it", share),
+    Measure("lost", (), "", "acknowledged answers that the audit could not read back", lost, counted="lost"),
+    Measure("hints", (), "", "writes kept for somebody absent", hints, counted="hint(s)", preposition="at"),
+    _about("hints-for", NODE, "", "writes kept for {}", hints_for, counted="hint(s)", preposition="at"),
+    Measure("hints-stored", (), "", "writes that a fallback took (of traced ones)", hints_stored, counted="hint(s)", preposition="in"),
+    Measure("hints-delivered", (), "", "of them, brought home", hints_delivered, counted="hint(s)", preposition="in"),
+    Measure("unserved", (), "", "partitions that no owner serves", unserved, counted="unserved"),
+    Measure("short", (), "", "partitions with fewer than all copies serving", short, counted="short of copies,"),
+    Measure("filling", (), "", "partitions being filled", filling, counted="to fill,", preposition="at"),
+    Measure("unequal-trees", (), "", "pairs of owners whose hash trees are not known to be equal", unequal, counted="unequal"),
+    Measure("keys-repaired", (), "", "keys that a comparison of trees brought back", repaired, counted="key(s)", preposition="in"),
+    _about("share", NODE, "%", "of all places on the ring, held by {}", share),
     Measure("largest-share", (), "x", "the most that one node holds, over the mean", largest),
     # of masters and of rooms
     Measure("running", (), "", "processes that run", running),
-    Measure("masters", (), "", "nodes that act as master now", masters, counted="master(s) among"),
+    Measure("masters", (), "", "nodes that act as master now", masters, counted="master(s)", preposition="among"),
     Measure("two-masters", (), "s", "time with more than one master", two_masters),
-    Measure("terms-refused", (), "", "writes of an old term, refused", terms_refused, counted="refused in"),
-    Measure("discarded", (), "", "acknowledged writes thrown away to copy another master", discarded, counted="thrown away in"),
-    Measure("queue", (), "", "requests waiting for the one process that takes them", queue, counted="waiting at"),
+    Measure("terms-refused", (), "", "writes of an old term, refused", terms_refused, counted="refused", preposition="in"),
+    Measure("discarded", (), "", "acknowledged writes thrown away to copy another master", discarded, counted="thrown away", preposition="in"),
+    Measure("queue", (), "", "requests waiting for the one process that takes them", queue, counted="waiting", preposition="at"),
     Measure("rooms", (), "", "rooms that are known", rooms),
     Measure("rooms-served", (), "", "rooms that exactly one node serves", rooms_served),
-    Measure("rooms-unserved", (), "", "rooms that nobody serves", rooms_unserved, counted="unserved of"),
-    Measure("rooms-twice", (), "", "rooms that two nodes serve", rooms_twice, counted="served twice of"),
-    Measure("rooms-on", NODE, "", "rooms that it runs", rooms_on),
-    Measure("crashes", (), "", "room processes that crashed", crashes, counted="crash(es) in"),
-    Measure("restarts", (), "", "rooms started again after a crash or a death", restarts, counted="restart(s) in"),
+    Measure("rooms-unserved", (), "", "rooms that nobody serves", rooms_unserved, counted="unserved"),
+    Measure("rooms-twice", (), "", "rooms that two nodes serve", rooms_twice, counted="served twice"),
+    _about("rooms-on", NODE, "", "rooms that {} runs", rooms_on),
+    Measure("crashes", (), "", "room processes that crashed", crashes, counted="crash(es)", preposition="in"),
+    Measure("restarts", (), "", "rooms started again after a crash or a death", restarts, counted="restart(s)", preposition="in"),
     Measure("restart", (), "ms", "the longest of these restarts", restart),
-    Measure("answers-in", ("ROOM",), "", "answers that it had when it was last counted", answers_in),
-    Measure("escalations", (), "", "times that a supervisor gave its children up", escalations, counted="escalation(s) in"),
-    Measure("handed-over", (), "", "rooms that moved alive, with their state", handed_over, counted="moved in"),
+    _about("answers-in", ("ROOM",), "", "answers that {} had when it was last counted", answers_in),
+    Measure("escalations", (), "", "times that a supervisor gave its children up", escalations, counted="escalation(s)", preposition="in"),
+    Measure("handed-over", (), "", "rooms that moved alive, with their state", handed_over, counted="moved", preposition="in"),
     Measure("handover", (), "ms", "the longest time that nobody served one of them", handover),
-    Measure("merged", (), "", "rooms whose twins were merged", merged, counted="merged in"),
+    Measure("merged", (), "", "rooms whose twins were merged", merged, counted="merged", preposition="in"),
 )  # fmt: skip
 
 

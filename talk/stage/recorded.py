@@ -24,7 +24,7 @@ from cluster.undecodable import UNDECODABLE
 from talk.deck.model import Act, Deck, Need
 from talk.deck.vocabulary import BEAM
 from talk.rehearsal import KIND, LEFT, RENEWED, beside, names
-from talk.stage.backend import ActResult, Progress, TalkBackendError
+from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import RecordedMark
 from tui.view.model import ClusterView
@@ -202,7 +202,7 @@ class RecordedBackend:
 
     @property
     def simulated(self) -> bool:
-        return self._visit.label.startswith("simulated")
+        return self._visit.label.startswith(SIMULATED_PREFIX)
 
     def label(self) -> str:
         return "recorded, simulated" if self.simulated else "recorded"

@@ -23,7 +23,7 @@ from cluster.sim.world import START
 from cluster.store.ring import lay_out
 from talk.deck.model import Act, Need
 from talk.deck.vocabulary import KEEPS, MASTER
-from talk.stage.backend import ActResult, Progress, TalkBackendError
+from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError
 from talk.stage.pair_worker import PairWorkers
 from tui.view.model import ClusterView
 
@@ -58,7 +58,7 @@ class SimulatedBackend:
 
     def label(self) -> str:
         count = len(self._watched.faults.expected) if self._watched is not None else self._nodes
-        return f"simulated, {count} node{'' if count == 1 else 's'}"
+        return f"{SIMULATED_PREFIX}, {count} node{'' if count == 1 else 's'}"
 
     @property
     def now(self) -> int:
