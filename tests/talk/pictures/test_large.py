@@ -110,6 +110,7 @@ def test_where_squares_would_be_too_small_there_are_none() -> None:
     assert paint_beliefs(scene_at(DEAD), 22, 32) is None
 
 
+@pytest.mark.wording
 def test_the_curve_of_a_node_that_fell_ends_in_dashes_and_it_has_no_rate() -> None:
     for width, height in ((62, 32), (74, 11), (74, 7)):
         frame = paint_nodes(scene_at(STARTED - SECOND), width, height)
@@ -123,6 +124,7 @@ def test_the_curve_of_a_node_that_fell_ends_in_dashes_and_it_has_no_rate() -> No
 
 
 @pytest.mark.parametrize(("width", "height"), [(114, 18), (114, 12), (74, 9)])
+@pytest.mark.wording
 def test_every_room_has_one_tile_in_the_colour_of_its_node(width: int, height: int) -> None:
     calm = tiles(rooms_at(CALM, fallen), width, height)
     numbers = sorted(int(n) for owner in range(5) for n in on(calm, f"owner{owner}").split())
@@ -130,6 +132,7 @@ def test_every_room_has_one_tile_in_the_colour_of_its_node(width: int, height: i
     assert "40 rooms, a tile each" in calm.lines()[-1]
 
 
+@pytest.mark.wording
 def test_a_room_that_has_just_come_is_white_for_a_moment() -> None:
     assert not on(tiles(rooms_at(CALM, fallen)), "title")
     assert on(tiles(rooms_at(EMPTYING, fallen)), "title")
@@ -137,6 +140,7 @@ def test_a_room_that_has_just_come_is_white_for_a_moment() -> None:
     assert not on(tiles(rooms_at(HOME_AGAIN + 7 * SECOND, fallen)), "title")
 
 
+@pytest.mark.wording
 def test_what_runs_twice_has_two_tiles_with_a_sign_and_a_word() -> None:
     frame = tiles(rooms_at(TWINS, twins))
     doubled = on(frame, "bad").split()
@@ -160,6 +164,7 @@ def steps(rows: list[str], *names: str) -> list[int]:
     ]
 
 
+@pytest.mark.wording
 def test_a_failure_is_a_staircase_and_each_step_says_how_long_it_took() -> None:
     rows = failure(STARTED - SECOND)
     assert rows[0].startswith("n4 killed")
@@ -172,6 +177,7 @@ def test_a_failure_is_a_staircase_and_each_step_says_how_long_it_took() -> None:
     assert all(part in rows[at[1] + y] for y, part in enumerate(figure))
 
 
+@pytest.mark.wording
 def test_before_anything_fails_its_first_steps_wait_where_they_will_be() -> None:
     calm, fallen_ = failure(KILLED - SECOND), failure(DEAD + SECOND)
     assert calm[0] == "nobody has failed"
@@ -180,6 +186,7 @@ def test_before_anything_fails_its_first_steps_wait_where_they_will_be() -> None
     assert "█" not in "".join(calm)
 
 
+@pytest.mark.wording
 def test_a_hall_sees_as_many_steps_as_it_can_read() -> None:
     rows = failure(RECOVERED, 114, 17)
     assert len(steps(rows, "silent", "suspected", "dead for all", "writes kept", "all agree")) == 5

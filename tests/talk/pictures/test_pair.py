@@ -42,6 +42,7 @@ def test_what_was_counted(name: str, width: int, height: int) -> None:
     assert_golden(f"pair-{name}-{width}x{height}", frame)
 
 
+@pytest.mark.wording
 def test_while_it_is_played_each_step_stands_as_soon_as_it_was_said() -> None:
     said = played("two-masters")[1]
     frame = paint_pair(PAIRS["two-masters"], 74, 14, said=said[:5])
@@ -55,6 +56,7 @@ def test_while_it_is_played_each_step_stands_as_soon_as_it_was_said() -> None:
 
 
 @pytest.mark.parametrize("name", SHOWN)
+@pytest.mark.wording
 def test_a_large_picture_has_every_number_and_every_claim(name: str) -> None:
     record, text = played(name)[0], painted(name, 116, 40)
     for claim in record.claims:
@@ -65,6 +67,7 @@ def test_a_large_picture_has_every_number_and_every_claim(name: str) -> None:
     assert f"{len(record.claims)} of {len(record.claims)} claims held" in text
 
 
+@pytest.mark.wording
 def test_longer_bars_are_larger_numbers_and_nothing_has_no_bar() -> None:
     record = played("two-masters")[0]
     frame = paint_pair(PAIRS["two-masters"], 80, 40, record=record)
@@ -79,6 +82,7 @@ def test_longer_bars_are_larger_numbers_and_nothing_has_no_bar() -> None:
 
 
 @pytest.mark.parametrize(("width", "height"), [*SIZES, (80, 12)])
+@pytest.mark.wording
 def test_a_broken_claim_is_never_left_out(width: int, height: int) -> None:
     record = played("two-masters")[0]
     broken = (*record.claims[:-1], replace(record.claims[-1], held=False))
@@ -88,6 +92,7 @@ def test_a_broken_claim_is_never_left_out(width: int, height: int) -> None:
     assert "✕ 5 of 6 claims held" in text
 
 
+@pytest.mark.wording
 def test_claims_that_the_slide_shows_are_not_painted_twice() -> None:
     text = painted("two-masters", 116, 19, claimed=True)
     assert "on a timer: acknowledged" not in text
@@ -122,6 +127,7 @@ def test_no_size_is_too_small_and_plain_letters_are_plain(name: str) -> None:
             assert_known_roles(frame)
 
 
+@pytest.mark.wording
 def test_the_stage_shows_it() -> None:
     record = played("two-masters")[0]
     scene = Scene(view=ClusterView(), now=0)

@@ -10,6 +10,7 @@ from talk.pictures.phone import GOT_IT, paint_phone
 
 
 @pytest.mark.parametrize(("width", "height"), [(114, 28), (74, 18)])
+@pytest.mark.wording
 def test_a_kept_promise_has_its_number(width: int, height: int) -> None:
     load = WorkloadCounted(
         acknowledged=5_000, maybe=0, failed=0, unreadable=0, audited=1_000, interval_us=1,

@@ -16,11 +16,13 @@ QUIZ = played(7)
 
 
 @pytest.mark.parametrize(("width", "height"), [(116, 26), (74, 14), (56, 14)])
+@pytest.mark.wording
 def test_half_way(width: int, height: int) -> None:
     frame = paint_quiz(QUIZ, TAKES_US * 2 // 5, width, height)
     assert_golden(f"quiz-{width}x{height}", frame)
 
 
+@pytest.mark.wording
 def test_each_heart_is_code_that_fits_its_column() -> None:
     assert len(excerpts()) == len(QUIZ.ways)
     for lines in excerpts():
@@ -31,6 +33,7 @@ def test_each_heart_is_code_that_fits_its_column() -> None:
     assert all(line in text for lines in excerpts() for line in lines)
 
 
+@pytest.mark.wording
 def test_at_the_end_all_three_are_right_and_stay_so() -> None:
     end, later = (paint_quiz(QUIZ, us, 74, 14).lines() for us in (TAKES_US, 9 * TAKES_US))
     assert end == later
@@ -57,6 +60,7 @@ def test_no_size_is_too_small(glyphs: str) -> None:
                 assert all(line.isascii() for line in frame.lines())
 
 
+@pytest.mark.wording
 def test_the_stage_shows_it_and_it_moves() -> None:
     live, scene = Live("quiz"), Scene(view=ClusterView(), now=0)
     screening = FilmPlayer(7)

@@ -15,6 +15,7 @@ from tui.view.model import EVENTS_MAX, ClusterView, EventLine
 
 @pytest.mark.parametrize(("width", "height"), [(120, 36), (80, 24)])
 @pytest.mark.parametrize(("moment", "at"), [("quiet", QUIET), ("dead", DEAD), ("back", BACK)])
+@pytest.mark.wording
 def test_golden(moment: str, at: int, width: int, height: int) -> None:
     assert_golden(f"events-{moment}-{width}x{height}", paint(scene_at(at), width, height))
 
@@ -25,6 +26,7 @@ def test_no_size_is_an_error(size: tuple[int, int]) -> None:
     paint(Scene(ClusterView(), START), *size)
 
 
+@pytest.mark.wording
 def test_lines_of_and_about_the_chosen_node_are_marked() -> None:
     lines = paint(scene_at(DEAD, selected=NodeId("n5")), 120, 36).lines()
     marked = [line for line in lines if line.startswith("▸")]
@@ -44,6 +46,7 @@ def busy(lines: int) -> Scene:
 
 
 @pytest.mark.parametrize("width", [80, 120])
+@pytest.mark.wording
 def test_a_full_log_says_how_far_back_it_goes_so_that_nobody_takes_it_for_all(width: int) -> None:
     full = busy(EVENTS_MAX)
     assert "the last 39.8 s" in text(full, width)

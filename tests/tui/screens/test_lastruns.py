@@ -52,6 +52,7 @@ def row(scene: Scene, number: int, width: int = 120, height: int = 36) -> tuple[
 
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
+@pytest.mark.wording
 def test_golden(width: int, height: int) -> None:
     assert_golden(f"recovery-again-{width}x{height}", paint(beside(*THREE), width, height))
 
@@ -63,6 +64,7 @@ def test_it_paints_at_any_size(width: int, height: int) -> None:
         assert_known_roles(paint(beside(*THREE, at=at), width, height))
 
 
+@pytest.mark.wording
 def test_a_stage_stands_above_the_median_and_range_of_the_failures_before() -> None:
     this, below = row(beside(*THREE), 1)
     assert "0.31 s   0.5 s" in this
@@ -74,6 +76,7 @@ def test_where_rows_are_scarce_they_stand_beside_it() -> None:
     assert this.endswith("0.31 s   0.5 s  0.47 s   0.15–0.62 s ×3")
 
 
+@pytest.mark.wording
 def test_an_open_failure_is_compared_as_far_as_it_has_come() -> None:
     this, below = row(beside(*THREE, at=DEAD), 4)
     assert "2.4 s" in this
@@ -83,12 +86,14 @@ def test_an_open_failure_is_compared_as_far_as_it_has_come() -> None:
     assert "median of 3 before" in then
 
 
+@pytest.mark.wording
 def test_with_one_before_there_is_no_median() -> None:
     _, below = row(beside(THREE[0]), 1)
     assert "0.15 s  in the one before" in below
     assert "median" not in below
 
 
+@pytest.mark.wording
 def test_nothing_is_said_where_there_was_none_or_only_of_another_kind() -> None:
     alone = paint(scene_at(RECOVERED), 120, 36).lines()
     assert not any("median" in line or "one before" in line for line in alone)

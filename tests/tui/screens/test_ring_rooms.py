@@ -51,6 +51,7 @@ def inside(frame: Frame, scene: Scene) -> dict[str, int]:
 
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
+@pytest.mark.wording
 def test_the_ring_with_rooms_looks_as_it_did(width: int, height: int) -> None:
     calm = scene_at(CALM, fallen, selected=None)
     assert_golden(f"ring-rooms-{width}x{height}", paint(calm, width, height))
@@ -87,6 +88,7 @@ def test_a_dead_nodes_dots_change_their_hue_when_its_rooms_serve_again() -> None
     assert f"owner{hue(later.view, N4)}" not in roles
 
 
+@pytest.mark.wording
 def test_rooms_on_their_way_are_chords_and_lines_beside_the_ring() -> None:
     scene = scene_at(MOVING + 100 * MS, drained, selected=None)
     shown = text(paint(scene, 120, 36))
@@ -106,6 +108,7 @@ def test_marks_travel_on_chords_unless_nothing_may_move() -> None:
     assert marks(False, 0) == marks(False, 300 * MS) != []
 
 
+@pytest.mark.wording
 def test_without_colour_and_in_ascii_it_is_drawn_too() -> None:
     scene = scene_at(EMPTYING, fallen, colour=False, glyphs="ascii")
     frame = paint(scene, 80, 24)
@@ -113,6 +116,7 @@ def test_without_colour_and_in_ascii_it_is_drawn_too() -> None:
     assert "of n4's 7 rooms" in text(frame)
 
 
+@pytest.mark.wording
 def test_the_column_says_that_the_dots_are_rooms() -> None:
     assert "Dots are the 40 rooms" in text(paint(scene_at(CALM, fallen), 120, 36))
     assert view_at(CALM, thousand).rooms.held

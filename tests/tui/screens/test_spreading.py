@@ -80,6 +80,7 @@ def test_nothing_is_predicted_of_nobody_or_of_too_many() -> None:
     assert gossip_forecast(NODES_MAX + 1, NODES_MAX, GOSSIP) is None
 
 
+@pytest.mark.wording
 def test_who_learned_it_when_is_beside_when_half_and_all_were_predicted_to() -> None:
     scene = scene_at(SUSPECTED)
     found = spread_comparison(scene)
@@ -94,6 +95,7 @@ def test_who_learned_it_when_is_beside_when_half_and_all_were_predicted_to() -> 
     assert "all 4 by +122 ms" in said(scene_at(DEAD))
 
 
+@pytest.mark.wording
 def test_a_narrow_screen_says_it_in_a_line() -> None:
     line = "half +48 ms, all +122 ms; predicted +50 ms, +50 ms (fan-out 3 / 100 ms)"
     assert line in said(scene_at(DEAD), 80, 24)
@@ -107,6 +109,7 @@ def test_the_curve_of_what_was_seen_ends_now() -> None:
     assert sum(row.count(c) for c in "▁▂▃▄▅▆▇█") < sum(longer.count(c) for c in "▁▂▃▄▅▆▇█")
 
 
+@pytest.mark.wording
 def test_without_a_profile_or_news_nothing_is_predicted() -> None:
     scene = scene_at(DEAD)
     nodes = {name: replace(node, profile="") for name, node in scene.view.nodes.items()}
