@@ -58,11 +58,15 @@ class RingGuard:
             replies = await self._call([ring_members(table) for table in tables])
             for table, reply in zip(tables, replies, strict=True):
                 if any(self._inspector in items(members) for members in items(reply)):
-                    raise JoinedRingError(self._describe(table.removeprefix(RING_PREFIX)))
+                    raise self._joined_error(table.removeprefix(RING_PREFIX))
 
-    def _describe(self, ring: str) -> str:
-        return (
+    def _joined_error(self, ring: str) -> JoinedRingError:
+        cause = (
             f"masterless disconnected because the libring ring {ring} on {self._node} assigned "
-            "keys to its hidden node. Set node_type: :visible for that ring, or add "
+            "keys to its hidden node"
+        )
+        step = (
+            "Set node_type: :visible for that ring, or add "
             "~r/^remsh/ to its node_blacklist, and run the command again"
         )
+        return JoinedRingError(f"{cause}. {step}", short=cause)

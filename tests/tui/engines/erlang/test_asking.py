@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -126,7 +127,7 @@ async def test_who_was_gone_before_we_came_is_dead_if_mnesia_or_the_address_name
             NodeId(str(stored)): MemberState.DEAD,
         }
         (notice,) = [each for each in look.troubles if not each.alarm]
-        assert notice.what == f"{shell} was connected with {NAME} lately"
+        assert notice.impact == f"{shell} was connected with {NAME} lately"
 
 
 def kinds(fake: Fake) -> set[tuple[str, str, int]]:
@@ -257,11 +258,20 @@ async def test_no_port_mapper_and_no_such_name_are_sentences(unused_tcp_port: in
             assert alone.trouble.endswith(": start epmd; nodes that run register again")
 
 
-async def test_a_host_that_nobody_knows_is_a_sentence() -> None:
+async def test_unknown_host_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> None:
+    resolve = socket.getaddrinfo
+
+    def resolve_only_loopback(host, *arguments, **options):
+        if host != "127.0.0.1":
+            raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+        return resolve(host, *arguments, **options)
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve_only_loopback)
     async with Fake(NAME, plain(NAME)).up() as fake, watched(fake, "n1@host.invalid") as adapter:
         look = await until(adapter, lambda look: bool(look.silent))
         said = look.silent[NodeId("n1@host.invalid")]
-        assert "Unknown error" not in said
+        assert look.failures == {"n1@host.invalid": "unreachable"}
+        assert "Name or service not known" in said
         assert "n1@host.invalid" in said
 
 

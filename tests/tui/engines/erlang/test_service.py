@@ -177,8 +177,8 @@ def test_of_servers_that_wait_for_each_other_the_one_that_holds_up_all_is_told_f
     for name in (A, B):
         answers[name] = answers[name]._replace(waits={"<0.9.0>": frozenset((f"{C} <0.7.0>",))})
     first, *others = lasting(answers, at_once=True)
-    assert first.what == "Calls hang at `quiz_score` on c@h"
-    assert all(each.why.endswith("it waits for `quiz_score` on c@h") for each in others)
+    assert first.impact == "Calls hang at `quiz_score` on c@h"
+    assert all(each.detail.endswith("it waits for `quiz_score` on c@h") for each in others)
     assert len(others) == 2
 
 
@@ -198,7 +198,7 @@ def test_who_cannot_be_reached_from_here_is_an_alarm_only_if_it_could_before() -
     (trouble,) = lasting(here, Unheard(lost={D: "no route to h"}))
     assert (trouble.code, trouble.detail) == ("member-away", "no route to h")
     (notice,) = lasting(here, Unheard(unmet=frozenset((D,))), at_once=True)
-    assert (notice.word, notice.alarm) == ("out-of-reach", False)
+    assert (notice.code, notice.alarm) == ("out-of-reach", False)
 
 
 def test_who_was_named_and_is_not_up_is_an_alarm_though_nobody_knows_it() -> None:
@@ -341,8 +341,8 @@ def test_what_a_hanging_node_stops_is_told_by_where_copies_are() -> None:
     def told(tables: dict[str, MnesiaTable], **reads: NodeId) -> list[tuple[str, str, str]]:
         answers = {n: said._replace(tables=tables, reads=reads) for n, said in here.items()}
         found = lasting(answers, Unheard(stuck=frozenset((D,))))
-        assert (found[-1].word, found[-1].what) == ("member-away", "Calls to d@h hang")
-        return [(each.word, each.what, each.why) for each in found[:-1]]
+        assert (found[-1].code, found[-1].impact) == ("member-away", "Calls to d@h hang")
+        return [(each.code, each.impact, each.detail) for each in found[:-1]]
 
     elsewhere, both = MnesiaTable(frozenset((A, B))), MnesiaTable(frozenset((A, D)))
     only = MnesiaTable(frozenset((D,)), frozenset((D,)))
@@ -368,17 +368,17 @@ def test_after_a_split_nobody_is_told_to_empty_the_only_copy_of_a_table() -> Non
     for name in (A, B):
         answers[name] = answers[name]._replace(refused=frozenset(sess))
     split, refused = lasting(answers)
-    assert split.why == "stop Mnesia on all sides that lack sess, then start it"
-    assert refused.what == "Reads and writes of sess are refused at a@h and b@h"
-    assert refused.why == "only c@h has it"
+    assert split.detail == "stop Mnesia on all sides that lack sess, then start it"
+    assert refused.impact == "Reads and writes of sess are refused at a@h and b@h"
+    assert refused.detail == "only c@h has it"
     both = sess | {"cart": MnesiaTable(frozenset((A, B)), frozenset((A, B)))}
     split, *_ = lasting({n: said._replace(tables=both) for n, said in answers.items()})
-    assert split.why == (
+    assert split.detail == (
         "first dump cart and sess (mnesia:dump_tables/1), stop Mnesia on all sides but one, then start it"
     )
     disk = {"sess": MnesiaTable(frozenset((C,)))}
     split, *_ = lasting({n: said._replace(tables=disk) for n, said in answers.items()})
-    assert split.why == "stop Mnesia on all nodes but those of the side to keep, then start it"
+    assert split.detail == "stop Mnesia on all nodes but those of the side to keep, then start it"
 
 
 def test_of_a_table_that_was_only_in_memory_it_is_told_how_to_save_it_or_that_it_is_lost() -> None:
@@ -406,7 +406,7 @@ def test_tables_that_want_most_of_their_copies_refuse_writes_where_too_few_are_l
     assert trouble.impact == "Writes of maj are refused"
     assert trouble.detail == "too few of its copies can be reached; start b@h and c@h"
     enough = {n: node(n, databases=(A, B, D))._replace(tables=maj) for n in (A, B, D)}
-    assert [each.word for each in lasting(enough)] == ["copies-missing"]
+    assert [each.code for each in lasting(enough)] == ["copies-missing"]
 
 
 def test_who_holds_a_lock_for_long_is_named_and_not_many_who_follow_each_other() -> None:

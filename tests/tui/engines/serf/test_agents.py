@@ -18,8 +18,9 @@ from tests.tui.engines.serf.test_serf import free_ports
 from tui.cli.errors import CommandError
 from tui.cli.live_text import record_cluster
 from tui.cli.status_text import Status, status
-from tui.engines.serf import adapter as agent
-from tui.engines.serf.adapter import MSGPACK, SerfAdapter
+from tui.engines.serf import adapter, client
+from tui.engines.serf.adapter import SerfAdapter
+from tui.engines.serf.replies import MSGPACK
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens import node
@@ -179,7 +180,7 @@ class Deaf(Agent):
 async def test_nobody_waits_for_a_member_that_has_never_answered(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(agent, "WITHIN_S", 3_600.0)
+    monkeypatch.setattr(client, "WITHIN_S", 3_600.0)
     async with Deaf("n2").up() as elsewhere, Agent("n1", "n1", "n2").up() as address:
         source = SerfAdapter([Address(address.removeprefix("serf://"))], "", lambda _word: None)
         stranger = Address(elsewhere.removeprefix("serf://"))
@@ -203,7 +204,7 @@ async def test_an_agent_that_wants_a_key_says_so_and_is_not_taken_for_another_pr
 async def test_a_paused_agent_takes_connections_and_does_not_answer(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(agent, "WITHIN_S", 0.2)
+    monkeypatch.setattr(client, "WITHIN_S", 0.2)
     async with Deaf("n1").up() as address:
         _, _, trouble = await poll_once(address)
     assert "takes connections and does not answer: its agent is paused or stuck" in trouble
@@ -279,7 +280,7 @@ async def test_who_was_named_is_missed_though_no_member_is_known_there() -> None
 async def test_a_paused_agent_that_was_named_is_an_alarm_when_it_has_missed_two_answers(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(agent, "WITHIN_S", 0.2)
+    monkeypatch.setattr(client, "WITHIN_S", 0.2)
     async with Deaf("s2").up() as stuck, Agent("s1", "s1", "s2").up() as address:
         view, now, _ = await poll_once(f"{address},{stuck.removeprefix('serf://')}")
     (why,) = status(view, now).reasons
@@ -290,7 +291,7 @@ async def test_a_paused_agent_that_was_named_is_an_alarm_when_it_has_missed_two_
 async def test_an_agent_that_nobody_told_to_join_is_named_with_what_to_type(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(agent, "JOINS_US", 300_000)
+    monkeypatch.setattr(adapter, "JOINS_US", 300_000)
     one, two = Agent("s1", "s1", "s2"), Agent("s2", "s1", "s2")
     async with one.up() as first, two.up() as second, Agent("s3", "s3").up() as third:
         places = ",".join((first, *(each.removeprefix("serf://") for each in (second, third))))
@@ -308,7 +309,7 @@ async def test_an_agent_that_nobody_told_to_join_is_named_with_what_to_type(
 async def test_an_agent_that_uses_a_key_alone_is_not_told_to_join(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(agent, "JOINS_US", 300_000)
+    monkeypatch.setattr(adapter, "JOINS_US", 300_000)
     one, two, three = Agent("s1", "s1", "s2"), Agent("s2", "s1", "s2"), Agent("s3", "s3")
     three.encrypted = True
     async with one.up() as first, two.up() as second, three.up() as third:
@@ -319,7 +320,7 @@ async def test_an_agent_that_uses_a_key_alone_is_not_told_to_join(
 
 
 async def test_two_agents_of_one_name_are_an_alarm(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(agent, "JOINS_US", 300_000)
+    monkeypatch.setattr(adapter, "JOINS_US", 300_000)
     one, two, again = (Agent(name, "s1", "s2") for name in ("s1", "s2", "s2"))
     again.ports["s2"] = 7_947
     async with one.up() as first, two.up() as second, again.up() as third:

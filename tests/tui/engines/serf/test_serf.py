@@ -17,7 +17,8 @@ import pytest
 from cluster.facts import SuspicionConfirmed, SuspicionRaised
 from cluster.membership.members import MemberState, NodeId
 from tui.cli.argument_types import address
-from tui.engines.serf.adapter import ALLOWED, fact_in_log, texts
+from tui.engines.serf.client import ALLOWED
+from tui.engines.serf.replies import fact_in_log, texts
 from tui.fold.fold import fold
 from tui.sources.polled import (
     ForeignError,

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from cluster.membership.members import Address, MemberState, NodeId
-from tui.engines.serf.adapter import (
+from tui.engines.serf.replies import (
     FRAME_MAX,
     ITEMS_MAX,
     Coordinate,

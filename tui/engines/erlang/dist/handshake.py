@@ -46,8 +46,12 @@ class ErlangError(PollError):
 
     default_kind: ClassVar[PollErrorKind] = "other"
 
-    def __init__(self, detail: str = "", kind: PollErrorKind | None = None) -> None:
+    def __init__(
+        self, detail: str = "", kind: PollErrorKind | None = None, short: str = ""
+    ) -> None:
         super().__init__(kind or self.default_kind, detail)
+        self.short = short
+        """A short form of `detail` for narrow terminals. Empty if there is none."""
 
 
 class EndedError(ErlangError):
@@ -106,22 +110,21 @@ def port_in_answer(raw: bytes, node: str) -> int:
     """Raises ErlangError."""
     name, _, host = node.partition("@")
     if len(raw) < 2 or raw[0] != HERE_IT_IS:
-        raise ErlangError(
-            f"what listens at {host} is no port mapper (epmd), so {node} is not found", "wrong-protocol")
+        raise not_found(node, f"what listens at {host} is no port mapper (epmd)", "wrong-protocol")
     if raw[1]:
         raise EndedError(f"{node} is not up: the port mapper (epmd) of {host} knows no {name}")
     if len(raw) < 10:
         raise ErlangError(
-            f"the port mapper (epmd) of {host} hung up before it said where {node} is", "closed")
+            f"the port mapper (epmd) of {host} hung up before it said where {node} is", "closed"
+        )
     port, highest, lowest = *unpack_from(">H", raw, 2), *unpack_from(">HH", raw, 6)
     if highest < SPEAKS:
-        raise ErlangError(
-            f"{node} speaks version {highest} of Erlang's distribution, and only {SPEAKS} is read "
-            "here (OTP 23 and later)", "wrong-protocol")
+        short = f"{node} speaks version {highest} of Erlang's distribution"
+        detail = f"{short}, and only {SPEAKS} is read here (OTP 23 and later)"
+        raise ErlangError(detail, "wrong-protocol", short)
     if lowest > SPEAKS:
-        raise ErlangError(
-            f"{node} speaks version {lowest} of Erlang's distribution or later, and only {SPEAKS} "
-            "is read here", "wrong-protocol")
+        short = f"{node} speaks version {lowest} of Erlang's distribution or later"
+        raise ErlangError(f"{short}, and only {SPEAKS} is read here", "wrong-protocol", short)
     return int(port)
 
 
@@ -167,8 +170,8 @@ async def port_of(node: str, epmd: int) -> int:
         why = reason(error)
         ended = isinstance(error, ConnectionRefusedError)
         step = ": start epmd; nodes that run register again" if ended else ""
-        raise ErlangError(
-            f"no port mapper (epmd) answers at {host}:{epmd} ({why}), so {node} is not found{step}", connect_failure_kind(error)) from None
+        cause = f"no port mapper (epmd) answers at {host}:{epmd} ({why})"
+        raise not_found(node, cause, connect_failure_kind(error), step) from None
     return port_in_answer(raw, node)
 
 
@@ -177,9 +180,21 @@ def connect_failure_kind(error: OSError | UnicodeError) -> PollErrorKind:
     return "refused" if isinstance(error, ConnectionRefusedError) else "unreachable"
 
 
-def epmd_silent(node: str, epmd: int) -> str:
+def not_found(node: str, cause: str, kind: PollErrorKind, advice: str = "") -> ErlangError:
+    """Return the error for a node whose port can't be looked up."""
+    return ErlangError(f"{cause}, so {node} is not found{advice}", kind, short=cause)
+
+
+def epmd_timeout(node: str, epmd: int) -> ErlangError:
+    """Return the error for a port mapper that doesn't respond."""
     host = node.partition("@")[2]
-    return f"{host}:{epmd} takes connections but does not answer as a port mapper (epmd), so {node} is not found"
+    cause = f"{host}:{epmd} takes connections but does not answer as a port mapper (epmd)"
+    return not_found(node, cause, "wrong-protocol")
+
+
+def epmd_silent(node: str, epmd: int) -> str:
+    """Return the message of `epmd_timeout`."""
+    return epmd_timeout(node, epmd).detail
 
 
 def reason(error: OSError | UnicodeError) -> str:
@@ -299,11 +314,14 @@ def welcomed(raw: bytes, node: str) -> bool:
     if status == "alive":
         return False
     if status == "not_allowed":
-        raise ErlangError(
-            f"{node} lets only nodes in that it was told of (net_kernel:allow), and not this program", "auth")
+        short = f"{node} lets only nodes in that it was told of (net_kernel:allow)"
+        raise ErlangError(f"{short}, and not this program", "auth", short)
     if status == "nok":
-        raise ErlangError(f"{node} would not speak now; it is asked again", "not-ready")
-    raise ErlangError(f"what listens for {node} does not speak as an Erlang node does", "wrong-protocol")
+        short = f"{node} would not speak now"
+        raise ErlangError(f"{short}; it is asked again", "not-ready", short)
+    raise ErlangError(
+        f"what listens for {node} does not speak as an Erlang node does", "wrong-protocol"
+    )
 
 
 def challenged(raw: bytes, node: str) -> Challenge:
@@ -311,11 +329,16 @@ def challenged(raw: bytes, node: str) -> Challenge:
     if raw[:1] != b"N" or len(raw) < NAME_AT:
         raise ErlangError(
             f"{node} speaks a version of Erlang's distribution that is not read here (OTP 23 and "
-            "later are)", "wrong-protocol")
+            "later are)",
+            "wrong-protocol",
+        )
     flags, challenge, creation, length = unpack_from(">QIIH", raw, 1)
     name = raw[NAME_AT : NAME_AT + length].decode(errors="replace")
     if not flags & HANDSHAKE_23:
-        raise ErlangError(f"{node} is older than OTP 23, which is the oldest that is read here", "wrong-protocol")
+        short = f"{node} is older than OTP 23"
+        raise ErlangError(
+            f"{short}, which is the oldest that is read here", "wrong-protocol", short
+        )
     if name != node:
         raise ErlangError(f"the node at {node} calls itself {name}: write erlang://{name}")
     return Challenge(flags, challenge, creation, name)
@@ -334,4 +357,5 @@ def reply(cookie: str, challenge: int, ours: int) -> bytes:
 def proved(raw: bytes, cookie: str, ours: int, node: str) -> None:
     """Raises ErlangError unless the other knows the cookie too."""
     if raw[:1] != b"a" or not compare_digest(raw[1 : 1 + DIGEST], proof(cookie, ours)):
-        raise ErlangError(f"{node} could not prove that it knows the cookie, so it is not believed", "auth")
+        short = f"{node} could not prove that it knows the cookie"
+        raise ErlangError(f"{short}, so it is not believed", "auth", short)
