@@ -61,6 +61,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.report import NodeReport
+from cluster.rooms.behaviour import fence_text
 from cluster.rooms.router import RoomMessage, RoomService
 from cluster.store.antientropy import AntiEntropy
 from cluster.store.coordinator import Coordinator
@@ -120,22 +121,30 @@ class Inbox:
         out, members = self.out, self.members
         if packet.cluster != self.config.cluster:
             refusal = self.identity.refusal(packet)
-            self.report.reject(Rejected("foreign", packet.sender or event.source, refusal))
+            self.report.reject(
+                Rejected("foreign", packet.sender or event.source, refusal, "other-cluster")
+            )
             return
         sender = packet.sender
         if packet.identity != out.identity and not self.identity.takes(packet):
-            self.report.reject(Rejected("foreign", sender, self.identity.refusal(packet)))
+            self.report.reject(
+                Rejected("foreign", sender, self.identity.refusal(packet), "other-cluster")
+            )
             self.view_exchange.refuse(packet, event.source)
             return
         out.heard(packet)
         known = members.claims.get(sender)
         if known is not None and packet.epoch < known.epoch:
-            self.report.reject(Rejected("foreign", sender, f"{sender} speaks from an earlier life"))
+            self.report.reject(
+                Rejected(
+                    "foreign", sender, f"{sender} speaks from an earlier life", "earlier-epoch"
+                )
+            )
             self.view_exchange.tell_earlier_life(known, event.source)
             return
         alive = known is not None and known.state is ALIVE
         if known is not None and not alive and known.forgotten and not _on_new_disk(packet, known):
-            self.report.reject(Rejected("foreign", sender, f"{sender} was forgotten"))
+            self.report.reject(Rejected("foreign", sender, f"{sender} was forgotten", "forgotten"))
             self.view_exchange.tell_forgotten(packet, known, event.source)
             return
         if sender:
@@ -178,8 +187,9 @@ class Inbox:
             # Nobody would ever see it again.
             self._written(sender, number, f"{self.out.name} is leaving", traced, key)
             return
-        if number > 0 and (why := self.replica.fenced(partition, key, versions)):
-            self._written(sender, number, why, traced, key)
+        if number > 0 and (fence := self.replica.find_fence(partition, key, versions)).number:
+            reason = fence_text(fence, self.out.name)
+            self._written(sender, number, reason, traced, key, fence.number)
             return
         self.replica.write(
             partition,
@@ -192,7 +202,7 @@ class Inbox:
     def _on_written(self, event: Received, body: ReplicaWritten) -> None:
         number = body.number
         if number > 0:
-            self.coordinator.writes.written(number, event.packet.sender, body.refused)
+            self.coordinator.writes.written(number, event.packet.sender, body.refused, body.fence)
         elif number < REPAIR_NUMBERS:
             self.antientropy.pushed(number, event.packet.sender, body.refused)
         else:
@@ -219,15 +229,18 @@ class Inbox:
         fits = 0 <= partition < self.config.ring.partitions and 0 < len(key) <= data.key_bytes_max
         if not fits or sender not in self.members.claims:
             detail = "no such partition, key or member" if not fits else "from a stranger"
-            self.report.reject(Rejected("unknown", sender, detail))
+            code = "unknown-sender" if fits else "out-of-range"
+            self.report.reject(Rejected("unknown", sender, detail, code))
             return False
         return True
 
-    def _written(self, sender: NodeId, number: int, refused: str, traced: bool, key: bytes) -> None:
+    def _written(
+        self, sender: NodeId, number: int, refused: str, traced: bool, key: bytes, fence: int = 0
+    ) -> None:
         if number == 0:
             return  # a read repair: nobody waits
         address = self.members.address(sender)
-        answer = ReplicaWritten(number, refused)
+        answer = ReplicaWritten(number, refused, fence)
         self.out.send(sender, address, "stream", answer, traced=traced, key=key)
 
     def _peer_message(self, event: Received, body: _OfPeers) -> None:
@@ -258,12 +271,12 @@ class Inbox:
                 self.reaper.committed(commit, sender)
             case ClientCall() | ClientAnswer():
                 detail = "a client's message between nodes"
-                self.report.reject(Rejected("unknown", event.source, detail))
+                self.report.reject(Rejected("unknown", event.source, detail, "client-message"))
 
     def _known(self, sender: NodeId) -> bool:
         if sender in self.members.claims:
             return True
-        self.report.reject(Rejected("unknown", sender, "from a stranger"))
+        self.report.reject(Rejected("unknown", sender, "from a stranger", "unknown-sender"))
         return False
 
     def _policy_message(self, event: Received, body: _OfPolicy) -> None:

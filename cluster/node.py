@@ -566,7 +566,7 @@ class Departure:
         self._out.emit(NodeStopped("left"))
         for leaver in self._waiting:
             self._out.reply(leaver, None)
-        self._out.halt("left the cluster", failed=False)
+        self._out.halt("left the cluster", failed=False, kind="left")
 
 
 DISK_BEGAN = "disk"

@@ -20,6 +20,7 @@ from cluster.effects import (
     Effect,
     Emit,
     Halt,
+    HaltKind,
     Persist,
     Reply,
     Response,
@@ -242,10 +243,16 @@ class Outbox:
         self.effects.append(DeliverToListeners(item, listener))
 
     def halt(
-        self, reason: str, *, failed: bool, outlived_by: int = 0, older_copy: bool = False
+        self,
+        reason: str,
+        *,
+        failed: bool,
+        outlived_by: int = 0,
+        older_copy: bool = False,
+        kind: HaltKind = "other",
     ) -> None:
         """Ask the driver to end this node."""
-        self.effects.append(Halt(reason, failed, outlived_by, older_copy))
+        self.effects.append(Halt(reason, failed, outlived_by, older_copy, kind))
 
 
 @lru_cache(maxsize=4_096)

@@ -79,7 +79,7 @@ class NodeReport(Struct):
 
     def reject(self, event: Rejected) -> None:
         """Count something that was not taken; tell the first few of each pulse one by one."""
-        drop = MessageDropped(event.reason, event.peer[:128], event.detail[:256])
+        drop = MessageDropped(event.reason, event.peer[:128], event.detail[:256], event.code)
         if drop.other_secret:
             self.other_secrets.pop(drop.peer, None)
             if len(self.other_secrets) >= OTHER_SECRETS_MAX:

@@ -71,6 +71,15 @@ class StaleRead(Struct, frozen=True):
     """The write or delete that it should have shown, or a newer one."""
 
 
+UnexplainedCode = Literal["", "never-written", "write-rejected", "written-later"]
+"""The reason that no write explains a value. It is empty if a write does explain the value."""
+_UNEXPLAINED_TEXT: Final[dict[UnexplainedCode, str]] = {
+    "never-written": "nobody wrote it",
+    "write-rejected": "its write was refused",
+    "written-later": "its write began later",
+}
+
+
 class UnexplainedValue(Struct, frozen=True):
     """A value that should not exist."""
 
@@ -79,7 +88,8 @@ class UnexplainedValue(Struct, frozen=True):
     read: ClientOperation | None
     """None: it was found at the end of the run."""
     why: str
-    """"nobody wrote it", "its write was refused" or "its write began later"."""
+    """The text for `code`."""
+    code: UnexplainedCode = ""
 
 
 class KeyHistory:
@@ -130,27 +140,27 @@ class KeyHistory:
     def nowhere(self, found: Sequence[str] | None) -> list[UnexplainedValue]:
         """The unexplained values, in reads and in what was `found` in the end."""
         strange = [
-            UnexplainedValue(read.key, value, read, why)
+            UnexplainedValue(read.key, value, read, _UNEXPLAINED_TEXT[code], code)
             for read in self.reads
             for value in read.told
-            if (why := self._strange(value, read.ended))
+            if (code := self._strange(value, read.ended))
         ]
         strange += [
-            UnexplainedValue(self.key, value, None, why)
+            UnexplainedValue(self.key, value, None, _UNEXPLAINED_TEXT[code], code)
             for value in found or ()
-            if (why := self._strange(value, NEVER))
+            if (code := self._strange(value, NEVER))
         ]
         return strange
 
-    def _strange(self, value: str, seen_by: int) -> str:
+    def _strange(self, value: str, seen_by: int) -> UnexplainedCode:
         places = self._places.get(value)
         if places is None:
-            return "nobody wrote it" if self._complete else ""
+            return "never-written" if self._complete else ""
         writes = [self.writes[place] for place in places]
         if not any(op.possible for op in writes):
-            return "its write was refused"
+            return "write-rejected"
         if not any(op.possible and op.invoked <= seen_by for op in writes):
-            return "its write began later"
+            return "written-later"
         return ""
 
     def _horizon(self, found: Sequence[str], seen_by: int) -> int:

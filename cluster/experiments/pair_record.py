@@ -50,12 +50,14 @@ class PairStep(Struct, frozen=True):
 
 
 class Figure(Struct, frozen=True):
-    """One number that was counted. Figures of equal names are the two ways' answers to one question."""
+    """One number that was counted. Figures with equal codes are the two ways' answers to one question."""
 
     name: str
     value: float
     unit: str = ""
     """What one of it is: "keys", "s", "%"; empty for a ratio."""
+    code: str = ""
+    """A stable identifier, unique among the figures of one way."""
 
 
 class Quoted(Struct, frozen=True):

@@ -90,9 +90,11 @@ def play_per_subscriber(run: PairRun, each: int = EACH) -> PairOutcome:
 
 def _cost_figures(cost: BroadcastCost) -> tuple[Figure, ...]:
     return (
-        Figure("messages on the wire", cost.wire, "messages"),
-        Figure("sent by the busiest node", cost.most_wire, "messages"),
-        Figure("deliveries to subscribers", cost.handed, "deliveries"),
+        Figure("messages on the wire", cost.wire, "messages", code="wire-messages"),
+        Figure(
+            "sent by the busiest node", cost.most_wire, "messages", code="busiest-node-messages"
+        ),
+        Figure("deliveries to subscribers", cost.handed, "deliveries", code="deliveries"),
     )
 
 
@@ -211,35 +213,86 @@ def play_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
 def _mesh_figures(seen: OverlayRun, flooded: float) -> tuple[Figure, ...]:
     mesh = seen.mesh
     return (
-        Figure("links", mesh.links, "links"),
-        Figure("links of the busiest peer", mesh.links_each, "links"),
-        Figure("ticks of one peer, at one a link in 15 s", _ticks(mesh.links_each), "a second"),
-        Figure("copies sent by the busiest peer, one broadcast", mesh.sent_by_author, "copies"),
-        Figure("duplicates a delivery", flooded),
-        Figure("answers read before their question", seen.by_arrival.too_early, "answers"),
+        Figure("links", mesh.links, "links", code="links"),
+        Figure("links of the busiest peer", mesh.links_each, "links", code="busiest-peer-links"),
+        Figure(
+            "ticks of one peer, at one a link in 15 s",
+            _ticks(mesh.links_each),
+            "a second",
+            code="ticks",
+        ),
+        Figure(
+            "copies sent by the busiest peer, one broadcast",
+            mesh.sent_by_author,
+            "copies",
+            code="busiest-peer-copies",
+        ),
+        Figure("duplicates a delivery", flooded, code="duplicates"),
+        Figure(
+            "answers read before their question",
+            seen.by_arrival.too_early,
+            "answers",
+            code="causality-violations",
+        ),
     )
 
 
 def _overlay_figures(seen: OverlayRun, formed: float) -> tuple[Figure, ...]:
     calm, disaster = seen.calm, seen.disaster
     return (
-        Figure("links", seen.links, "links"),
-        Figure("links of the busiest peer", seen.most_links, "links"),
-        Figure("ticks of one peer, at one a link in 15 s", _ticks(seen.most_links), "a second"),
-        Figure("copies sent by the busiest peer, one broadcast", calm.most_sent, "copies"),
-        Figure("duplicates a delivery", formed),
-        Figure("answers read before their question", seen.by_cause.too_early, "answers"),
-        Figure("the farthest peer", max(calm.hops()), "hops"),
-        Figure("until the last peer has it", in_seconds(calm.lasts_us), "s"),
-        Figure("until links are whole after the deaths", in_seconds(seen.repair_us), "s"),
+        Figure("links", seen.links, "links", code="links"),
+        Figure("links of the busiest peer", seen.most_links, "links", code="busiest-peer-links"),
+        Figure(
+            "ticks of one peer, at one a link in 15 s",
+            _ticks(seen.most_links),
+            "a second",
+            code="ticks",
+        ),
+        Figure(
+            "copies sent by the busiest peer, one broadcast",
+            calm.most_sent,
+            "copies",
+            code="busiest-peer-copies",
+        ),
+        Figure("duplicates a delivery", formed, code="duplicates"),
+        Figure(
+            "answers read before their question",
+            seen.by_cause.too_early,
+            "answers",
+            code="causality-violations",
+        ),
+        Figure("the farthest peer", max(calm.hops()), "hops", code="max-hops"),
+        Figure("until the last peer has it", in_seconds(calm.lasts_us), "s", code="broadcast-time"),
+        Figure(
+            "until links are whole after the deaths",
+            in_seconds(seen.repair_us),
+            "s",
+            code="repair-time",
+        ),
         Figure(
             "reached by the broadcast that began as they died",
             disaster.had_by(disaster.lasts_us),
             f"of {disaster.living} who live",
+            code="reached-during-failure",
         ),
-        Figure("of them, over links that were none of the tree's", len(disaster.mended), "peers"),
-        Figure("letters held back until their turn", seen.by_cause.held_back, "letters"),
-        Figure("most that waited at one peer", seen.by_cause.waiting_most, "letters"),
+        Figure(
+            "of them, over links that were none of the tree's",
+            len(disaster.mended),
+            "peers",
+            code="reached-off-tree",
+        ),
+        Figure(
+            "letters held back until their turn",
+            seen.by_cause.held_back,
+            "letters",
+            code="held-back",
+        ),
+        Figure(
+            "most that waited at one peer",
+            seen.by_cause.waiting_most,
+            "letters",
+            code="max-held-back",
+        ),
     )
 
 

@@ -104,10 +104,15 @@ def play_write_one(run: PairRun, keys: int = KEYS) -> PairOutcome:
 
 def _loss_figures(result: DiskLossResult) -> tuple[Figure, ...]:
     return (
-        Figure("acknowledged, and unreadable afterwards", result.lost, "keys"),
-        Figure("acknowledged", result.acknowledged, "keys"),
-        Figure("not acknowledged at the first node", result.doubted, "keys"),
-        Figure("slowest acknowledgement", in_seconds(result.slowest_us, 3), "s"),
+        Figure("acknowledged, and unreadable afterwards", result.lost, "keys", code="lost-writes"),
+        Figure("acknowledged", result.acknowledged, "keys", code="acknowledged"),
+        Figure("not acknowledged at the first node", result.doubted, "keys", code="unacknowledged"),
+        Figure(
+            "slowest acknowledgement",
+            in_seconds(result.slowest_us, 3),
+            "s",
+            code="slowest-acknowledgement",
+        ),
     )
 
 
@@ -225,7 +230,12 @@ def play_one_down(run: PairRun) -> PairOutcome:
         wrong=_hint_figures(strict),
         right=(
             *_hint_figures(sloppy),
-            Figure("from the restart until no hint was left", sloppy.home_us // MS, "ms"),
+            Figure(
+                "from the restart until no hint was left",
+                sloppy.home_us // MS,
+                "ms",
+                code="handoff-time",
+            ),
         ),
         claims=(
             check(
@@ -259,9 +269,14 @@ def play_one_down(run: PairRun) -> PairOutcome:
 
 def _hint_figures(result: OwnerDownResult) -> tuple[Figure, ...]:
     return (
-        Figure("acknowledged while one of three is down", result.acknowledged, f"of {KEYS}"),
-        Figure("slowest answer", in_seconds(result.slowest_us, 3), "s"),
-        Figure("hints when the owner came back", result.hints, "hints"),
+        Figure(
+            "acknowledged while one of three is down",
+            result.acknowledged,
+            f"of {KEYS}",
+            code="acknowledged",
+        ),
+        Figure("slowest answer", in_seconds(result.slowest_us, 3), "s", code="slowest-response"),
+        Figure("hints when the owner came back", result.hints, "hints", code="hints"),
     )
 
 
@@ -378,9 +393,16 @@ def play_hints_alone(run: PairRun) -> PairOutcome:
         wrong=_repair_figures(hints),
         right=(
             *_repair_figures(trees),
-            Figure("keys named while leaves were compared", trees.named, "keys"),
-            Figure("keys in the fullest leaf", trees.fullest, "keys"),
-            Figure("from the restart until all were mended", in_seconds(trees.mended_us), "s"),
+            Figure(
+                "keys named while leaves were compared", trees.named, "keys", code="keys-compared"
+            ),
+            Figure("keys in the fullest leaf", trees.fullest, "keys", code="largest-leaf"),
+            Figure(
+                "from the restart until all were mended",
+                in_seconds(trees.mended_us),
+                "s",
+                code="repair-time",
+            ),
         ),
         claims=(
             check(
@@ -414,9 +436,19 @@ def play_hints_alone(run: PairRun) -> PairOutcome:
 
 def _repair_figures(result: RepairResult) -> tuple[Figure, ...]:
     return (
-        Figure("old copies after 20 s", result.old, f"of {CHANGED}"),
-        Figure("trees whose root differs", result.roots_differ, f"of {result.roots}"),
-        Figure("records sent for repair", result.sent, f"of {REPAIR_KEYS:,} keys"),
+        Figure("old copies after 20 s", result.old, f"of {CHANGED}", code="stale-replicas"),
+        Figure(
+            "trees whose root differs",
+            result.roots_differ,
+            f"of {result.roots}",
+            code="differing-roots",
+        ),
+        Figure(
+            "records sent for repair",
+            result.sent,
+            f"of {REPAIR_KEYS:,} keys",
+            code="repair-records",
+        ),
     )
 
 
@@ -557,8 +589,18 @@ def play_wall_clock(run: PairRun) -> PairOutcome:
     return PairOutcome(
         wrong=(
             *_addition_figures(clock),
-            Figure("of them, added where the clock is fast", clock.survived_fast, f"of {EACH}"),
-            Figure("survivors with clocks that agree", agreeing.survived, "elements"),
+            Figure(
+                "of them, added where the clock is fast",
+                clock.survived_fast,
+                f"of {EACH}",
+                code="fast-clock-survivors",
+            ),
+            Figure(
+                "survivors with clocks that agree",
+                agreeing.survived,
+                "elements",
+                code="synchronized-survivors",
+            ),
         ),
         right=_addition_figures(dots),
         claims=(
@@ -583,8 +625,10 @@ def play_wall_clock(run: PairRun) -> PairOutcome:
 
 def _addition_figures(result: AdditionsResult) -> tuple[Figure, ...]:
     return (
-        Figure("survivors of the acknowledged additions", result.survived, "elements"),
-        Figure("acknowledged additions", result.acknowledged, "elements"),
+        Figure(
+            "survivors of the acknowledged additions", result.survived, "elements", code="survivors"
+        ),
+        Figure("acknowledged additions", result.acknowledged, "elements", code="acknowledged"),
     )
 
 

@@ -79,7 +79,10 @@ def play_missed_heartbeat(run: PairRun) -> PairOutcome:
         wrong=(
             *_pause_figures(timeout),
             Figure(
-                "from the stop to the first such verdict", in_seconds(timeout.dead_after_us), "s"
+                "from the stop to the first such verdict",
+                in_seconds(timeout.dead_after_us),
+                "s",
+                code="false-death-time",
             ),
         ),
         right=_pause_figures(suspicion),
@@ -120,10 +123,20 @@ def play_missed_heartbeat(run: PairRun) -> PairOutcome:
 
 def _pause_figures(result: PauseResult) -> tuple[Figure, ...]:
     return (
-        Figure("nodes that declare the living process dead", result.dead_at, "nodes"),
-        Figure("copies moved", result.moved, f"of {result.copies:,}"),
-        Figure("nodes that suspect it", result.suspected_by, "nodes"),
-        Figure("times a node took it off its ring, or back", result.ring_changes, "times"),
+        Figure(
+            "nodes that declare the living process dead",
+            result.dead_at,
+            "nodes",
+            code="false-deaths",
+        ),
+        Figure("copies moved", result.moved, f"of {result.copies:,}", code="replicas-moved"),
+        Figure("nodes that suspect it", result.suspected_by, "nodes", code="suspecting-nodes"),
+        Figure(
+            "times a node took it off its ring, or back",
+            result.ring_changes,
+            "times",
+            code="ring-changes",
+        ),
     )
 
 
@@ -227,8 +240,18 @@ def play_own_link(run: PairRun) -> PairOutcome:
     return PairOutcome(
         wrong=(
             *_link_figures(alone),
-            Figure("with time to refute, nobody asked: suspicions", patient.accused, "suspicions"),
-            Figure("with time to refute, nobody asked: refuted", patient.refuted, "times"),
+            Figure(
+                "with time to refute, nobody asked: suspicions",
+                patient.accused,
+                "suspicions",
+                code="direct-only-suspicions",
+            ),
+            Figure(
+                "with time to refute, nobody asked: refuted",
+                patient.refuted,
+                "times",
+                code="direct-only-refutations",
+            ),
         ),
         right=_link_figures(asking),
         claims=(
@@ -268,11 +291,15 @@ def play_own_link(run: PairRun) -> PairOutcome:
 
 def _link_figures(result: BrokenLinkResult) -> tuple[Figure, ...]:
     return (
-        Figure("beliefs that a healthy node is dead", result.dead_at, "beliefs"),
-        Figure("suspicions of healthy nodes", result.accused, "suspicions"),
-        Figure("pings over the broken link", result.missed, "pings"),
-        Figure("acks over the broken link", result.direct, "acks"),
-        Figure("acks through others", result.indirect, "acks"),
+        Figure(
+            "beliefs that a healthy node is dead", result.dead_at, "beliefs", code="false-deaths"
+        ),
+        Figure(
+            "suspicions of healthy nodes", result.accused, "suspicions", code="false-suspicions"
+        ),
+        Figure("pings over the broken link", result.missed, "pings", code="missed-pings"),
+        Figure("acks over the broken link", result.direct, "acks", code="direct-acks"),
+        Figure("acks through others", result.indirect, "acks", code="indirect-acks"),
     )
 
 
@@ -349,6 +376,8 @@ SILENCES: Final[dict[str, str]] = {
     "cut off": f"every link of {SILENT} is cut",
     "unplugged": f"the machine of {SILENT} loses its power",
 }
+SILENCE_CODES: Final = dict(zip(SILENCES, ("kill", "pause", "cut", "power-loss"), strict=True))
+"""The stable code for each label in `SILENCES`."""
 TESTIMONY_US: Final = 3 * SECOND // 2
 """A killed process is dead everywhere this soon: a probe's period (0.3 s) until nobody has answered,
 the wait that a refused connection leaves (0.6 s at most), a round of gossip; and room for a probe more."""
@@ -447,7 +476,12 @@ def _spread_us(times: list[DetectionTime]) -> int:
 
 def _detection_figures(times: dict[str, DetectionTime]) -> tuple[Figure, ...]:
     return tuple(
-        Figure(f"{kind}, until all know", in_seconds(time.last_us), "s")
+        Figure(
+            f"{kind}, until all know",
+            in_seconds(time.last_us),
+            "s",
+            code=f"detection-{SILENCE_CODES[kind]}",
+        )
         for kind, time in times.items()
     )
 
@@ -479,12 +513,12 @@ def _detect_all(run: PairRun, way: Way, config: Config) -> dict[str, DetectionTi
 
 def _fall_silent(kind: str, cluster: PairCluster) -> None:
     world = cluster.world
-    match kind:
-        case "stopped":
+    match SILENCE_CODES[kind]:
+        case "pause":
             world.pause(SILENT)
-        case "cut off":
+        case "cut":
             world.network.partition((SILENT,), tuple(map(NodeId, cluster.expected)))
-        case "unplugged":
+        case "power-loss":
             world.kill(SILENT, silent=True)
         case _:
             world.kill(SILENT)
@@ -576,10 +610,25 @@ def _growth(few: ProbeLoad, many: ProbeLoad) -> float:
 
 def _load_figures(few: ProbeLoad, many: ProbeLoad) -> tuple[Figure, ...]:
     return (
-        Figure(f"each of {FEW} nodes", round(few.each, 1), "messages a second"),
-        Figure(f"each of {MANY} nodes", round(many.each, 1), "messages a second"),
-        Figure("twice the nodes", _growth(few, many), "times as many"),
-        Figure(f"all {MANY} together", round(many.pings * SECOND / COUNTED_US), "pings a second"),
+        Figure(
+            f"each of {FEW} nodes",
+            round(few.each, 1),
+            "messages a second",
+            code="small-cluster-rate",
+        ),
+        Figure(
+            f"each of {MANY} nodes",
+            round(many.each, 1),
+            "messages a second",
+            code="large-cluster-rate",
+        ),
+        Figure("twice the nodes", _growth(few, many), "times as many", code="growth"),
+        Figure(
+            f"all {MANY} together",
+            round(many.pings * SECOND / COUNTED_US),
+            "pings a second",
+            code="total-pings",
+        ),
     )
 
 

@@ -109,6 +109,7 @@ def play_one_queue(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
                 "acknowledged of the same load without a master",
                 percent(len(shared.took_us), shared.offered),
                 "%",
+                code="masterless-acknowledged",
             ),
         ),
         claims=(
@@ -143,12 +144,24 @@ def play_one_queue(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
 
 def _queue_figures(result: OverloadResult) -> tuple[Figure, ...]:
     return (
-        Figure("longest queue", result.longest, "requests"),
-        Figure("growth of the queue", result.slope, "requests/s"),
-        Figure("99th percentile of the acknowledged", in_seconds(result.p99_us, 3), "s"),
-        Figure("acknowledged", percent(len(result.took_us), result.offered), "%"),
-        Figure("acknowledged in the last third", percent(result.late, result.late_offered), "%"),
-        Figure("refused at once", percent(result.refused, result.offered), "%"),
+        Figure("longest queue", result.longest, "requests", code="longest-queue"),
+        Figure("growth of the queue", result.slope, "requests/s", code="queue-growth"),
+        Figure(
+            "99th percentile of the acknowledged",
+            in_seconds(result.p99_us, 3),
+            "s",
+            code="p99-latency",
+        ),
+        Figure(
+            "acknowledged", percent(len(result.took_us), result.offered), "%", code="acknowledged"
+        ),
+        Figure(
+            "acknowledged in the last third",
+            percent(result.late, result.late_offered),
+            "%",
+            code="acknowledged-late",
+        ),
+        Figure("refused at once", percent(result.refused, result.offered), "%", code="rejected"),
     )
 
 
@@ -362,10 +375,27 @@ def play_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome
         wrong=_flood_figures(unbounded),
         right=(
             *_flood_figures(demand),
-            Figure("longest queue, shedding", shed.longest[1], "items"),
-            Figure("oldest that came out, shedding", in_seconds(shed.oldest_us, 3), "s"),
-            Figure("refused, shedding", percent(shed.refused, shed.arrived), "%"),
-            Figure("most that waited at the source, with demand", demand.waiting, "items"),
+            Figure(
+                "longest queue, shedding", shed.longest[1], "items", code="shedding-longest-queue"
+            ),
+            Figure(
+                "oldest that came out, shedding",
+                in_seconds(shed.oldest_us, 3),
+                "s",
+                code="shedding-oldest",
+            ),
+            Figure(
+                "refused, shedding",
+                percent(shed.refused, shed.arrived),
+                "%",
+                code="shedding-rejected",
+            ),
+            Figure(
+                "most that waited at the source, with demand",
+                demand.waiting,
+                "items",
+                code="source-backlog",
+            ),
         ),
         claims=(
             check(
@@ -421,10 +451,10 @@ def _flood_figures(seen: PipelineMeasures) -> tuple[Figure, ...]:
     """Of no bound and of demand, side by side. Shedding has names of its own."""
     both = "no bound against demand"
     return (
-        Figure(f"longest queue, {both}", seen.longest[1], "items"),
-        Figure(f"growth of the queue, {both}", seen.growth, "items/s"),
-        Figure(f"oldest that came out, {both}", in_seconds(seen.oldest_us, 3), "s"),
-        Figure(f"refused, {both}", percent(seen.refused, seen.arrived), "%"),
+        Figure(f"longest queue, {both}", seen.longest[1], "items", code="longest-queue"),
+        Figure(f"growth of the queue, {both}", seen.growth, "items/s", code="queue-growth"),
+        Figure(f"oldest that came out, {both}", in_seconds(seen.oldest_us, 3), "s", code="oldest"),
+        Figure(f"refused, {both}", percent(seen.refused, seen.arrived), "%", code="rejected"),
     )
 
 

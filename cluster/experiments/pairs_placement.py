@@ -67,7 +67,12 @@ def play_modulo(run: PairRun, keys: int = KEYS) -> PairOutcome:
         wrong=_moved_figures(modulo),
         right=(
             *_moved_figures(ring),
-            Figure("between old nodes with 64 partitions", _between_with_few(), "of 192 places"),
+            Figure(
+                "between old nodes with 64 partitions",
+                _between_with_few(),
+                "of 192 places",
+                code="moved-with-few-partitions",
+            ),
         ),
         claims=(
             check(
@@ -96,9 +101,14 @@ def play_modulo(run: PairRun, keys: int = KEYS) -> PairOutcome:
 
 def _moved_figures(result: MovedCopies) -> tuple[Figure, ...]:
     return (
-        Figure("share of copies that move", result.share, "%"),
-        Figure("copies that move", result.moved, f"of {result.copies:,}"),
-        Figure("of them, between old nodes", percent(result.between, result.moved), "%"),
+        Figure("share of copies that move", result.share, "%", code="moved-share"),
+        Figure("copies that move", result.moved, f"of {result.copies:,}", code="moved"),
+        Figure(
+            "of them, between old nodes",
+            percent(result.between, result.moved),
+            "%",
+            code="moved-between-old-nodes",
+        ),
     )
 
 
@@ -204,15 +214,25 @@ def play_one_token(run: PairRun, keys: int = KEYS) -> PairOutcome:
     question = "most keys at one node, in means"
     return PairOutcome(
         wrong=(
-            Figure(question, round(sum(one) / DRAWS, 2)),
-            Figure("worst of all draws", round(max(one), 2)),
-            Figure("best of all draws", round(min(one), 2)),
+            Figure(question, round(sum(one) / DRAWS, 2), code="max-load"),
+            Figure("worst of all draws", round(max(one), 2), code="worst-draw"),
+            Figure("best of all draws", round(min(one), 2), code="best-draw"),
         ),
         right=(
-            Figure(question, own),
-            Figure(f"the same with {copies} copies of each key", own_copies),
-            Figure(f"{MANY} random tokens a node, mean", round(sum(many) / DRAWS, 2)),
-            Figure(f"{MANY} random tokens a node, worst of all draws", round(max(many), 2)),
+            Figure(question, own, code="max-load"),
+            Figure(
+                f"the same with {copies} copies of each key", own_copies, code="max-load-replicated"
+            ),
+            Figure(
+                f"{MANY} random tokens a node, mean",
+                round(sum(many) / DRAWS, 2),
+                code="many-tokens-mean",
+            ),
+            Figure(
+                f"{MANY} random tokens a node, worst of all draws",
+                round(max(many), 2),
+                code="many-tokens-worst",
+            ),
         ),
         claims=(
             check(

@@ -127,11 +127,16 @@ def _coins() -> Generator[None]:
 
 def _merge_figures(result: MergeResult) -> tuple[Figure, ...]:
     return (
-        Figure("points when it has healed", result.shown, "points"),
-        Figure("points acknowledged on both sides", result.acknowledged, "points"),
-        Figure("copies during the split", result.twins, "processes"),
-        Figure("copies afterwards", result.copies, "processes"),
-        Figure("from the heal to one copy", in_seconds(result.took_us), "s"),
+        Figure("points when it has healed", result.shown, "points", code="points-after-heal"),
+        Figure(
+            "points acknowledged on both sides",
+            result.acknowledged,
+            "points",
+            code="points-acknowledged",
+        ),
+        Figure("copies during the split", result.twins, "processes", code="copies-during-split"),
+        Figure("copies afterwards", result.copies, "processes", code="copies-after-heal"),
+        Figure("from the heal to one copy", in_seconds(result.took_us), "s", code="merge-time"),
     )
 
 
@@ -258,12 +263,27 @@ def play_kill_deploy(run: PairRun) -> PairOutcome:
 
 def _deploy_figures(result: DeployResult) -> tuple[Figure, ...]:
     return (
-        Figure("points acknowledged", sum(result.acknowledged.values()), "points"),
-        Figure("lost by rooms in memory", result.lost["memory"], "points"),
-        Figure("lost by rooms with checkpoints", result.lost["checkpoint"], "points"),
-        Figure("rooms on stopped nodes", result.ran, "rooms"),
-        Figure("of them, handed over alive", result.handed, "rooms"),
-        Figure("longest without service while handed over", result.slowest_us // MS, "ms"),
+        Figure(
+            "points acknowledged",
+            sum(result.acknowledged.values()),
+            "points",
+            code="points-acknowledged",
+        ),
+        Figure("lost by rooms in memory", result.lost["memory"], "points", code="lost-in-memory"),
+        Figure(
+            "lost by rooms with checkpoints",
+            result.lost["checkpoint"],
+            "points",
+            code="lost-with-checkpoints",
+        ),
+        Figure("rooms on stopped nodes", result.ran, "rooms", code="rooms-stopped"),
+        Figure("of them, handed over alive", result.handed, "rooms", code="rooms-handed-over"),
+        Figure(
+            "longest without service while handed over",
+            result.slowest_us // MS,
+            "ms",
+            code="longest-handover",
+        ),
     )
 
 

@@ -516,16 +516,38 @@ def play(run: PairRun) -> PairOutcome:
         note("right", told)
     return PairOutcome(
         wrong=(
-            Figure("points lost", bare.lost, f"of {bare.given}"),
-            Figure("torn scores seen", bare.last.torn, f"of {bare.looks} looks"),
+            Figure("points lost", bare.lost, f"of {bare.given}", code="points-lost"),
+            Figure("torn scores seen", bare.last.torn, f"of {bare.looks} looks", code="torn-reads"),
         ),
         right=(
-            Figure("points lost", max(told.lost for told in right), f"of {bare.given}"),
-            Figure("torn scores seen", sum(told.last.torn for told in right), "in all three"),
-            Figure("waited in the actor's mailbox, at most", actor.held, "messages"),
-            Figure("waited at the channels, at most", channels.blocked, "who give"),
-            Figure("attempts begun again", memory.last.retries, f"for {memory.answers} answers"),
-            *(Figure(f"steps, {told.title}", len(told.moments)) for told in right),
+            Figure(
+                "points lost",
+                max(told.lost for told in right),
+                f"of {bare.given}",
+                code="points-lost",
+            ),
+            Figure(
+                "torn scores seen",
+                sum(told.last.torn for told in right),
+                "in all three",
+                code="torn-reads",
+            ),
+            Figure(
+                "waited in the actor's mailbox, at most", actor.held, "messages", code="max-mailbox"
+            ),
+            Figure(
+                "waited at the channels, at most", channels.blocked, "who give", code="max-blocked"
+            ),
+            Figure(
+                "attempts begun again",
+                memory.last.retries,
+                f"for {memory.answers} answers",
+                code="retries",
+            ),
+            *(
+                Figure(f"steps, {told.title}", len(told.moments), code=f"steps-{variant}")
+                for variant, told in zip(("actor", "channels", "transactions"), right, strict=True)
+            ),
         ),
         claims=(
             check(

@@ -79,7 +79,12 @@ def play(run: PairRun) -> PairOutcome:
     return PairOutcome(
         wrong=(
             *_figures(timer),
-            Figure("acknowledged by a master that then threw them away", timer.discarded, "writes"),
+            Figure(
+                "acknowledged by a master that then threw them away",
+                timer.discarded,
+                "writes",
+                code="discarded-writes",
+            ),
         ),
         right=_figures(majority),
         claims=(
@@ -120,11 +125,31 @@ def play(run: PairRun) -> PairOutcome:
 def _figures(result: SplitResult) -> tuple[Figure, ...]:
     small, large, measures = result.small, result.large, result.measures
     return (
-        Figure("acknowledged writes lost", result.lost, "writes"),
-        Figure("time with two masters", in_seconds(measures.dual_master_us), "s"),
-        Figure("acknowledged on the side of two", percent(small.acknowledged, small.tried), "%"),
-        Figure("acknowledged on the side of three", percent(large.acknowledged, large.tried), "%"),
-        Figure("longest time without service", in_seconds(measures.longest_outage.us), "s"),
+        Figure("acknowledged writes lost", result.lost, "writes", code="lost-writes"),
+        Figure(
+            "time with two masters",
+            in_seconds(measures.dual_master_us),
+            "s",
+            code="dual-master-time",
+        ),
+        Figure(
+            "acknowledged on the side of two",
+            percent(small.acknowledged, small.tried),
+            "%",
+            code="minority-acknowledged",
+        ),
+        Figure(
+            "acknowledged on the side of three",
+            percent(large.acknowledged, large.tried),
+            "%",
+            code="majority-acknowledged",
+        ),
+        Figure(
+            "longest time without service",
+            in_seconds(measures.longest_outage.us),
+            "s",
+            code="longest-outage",
+        ),
     )
 
 

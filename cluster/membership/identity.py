@@ -127,6 +127,7 @@ class ClusterIdentity:
                 f"the cluster that it was to join has {view.partitions} partitions, and {self._out.name} was "
                 f"started with {ours}; start it with --partitions {view.partitions} and a new data directory",
                 failed=True,
+                kind="partitions-differ",
             )
         return True
 

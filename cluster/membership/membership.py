@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from math import ceil, log10
-from typing import Final
+from typing import Final, Literal
 
 from msgspec.structs import replace
 
@@ -248,6 +248,7 @@ class Membership:
                     "and start this one again (with an empty data directory, if it then asks for one)",
                     failed=True,
                     outlived_by=claim.epoch,
+                    kind="name-taken",
                 )
             return
         if claim.disk > own.disk:
@@ -294,6 +295,7 @@ class Membership:
         self._out.halt(
             f"{self.me} {what}: {OUT_OF_DATE}, and what was deleted since would come back with it. {advice}",
             failed=True,
+            kind="forgotten" if claim.forgotten else "newer-disk",
         )
 
     def restored(self, teller: NodeId) -> None:
@@ -304,6 +306,7 @@ class Membership:
             "that it had last, or with an empty one, which the others fill",
             failed=True,
             older_copy=True,
+            kind="older-copy",
         )
 
     def _apply(self, claim: Claim, via: Via, teller: NodeId) -> None:
@@ -402,16 +405,26 @@ class Membership:
         ring = self.ring_members()
         return 2 * sum(1 for member in ring if self.alive(member)) > len(ring)
 
-    def unforgettable(self, name: NodeId) -> str:
-        """The reason a member cannot be forgotten; empty if it can."""
+    def find_forget_obstacle(self, name: NodeId) -> Literal["unknown", "self", "alive"] | None:
+        """Return the reason that a member cannot be forgotten, or None if it can be."""
         claim = self.claims.get(name)
         if claim is None or claim.forgotten:
-            return f"{self.me} knows no {name}"
+            return "unknown"
         if name == self.me:
-            return f"{name} is this node itself: tell it to leave"
-        if claim.state <= MemberState.SUSPECT:
-            return f"{name} is {claim.state.word}: stop it, or tell it to leave"
-        return ""
+            return "self"
+        return "alive" if claim.state <= MemberState.SUSPECT else None
+
+    def unforgettable(self, name: NodeId) -> str:
+        """Return the message for `find_forget_obstacle`, or an empty string if there is none."""
+        match self.find_forget_obstacle(name):
+            case "unknown":
+                return f"{self.me} knows no {name}"
+            case "self":
+                return f"{name} is this node itself: tell it to leave"
+            case "alive":
+                return f"{name} is {self.claims[name].state.word}: stop it, or tell it to leave"
+            case None:
+                return ""
 
     def forget(self, name: NodeId) -> None:
         """An operator says that a member is lost for good. Whatever it held is not waited for any more,

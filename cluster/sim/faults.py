@@ -26,7 +26,6 @@ from cluster.facts import FaultHealed, FaultInjected, ProcessObserved
 from cluster.faults import FAULTS, FaultKind, LastingFault
 from cluster.inputs import ForgetCommand
 from cluster.membership.members import NodeId
-from cluster.membership.membership import OUT_OF_DATE
 from cluster.sim.disk import SYNC_US
 from cluster.sim.network import LinkConditions
 from cluster.sim.options import WorldOptions
@@ -238,7 +237,7 @@ class EpisodeInjector:
         for name in self.expected:
             host = self._world.host(name)
             if host.node is None and not self._down.get(name):
-                if host.halted is not None and OUT_OF_DATE in host.halted.reason:
+                if host.halted is not None and host.halted.kind in ("forgotten", "newer-disk"):
                     self._empty(name, "forget")
                 self._start(name)
 

@@ -10,7 +10,7 @@ While the load runs only what is impossible is judged; what is missing is judged
 
 from __future__ import annotations
 
-from typing import Final, Protocol
+from typing import Final, Literal, Protocol
 
 from msgspec import Struct
 
@@ -80,13 +80,32 @@ class SimConfig(Struct, frozen=True):
 SIM: Final = SimConfig()
 
 
+ViolationCode = Literal[
+    "other", "write-not-durable", "unexplained-value", "rejected-write-visible",
+    "superseded-sibling", "false-absence", "limit-exceeded", "last-copy-dropped", "dot-reused",
+    "counter-out-of-range", "unexplained-element", "element-lost", "element-resurrected",
+    "wrong-type", "fact-gap", "epoch-not-rising", "incarnation-fell", "death-from-push-pull",
+    "belief-went-back", "incarnation-raised-by-peer", "owners-differ", "write-lost", "no-incident",
+    "detection-late", "value-resurrected", "owner-lacks-key", "token-not-rising",
+    "token-of-other-epoch", "token-reused", "token-shared", "room-served-twice",
+    "stale-token-answered", "room-not-settled", "wrong-player-count", "score-out-of-range",
+    "room-unresponsive", "recovery-late", "key-unreadable", "not-formed",
+]  # fmt: skip
+"""The way in which an invariant was violated. One invariant can report several codes."""
+
+
 class InvariantBrokenError(Exception):
     """One sentence. `judge` names who found it: a shrunk run must break the same promise."""
 
-    def __init__(self, judge: str, sentence: str) -> None:
+    def __init__(
+        self, judge: str, sentence: str, code: ViolationCode = "other", **numbers: int
+    ) -> None:
+        """`numbers` holds the measured and permitted values, for violations that have them."""
         super().__init__(sentence)
         self.judge = judge
         self.sentence = sentence
+        self.code: ViolationCode = code
+        self.numbers = numbers
 
 
 class Injected(Protocol):
@@ -212,6 +231,9 @@ class AnswerInvariant(Invariant):
                 "durability",
                 f"write {op.number} of {op.key} was acknowledged for "
                 f"{' '.join(response.replicas)} while {have} of {needed} disks had it",
+                "write-not-durable",
+                copies=len(holders),
+                needed=needed,
             )
 
     # --- reads ---------------------------------------------------------------------------------
@@ -233,6 +255,7 @@ class AnswerInvariant(Invariant):
                 raise InvariantBrokenError(
                     "values",
                     f"{where} shows {text_of(sibling.value)} in {key}: nobody wrote it",
+                    "unexplained-value",
                 )
             self.found.setdefault(op.number, where)
             if op.outcome == "failed":
@@ -252,6 +275,7 @@ class AnswerInvariant(Invariant):
             "outcome",
             f'write {op.number} of {op.key} was answered with "not written", '
             f"and {self.found[op.number]} shows it",
+            "rejected-write-visible",
         )
 
     def _concurrent(
@@ -264,6 +288,7 @@ class AnswerInvariant(Invariant):
                     "siblings",
                     f"{where} shows {old} beside write {op.number} of {key}, whose "
                     "client had read it: one supersedes the other",
+                    "superseded-sibling",
                 )
 
 
@@ -299,6 +324,7 @@ class AbsenceInvariant(Invariant):
                     f"read {op.number} of {op.key} was told by {op.node} that it was never written; "
                     f"{change.kind} {change.number} had been acknowledged for "
                     f"{' '.join(change.proof)}",
+                    "false-absence",
                 )
 
 
@@ -342,7 +368,9 @@ class QueueInvariant(Invariant):
 def _within(host: Host, what: str, count: int, limit: int) -> None:
     if count > limit:
         raise InvariantBrokenError(
-            "bounds", f"{host.name} has {count} {what}, and at most {limit} may be"
+            "bounds",
+            f"{host.name} has {count} {what}, and at most {limit} may be",
+            "limit-exceeded",
         )
 
 
@@ -377,6 +405,7 @@ class DeletionInvariant(Invariant):
             "deletion",
             f"{host.name} drops {text_of(key)} of partition {partition} while no other disk has all "
             "of it",
+            "last-copy-dropped",
         )
 
     def _has(self, name: NodeId, drop: DropRecord, versions: Versions) -> bool:
@@ -421,6 +450,7 @@ class DotInvariant(Invariant):
                 "dots",
                 f"{host.name} stores {b} under {sibling.actor}:{sibling.counter} of "
                 f"{text_of(key)}, which already stood for {a}: one of them will be taken as seen",
+                "dot-reused",
             )
 
 
@@ -515,6 +545,9 @@ class TypedValueInvariant(Invariant):
                 f"{where} shows {total} in the counter {key}: {len(certain)} acknowledged "
                 f"additions make {known}, with {len(unknown)} more that may have happened it is "
                 f"from {low} to {high}",
+                "counter-out-of-range",
+                low=low,
+                high=high,
             )
 
     # --- sets ----------------------------------------------------------------------------------
@@ -528,7 +561,9 @@ class TypedValueInvariant(Invariant):
             op = by.get(element)
             if op is None:
                 raise InvariantBrokenError(
-                    "exact", f"{where} shows {element} in the set {key}: nobody added it"
+                    "exact",
+                    f"{where} shows {element} in the set {key}: nobody added it",
+                    "unexplained-element",
                 )
             self._found.setdefault(op.number, where)
             self._unwritten(op, where)
@@ -539,6 +574,7 @@ class TypedValueInvariant(Invariant):
                 "exact",
                 f'addition {op.number} to the set {op.key} was answered with "not '
                 f'written", and {where} shows it',
+                "rejected-write-visible",
             )
 
     def _members(
@@ -562,6 +598,7 @@ class TypedValueInvariant(Invariant):
                         f"addition {op.number} of {element} to the set {op.key} was "
                         f"acknowledged and is gone at {where}: no removal that may have happened "
                         f"had seen it",
+                        "element-lost",
                     )
 
     def _stays(
@@ -574,6 +611,7 @@ class TypedValueInvariant(Invariant):
                     "exact",
                     f"{element} is back in the set {op.key} at {where}: removal "
                     f"{taker.number}, which was acknowledged, had seen addition {op.number}",
+                    "element-resurrected",
                 )
 
     def _may_have_seen(self, taker: KeyOperation, added: KeyOperation) -> bool:
@@ -603,7 +641,9 @@ def _value(key: str, versions: Versions, wanted: str, where: str) -> Shown | Non
     if found is None or found[0] != wanted:
         kind = "values in conflict" if found is None else f"a {found[0]}"
         raise InvariantBrokenError(
-            "exact", f"{where} shows {kind} in {key}, which was only ever used as a {wanted}"
+            "exact",
+            f"{where} shows {kind} in {key}, which was only ever used as a {wanted}",
+            "wrong-type",
         )
     return found[1]
 
@@ -670,7 +710,9 @@ class FactInvariant(Invariant):
         self._seqs[life] = fact.seq
         if fact.seq != expected:
             raise InvariantBrokenError(
-                "facts", f"{fact.node} numbered a fact {fact.seq} where {expected} was next"
+                "facts",
+                f"{fact.node} numbered a fact {fact.seq} where {expected} was next",
+                "fact-gap",
             )
 
     def _started(self, fact: Fact) -> None:
@@ -682,6 +724,7 @@ class FactInvariant(Invariant):
                 "epochs",
                 f"{fact.node} began a life with boot epoch {fact.epoch} after one with {before}: "
                 "the two can be taken for each other",
+                "epoch-not-rising",
             )
 
     def _incarnation(self, fact: Fact, incarnation: int) -> None:
@@ -690,7 +733,9 @@ class FactInvariant(Invariant):
         self._incarnations[life] = incarnation
         if incarnation < before:
             raise InvariantBrokenError(
-                "incarnations", f"{fact.node} fell from incarnation {before} to {incarnation}"
+                "incarnations",
+                f"{fact.node} fell from incarnation {before} to {incarnation}",
+                "incarnation-fell",
             )
 
     def _believed(self, fact: Fact, payload: MemberChanged) -> None:
@@ -700,6 +745,7 @@ class FactInvariant(Invariant):
                 "membership",
                 f"{fact.node} took from {payload.teller}'s push/pull that {claim.name} is dead; "
                 "a whole view may be stale and is only reason to suspect",
+                "death-from-push-pull",
             )
         key = (fact.node, fact.epoch, claim.name)
         before = self._beliefs.get(key)
@@ -708,6 +754,7 @@ class FactInvariant(Invariant):
                 "membership",
                 f"{fact.node} went back from {before} to {claim.order} in what it holds of "
                 f"{claim.name} (epoch, incarnation, state)",
+                "belief-went-back",
             )
         self._beliefs[key] = claim.order
         own = self.own_incarnation(claim.name, claim.epoch)
@@ -716,6 +763,7 @@ class FactInvariant(Invariant):
                 "incarnations",
                 f"{fact.node} heard of incarnation {claim.incarnation} of {claim.name}, which "
                 f"itself is only at {own}: somebody else raised it",
+                "incarnation-raised-by-peer",
             )
 
     def _ring(self, fact: Fact, ring: RingTable) -> None:
@@ -725,6 +773,7 @@ class FactInvariant(Invariant):
             raise InvariantBrokenError(
                 "ring",
                 f"{fact.node} has other owners for the same members: {' '.join(ring.members)}",
+                "owners-differ",
             )
 
 
@@ -759,12 +808,15 @@ class HistoryInvariant(Invariant):
                     "judged",
                     f"write {op.number} of {op.key} was acknowledged and is lost: what is there, "
                     f"{list(loss.found)}, does not come from anybody who had seen it",
+                    "write-lost",
                 )
             self.excused += 1
         if found.nowhere:
             first = found.nowhere[0]
             raise InvariantBrokenError(
-                "judged", f"{first.value!r} was found in {first.key!r}, but {first.why}"
+                "judged",
+                f"{first.value!r} was found in {first.key!r}, but {first.why}",
+                "unexplained-value",
             )
 
 
@@ -824,7 +876,9 @@ class IncidentInvariant(Invariant):
             i for i in self.incident_log.incidents if i.subject == subject and i.began == killed_at
         ]
         if not found:
-            raise InvariantBrokenError("detection", f"the crash of {subject} left no incident")
+            raise InvariantBrokenError(
+                "detection", f"the crash of {subject} left no incident", "no-incident"
+            )
         self.checked += 1
         dead = found[-1].stage("dead")
         took = (dead.ended or killed_at + within_us + 1) - killed_at
@@ -833,6 +887,7 @@ class IncidentInvariant(Invariant):
                 "detection",
                 f"after the crash of {subject} it took more than {within_us / SECOND:g} s "
                 f"until every live view had it dead",
+                "detection-late",
             )
 
 
@@ -875,6 +930,7 @@ class SurvivalInvariant(Invariant):
             "survival",
             f"write {op.number} of {op.key} was acknowledged and is gone at {where}: "
             f"nobody who could have replaced it had seen it; {disks}",
+            "write-lost",
         )
 
     def _outlived(self, op: KeyOperation, final: Versions, where: str) -> None:
@@ -886,6 +942,7 @@ class SurvivalInvariant(Invariant):
                     "resurrection",
                     f"{what} of {op.key} was {verb} by acknowledged write {op.number}, "
                     f"whose client had read it, and is back at {where}",
+                    "value-resurrected",
                 )
 
 
@@ -933,6 +990,7 @@ class OwnerInvariant(Invariant):
                     "readable",
                     f"{fact.node} answers for partition {partition} and has nothing of "
                     f"{key}, where write {known.number} was acknowledged",
+                    "owner-lacks-key",
                 )
 
 

@@ -92,7 +92,9 @@ class TokenInvariant:
                 self.processes[room] = self.processes.get(room, 0) + 1
                 if over >= token:
                     raise InvariantBrokenError(
-                        "tokens", f"{fact.node} claims {room} under {token}, not above {over}"
+                        "tokens",
+                        f"{fact.node} claims {room} under {token}, not above {over}",
+                        "token-not-rising",
                     )
             case SupervisorEscalated(level=2, room=room):
                 self.given_up[room] = None
@@ -103,11 +105,15 @@ class TokenInvariant:
         self.checked += 1
         if (token.node, token.epoch) != (fact.node, fact.epoch):
             raise InvariantBrokenError(
-                "tokens", f"{fact.node} has {how} {room} under a token of another life, {token}"
+                "tokens",
+                f"{fact.node} has {how} {room} under a token of another life, {token}",
+                "token-of-other-epoch",
             )
         if (how, room, token) in self._had:
             raise InvariantBrokenError(
-                "tokens", f"{fact.node} has {how} {room} under {token} for the second time"
+                "tokens",
+                f"{fact.node} has {how} {room} under {token} for the second time",
+                "token-reused",
             )
         self._had[how, room, token] = None
 
@@ -125,7 +131,9 @@ class TokenInvariant:
             other = held.setdefault(process.token, node)
             if other != node:
                 raise InvariantBrokenError(
-                    "tokens", f"{other} and {node} both run {room} under {process.token}"
+                    "tokens",
+                    f"{other} and {node} both run {room} under {process.token}",
+                    "token-shared",
                 )
 
     def _alone(self, fact: Fact, room: str) -> None:
@@ -136,6 +144,7 @@ class TokenInvariant:
                 "twins",
                 f"{fact.node} begins to serve {room} while {' '.join(others)} does, and nothing "
                 "is wrong with anybody",
+                "room-served-twice",
             )
 
     # --- answers --------------------------------------------------------------------------------
@@ -157,6 +166,7 @@ class TokenInvariant:
                 f"{op.who} was answered by {op.key} at {response.node} under token "
                 f"{response.token}, through {asked.life[0]}, which had been answered under "
                 f"{asked.before} before it was asked",
+                "stale-token-answered",
             )
         at = (asked.life, op.key)
         self._told[at] = max(self._told.get(at, NO_TOKEN), response.token)
@@ -216,6 +226,7 @@ class RoomPlacementInvariant:
                     "twins",
                     f"{' and '.join(serving)} serve {room}, and for "
                     f"{(self._world.now - self._calm_since) / SECOND:g} s nothing was wrong",
+                    "room-served-twice",
                 )
 
     def _mailboxes(self) -> None:
@@ -230,7 +241,9 @@ class RoomPlacementInvariant:
             for name, load in loads:
                 if load > limit:
                     raise InvariantBrokenError(
-                        "bounds", f"{load} messages wait in {name} at {host.name}, of {limit}"
+                        "bounds",
+                        f"{load} messages wait in {name} at {host.name}, of {limit}",
+                        "limit-exceeded",
                     )
 
     # --- in the end -----------------------------------------------------------------------------
@@ -284,7 +297,9 @@ class RoomPlacementInvariant:
         while trouble := self._differing(nodes, end):
             if self._world.now >= end:
                 raise InvariantBrokenError(
-                    "names", f"{trouble}, {within_us / SECOND:g} s after all was healed"
+                    "names",
+                    f"{trouble}, {within_us / SECOND:g} s after all was healed",
+                    "room-not-settled",
                 )
             self._world.run(self._world.now + ROLLS_US)
 
@@ -420,6 +435,7 @@ class ScoreInvariant:
                 "scores",
                 f"{room.name} has {shown.players} players at {where}, and {len(told)} were told "
                 f"that they take part: {' '.join(sorted(told))}",
+                "wrong-player-count",
             )
 
     def _within(
@@ -430,6 +446,7 @@ class ScoreInvariant:
                 "scores",
                 f"{room.name} shows {what} {found} at {where}, where clients were told of "
                 f"{allowed.least}, and {allowed.most} are possible",
+                "score-out-of-range",
             )
 
 
@@ -489,7 +506,9 @@ class RoomsUnderTest:
         self._world.until(lambda: bool(heard), self._bounds.answered_within_us)
         if not heard or not isinstance(heard[0], RoomResponse):
             raise InvariantBrokenError(
-                "names", f"{node} has no answer from {room} although all is healed: {heard}"
+                "names",
+                f"{node} has no answer from {room} although all is healed: {heard}",
+                "room-unresponsive",
             )
         return heard[0].reply
 

@@ -35,6 +35,7 @@ from cluster.sim.invariants import (
     InvariantBrokenError,
     Judged,
     SimConfig,
+    ViolationCode,
 )
 from cluster.sim.options import FaultsName, WorldOptions, draw_options
 from cluster.sim.room_invariants import RoomsUnderTest
@@ -54,6 +55,7 @@ class Broken(Struct, frozen=True):
     """Since the world began."""
     facts: tuple[Fact, ...]
     """The last facts before it."""
+    code: ViolationCode = "other"
 
 
 class Result(Struct, frozen=True):
@@ -136,7 +138,9 @@ class LivenessPhase:
             if world.now - start >= within_us:
                 done = list(self.took)
                 after = f"the cluster had reached {done[-1]!r}" if done else "everything was healed"
-                raise InvariantBrokenError(judge, f"{within_us / SECOND:g} s after {after}: {why}")
+                raise InvariantBrokenError(
+                    judge, f"{within_us / SECOND:g} s after {after}: {why}", "recovery-late"
+                )
             world.run(world.now + LOOK_US)
         self.took[what] = world.now - start
 
@@ -205,7 +209,9 @@ class LivenessPhase:
         for (name, key), response in told.items():
             if not isinstance(response, ReadResponse):
                 raise InvariantBrokenError(
-                    "liveness", f"{name} cannot read {key} although all is healed: {response}"
+                    "liveness",
+                    f"{name} cannot read {key} although all is healed: {response}",
+                    "key-unreadable",
                 )
             final[key] = response.versions
             for invariant in self._invariants:
@@ -273,14 +279,16 @@ class Trial:
             self.liveness.judge()
         except InvariantBrokenError as error:
             at = self.world.now - self._start
-            broken = Broken(error.judge, error.sentence, at, tuple(self.recent))
+            broken = Broken(error.judge, error.sentence, at, tuple(self.recent), error.code)
         return self._result(broken)
 
     def _safety(self, progress: Progress | None) -> None:
         world, options, agreed = self.world, self.options, self.cluster.agreed
         self.faults.found(node_names(options.nodes))
         if not world.until(agreed, FORMED_WITHIN_US):
-            raise InvariantBrokenError("formed", f"{options.nodes} nodes did not find each other")
+            raise InvariantBrokenError(
+                "formed", f"{options.nodes} nodes did not find each other", "not-formed"
+            )
         self.faults.play()
         self.clients.start()
         self.rooms.start()

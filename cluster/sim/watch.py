@@ -394,6 +394,14 @@ class Rewind(Struct, frozen=True, tag="rewind"):
 WatchOrder = Setup | Play | StepOnce | ManualFault | Rewind
 
 
+RejectionCode = Literal[
+    "", "other", "rewinding", "unknown-node", "nothing-to-undo", "out-of-range", "invalid-link",
+    "one-sided-partition", "already-running", "not-running", "not-paused", "too-many-nodes",
+    "not-a-number",
+]  # fmt: skip
+"""The reason that a manual fault or a step was rejected. It is empty if there was no rejection."""
+
+
 class WatchAnswer(Struct, frozen=True):
     """The reply to an order."""
 
@@ -410,6 +418,8 @@ class WatchAnswer(Struct, frozen=True):
     """There was no time, or no room, to come to the moment asked for."""
     events: int = 0
     """Inputs that nodes took since the world began."""
+    rejection: RejectionCode = ""
+    """The code for the text in `refused`."""
 
 
 FIRST_NUMBER: Final = 1_000_000
@@ -425,6 +435,10 @@ NODES_MAX: Final = 1_000
 
 class FaultRefusedError(Exception):
     """It cannot be done now. One sentence."""
+
+    def __init__(self, message: str = "", code: RejectionCode = "other") -> None:
+        super().__init__(message)
+        self.code: RejectionCode = code
 
 
 class ManualFaults:
@@ -460,7 +474,7 @@ class ManualFaults:
                 named = tuple(act.subject.split(","))
                 for name in named:
                     if name not in self._world.hosts:
-                        raise FaultRefusedError(f"there is no node {name!r}")
+                        raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
                 if verb in ("cut", "partition"):
                     return self._split(verb, named)
                 return self._on(verb, act.subject)
@@ -468,7 +482,7 @@ class ManualFaults:
     def _heal(self) -> str:
         cuts = [e for e in self._faults.in_force() if e.kind in CUTS]
         if not cuts:
-            raise FaultRefusedError("no link is cut")
+            raise FaultRefusedError("no link is cut", "nothing-to-undo")
         for episode in cuts:
             self._faults.end(episode.number)
         return "mended every link"
@@ -476,12 +490,12 @@ class ManualFaults:
     def _lose(self, percent: int) -> str:
         if not 0 <= percent <= LOST_PERCENT_MAX:
             raise FaultRefusedError(
-                f"between 0 and {LOST_PERCENT_MAX} % of all packets can be lost"
+                f"between 0 and {LOST_PERCENT_MAX} % of all packets can be lost", "out-of-range"
             )
         lossy = self._end_loss()
         if not percent:
             if not lossy:
-                raise FaultRefusedError("no packet is lost on purpose")
+                raise FaultRefusedError("no packet is lost on purpose", "nothing-to-undo")
             return "no more packets are lost"
         for name in self._faults.expected:
             self._begin("loss", name, amount=percent * 10)
@@ -496,13 +510,15 @@ class ManualFaults:
 
     def _slow(self, name: str, late_ms: int) -> str:
         if name not in self._world.hosts:
-            raise FaultRefusedError(f"there is no node {name!r}")
+            raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
         if not 0 <= late_ms <= DELAY_MS_MAX:
-            raise FaultRefusedError(f"a node is slowed down by at most {DELAY_MS_MAX // 1_000} s")
+            raise FaultRefusedError(
+                f"a node is slowed down by at most {DELAY_MS_MAX // 1_000} s", "out-of-range"
+            )
         slow = self._end(name, frozenset({"delay"}))
         if not late_ms:
             if not slow:
-                raise FaultRefusedError(f"{name} is not slowed down")
+                raise FaultRefusedError(f"{name} is not slowed down", "nothing-to-undo")
             return f"{name} sends at once again"
         self._begin("delay", name, amount=late_ms * MS)
         return f"what {name} sends leaves {late_ms:,} ms later"
@@ -510,11 +526,11 @@ class ManualFaults:
     def _split(self, verb: FaultOrder, named: tuple[str, ...]) -> str:
         if verb == "cut":
             if len(set(named)) != 2:
-                raise FaultRefusedError("a link has two ends: name two nodes")
+                raise FaultRefusedError("a link has two ends: name two nodes", "invalid-link")
             self._begin("cut", *named, amount=1)
             return f"cut the link between {named[0]} and {named[1]}"
         if len(set(named)) >= len(self._faults.expected):
-            raise FaultRefusedError("a partition needs nodes on both sides")
+            raise FaultRefusedError("a partition needs nodes on both sides", "one-sided-partition")
         self._begin("partition", *named)
         return f"cut {' '.join(named)} off from all others"
 
@@ -529,7 +545,7 @@ class ManualFaults:
         host = self._world.host(name)
         if verb == "start":
             if host.node is not None:
-                raise FaultRefusedError(f"{name} runs already")
+                raise FaultRefusedError(f"{name} runs already", "already-running")
             self._end(name, HELD_DOWN)
             return f"started {name} again"
         if verb == "isolate":
@@ -545,7 +561,7 @@ class ManualFaults:
             self._begin(cast("LastingFault", fault.kind), name)
             return f"{name} {fault.done}"
         if host.node is None:
-            raise FaultRefusedError(f"{name} does not run: s starts it")
+            raise FaultRefusedError(f"{name} does not run: s starts it", "not-running")
         if verb == "drain":
             return self._drain(name)
         if verb == "kill" or verb == "leave":
@@ -554,14 +570,14 @@ class ManualFaults:
         if self._end(name, frozenset({"pause"})):
             return f"{name} goes on"
         if verb == "resume":
-            raise FaultRefusedError(f"{name} is not paused")
+            raise FaultRefusedError(f"{name} is not paused", "not-paused")
         self._begin("pause", name)
         return f"paused {name}"
 
     def _add(self) -> str:
         number = len(self._world.hosts) + 1
         if number > NODES_MAX:
-            raise FaultRefusedError(f"a world has at most {NODES_MAX:,} nodes")
+            raise FaultRefusedError(f"a world has at most {NODES_MAX:,} nodes", "too-many-nodes")
         while f"n{number}" in self._world.hosts:
             number += 1
         self._begin("join", f"n{number}")
@@ -577,7 +593,7 @@ class ManualFaults:
                 return "took back: loss"
             if self._faults.end(episode.number):
                 return f"took back: {episode.kind} {episode.subject}"
-        raise FaultRefusedError("nothing to take back")
+        raise FaultRefusedError("nothing to take back", "nothing-to-undo")
 
     def _begin(self, kind: LastingFault, name: str, *peers: str, amount: int = 0) -> None:
         self._number += 1
@@ -841,7 +857,7 @@ class WatchSession:
                 return self._play(order)
             case StepOnce():
                 if self._past():
-                    return self._told(refused=STILL_REWINDING)
+                    return self._told(refused=STILL_REWINDING, code="rewinding")
                 self.watched.step(order)
             case ManualFault():
                 return self._act(order)
@@ -851,11 +867,13 @@ class WatchSession:
                 self._due, self._back_to, self._again = done, to, True
         return self._told()
 
-    def _told(self, *, behind: bool = False, said: str = "", refused: str = "") -> WatchAnswer:
+    def _told(
+        self, *, behind: bool = False, said: str = "", refused: str = "", code: RejectionCode = ""
+    ) -> WatchAnswer:
         again, self._again = self._again, False
         world = self.watched.world
         facts = self.watched.take()
-        return WatchAnswer(world.now, facts, said, refused, again, behind, world.handled)
+        return WatchAnswer(world.now, facts, said, refused, again, behind, world.handled, code)
 
     def _play(self, order: Play) -> WatchAnswer:
         while self._due and self._due[0][0] <= order.until:
@@ -871,14 +889,14 @@ class WatchSession:
 
     def _act(self, act: ManualFault) -> WatchAnswer:
         if self._past():
-            return self._told(refused=STILL_REWINDING)
+            return self._told(refused=STILL_REWINDING, code="rewinding")
         try:
             return self._told(said=self.watched.act(act))
         except FaultRefusedError as error:
-            return self._told(refused=str(error))
+            return self._told(refused=str(error), code=error.code)
 
 
 def _number(text: str) -> int:
     if not text.isdecimal():
-        raise FaultRefusedError(f"{text!r} is no whole number")
+        raise FaultRefusedError(f"{text!r} is no whole number", "not-a-number")
     return int(text)

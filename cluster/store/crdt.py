@@ -569,10 +569,17 @@ _DECODERS: Final[dict[str, msgspec.msgpack.Decoder[State]]] = {
 _encode: Final = msgspec.msgpack.Encoder().encode
 
 
+MisfitCode = Literal[
+    "other", "wrong-type", "type-conflict", "wrong-field-type", "value-too-long", "limit-exceeded",
+]  # fmt: skip
+"""The reason that an update was rejected. "type-conflict" means that the siblings have no common type."""
+
+
 class Misfit(Struct, frozen=True):
     """The reason a change cannot be made to what the key holds. Nothing was stored."""
 
     why: str
+    code: MisfitCode = "other"
 
 
 def type_name(state: State) -> TypeName:
@@ -656,20 +663,21 @@ def updated(
             there = "a plain value"
         return Misfit(
             f"the key holds {there}, not a {wanted}; replace it by a put with the context"
-            " of a read, or use another key"
+            " of a read, or use another key",
+            "type-conflict" if before is None and len(held.siblings) > 1 else "wrong-type",
         )
     clash = _field_clash(before, update)
     if clash:
-        return Misfit(clash)
+        return Misfit(clash, "wrong-field-type")
     counter_of_dot = held.context.get(actor, 0) + 1
     after = apply(_with_seen(before, SeenDots(held.context)), update, (actor, counter_of_dot), at)
     blob = _encode(after)
     if not isinstance(update, SetRemove | MapRemove):
         if len(blob) > limits.value_bytes_max:
             most = f"a value has at most {limits.value_bytes_max} bytes"
-            return Misfit(f"{most}, this would have {len(blob)}")
+            return Misfit(f"{most}, this would have {len(blob)}", "value-too-long")
         if excess := after.excess(limits):
-            return Misfit(excess)
+            return Misfit(excess, "limit-exceeded")
     return put(held, held.context, actor, blob, PREFIX + wanted, at)
 
 

@@ -170,7 +170,7 @@ class Replica:
         if isinstance(after, Refusal):
             return after
         if (above := _above(key, before, after, actor)) > NO_TOKEN:
-            return Refusal(409, FENCED, fence_text(above, self._out.name))
+            return Refusal(409, FENCED, fence_text(above, self._out.name), above.number)
         config = self._out.config.data
         if len(after.context) > config.context_entries_max:
             return _LONG
@@ -197,14 +197,18 @@ class Replica:
                     return Refusal(409, "does not fit", f"not written: {changed.why}")
                 return changed
 
-    def fenced(self, partition: int, key: bytes, versions: Versions) -> str:
-        """The reason a coordinator's write must be kept out, empty if it may come in.
+    def find_fence(self, partition: int, key: bytes, versions: Versions) -> Token:
+        """Return the token that fences off a coordinator's write, or `NO_TOKEN` if it is allowed.
 
         Only asked of new writes: what hints, trees and transfers bring was taken by somebody.
         """
         if room_of(key) is None or (held := self._records.load(partition, key)) is None:
-            return ""
-        above = fencing_token(held.versions, versions)
+            return NO_TOKEN
+        return fencing_token(held.versions, versions)
+
+    def fenced(self, partition: int, key: bytes, versions: Versions) -> str:
+        """Return the message for `find_fence`, or an empty string if the write is allowed."""
+        above = self.find_fence(partition, key, versions)
         return fence_text(above, self._out.name) if above.number else ""
 
     def write(

@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from heapq import merge
 from math import ceil
+from typing import Literal
 
 from msgspec import Struct
 
@@ -182,8 +183,15 @@ def _hash(partition: int) -> int:
     return int.from_bytes(hashlib.blake2b(data, digest_size=8).digest(), "big")
 
 
+PlanErrorCode = Literal["other", "already-member", "not-member", "no-members"]
+
+
 class PlanError(ValueError):
     """The change makes no sense. Its text says why."""
+
+    def __init__(self, message: str = "", code: PlanErrorCode = "other") -> None:
+        super().__init__(message)
+        self.code: PlanErrorCode = code
 
 
 class PartitionMove(Struct, frozen=True):
@@ -245,14 +253,17 @@ def plan(
     members = set(ring.members)
     for name in joins:
         if name in members:
-            raise PlanError(f"{name} is on the ring already, it cannot join")
+            raise PlanError(f"{name} is on the ring already, it cannot join", "already-member")
     for name in drains:
         if name not in members:
             known = " ".join(sorted(members))
-            raise PlanError(f"{name} is not on the ring, it cannot be drained (there are: {known})")
+            raise PlanError(
+                f"{name} is not on the ring, it cannot be drained (there are: {known})",
+                "not-member",
+            )
     rest = (members | set(joins)) - set(drains)
     if not rest:
-        raise PlanError("nobody would be left to hold anything")
+        raise PlanError("nobody would be left to hold anything", "no-members")
     after = build_ring(tuple(sorted(rest)), ring.partitions, owners_wanted, slack)
     moves = tuple(
         PartitionMove(partition, to, before, keys.get(partition))

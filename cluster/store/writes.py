@@ -19,7 +19,7 @@ from cluster.membership.members import NOBODY, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import Forward, Refusal, ReplicaWrite, UpdateRequest, WriteResponse
 from cluster.outbox import Outbox
-from cluster.rooms.behaviour import FENCED
+from cluster.rooms.behaviour import FENCED, read_fence
 from cluster.store.operations import Operation, Operations, WriteRequest
 from cluster.store.placement import Placement, Target
 from cluster.store.replica import Replica
@@ -109,16 +109,16 @@ class Writes:
 
     # --- what comes back ----------------------------------------------------------------------
 
-    def written(self, number: int, node: NodeId, refused: str) -> None:
-        """A replica answered."""
+    def written(self, number: int, node: NodeId, refused: str, fence: int = 0) -> None:
+        """Handle a replica's response. `fence` is the token number that fenced the write, or 0."""
         op = self._operations.open.get(number)
         if op is None or node not in op.pending:
             return
         hint_for = op.pending.pop(node)
-        if refused and refused.startswith(FENCED):
+        if refused and (fence := read_fence(fence, refused)):
             # No fallback may keep it either. Whoever took it before holds it: the outcome is unknown.
             if not op.answered:
-                self._operations.finish(op, Refusal(409, FENCED, refused), "failed")
+                self._operations.finish(op, Refusal(409, FENCED, refused, fence), "failed")
             elif not op.pending:
                 self._operations.close(op)
             return
