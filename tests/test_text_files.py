@@ -27,6 +27,7 @@ def test_a_secret_may_be_any_bytes(tmp_path: Path) -> None:
     assert SecretFile(path).lines() == [b"\x81\xfe\x8f"]
 
 
+@pytest.mark.wording
 def test_half_a_letter_is_said_to_be_no_text(tmp_path: Path) -> None:
     path = tmp_path / "secret"
     path.write_bytes(b"\xff\xfe\x00\xdc\x41\x00")

@@ -31,6 +31,7 @@ class Order(Struct):
         ('{"names": 1}', "Expected `array`, got `int` - at `$.names`"),
     ],
 )
+@pytest.mark.wording
 def test_a_limit_is_told_in_words(body: str, said: str) -> None:
     with pytest.raises(UNDECODABLE) as caught:
         msgspec.json.decode(body, type=Order)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import cache
 
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import STAGES, Incident, StageName
+from cluster.analysis.incident_stages import STAGES, Incident, IncidentStage, StageName
 from cluster.analysis.incidents import INCIDENTS_MAX, IncidentLog, advance
 from cluster.facts import (
     Fact,
@@ -23,6 +24,7 @@ from cluster.facts import (
     SnapshotTaken,
 )
 from cluster.membership.members import Address, MemberState, NodeId
+from tests.message_data import extract_data
 from tests.tui.story import (
     ALIVE,
     DEAD,
@@ -59,9 +61,15 @@ def book_of(facts: Iterable[Fact], until: int = 2**63) -> IncidentLog:
     return book
 
 
+@cache
 def incident_at(at: int, tell: Tell = story) -> Incident:
     (incident,) = book_of(tell(), at).incidents
     return incident
+
+
+def wait_of(stage: IncidentStage) -> str:
+    """Return the code of what a stage waits for, followed by the nodes that it lists."""
+    return " ".join((stage.wait_code, *stage.wait_nodes))
 
 
 def only(facts: Iterable[Fact]) -> Incident:
@@ -80,8 +88,8 @@ def test_a_kill_opens_the_record_before_anybody_has_noticed() -> None:
     incident = incident_at(KILLED + 10 * MS)
     assert (incident.subject, incident.fault, incident.began) == (N4, "kill", KILLED)
     assert incident.stage("silent").open
-    assert incident.stage("silent").waiting_on == "nobody has noticed yet"
-    assert incident.stage("back").waiting_on == "n4 to be started again"
+    assert wait_of(incident.stage("silent")) == "detection"
+    assert wait_of(incident.stage("back")) == "restart"
 
 
 def test_the_first_suspicion_ends_the_silence_and_has_a_witness_and_a_cause() -> None:
@@ -93,13 +101,13 @@ def test_the_first_suspicion_ends_the_silence_and_has_a_witness_and_a_cause() ->
 def test_a_suspicion_says_who_suspects_and_when_it_ends_by_itself() -> None:
     suspected = incident_at(SUSPECTED).stage("suspected")
     assert suspected.open
-    assert suspected.waiting_on == "n4 to answer; n1 n2 n5 suspect it"
+    assert wait_of(suspected) == "refutation n1 n2 n5"
     assert suspected.due == KILLED + 910 * MS
 
 
 def test_death_spreads_until_the_last_live_view_has_heard() -> None:
     spreading = incident_at(KILLED + 960 * MS).stage("dead")
-    assert spreading.waiting_on == "n1 n5 have not heard yet"
+    assert wait_of(spreading) == "gossip n1 n5"
     dead = incident_at(DEAD).stage("dead")
     assert (dead.began - KILLED, dead.ended - KILLED) == (910 * MS, 1_032 * MS)
     assert dead.witness == "n5"
@@ -125,18 +133,19 @@ def test_hints_are_counted_while_they_collect() -> None:
     hints = incident_at(DEAD).stage("hints")
     assert hints.open
     assert hints.count == 60
-    assert hints.waiting_on == "60 kept for n4 at n1 n3 n5"
+    assert wait_of(hints) == "hints-stored n1 n3 n5"
 
 
 def test_a_new_life_is_back_when_every_live_view_has_it_alive() -> None:
     back = incident_at(STARTED + 320 * MS).stage("back")
-    assert (back.began - STARTED, back.waiting_on) == (110 * MS, "n2 n5 do not see it alive yet")
+    assert (back.began - STARTED, wait_of(back)) == (110 * MS, "gossip n2 n5")
     assert incident_at(STARTED + 500 * MS).stage("back").ended == STARTED + 399 * MS
 
 
 def test_hints_return_and_say_how_many_are_left_and_where() -> None:
     returned = incident_at(STARTED + 700 * MS).stage("returned")
-    assert returned.waiting_on == "hints: 78 of 126 at n1 n3 n5"
+    assert wait_of(returned) == "hints-delivered n1 n3 n5"
+    assert extract_data(returned.waiting_on)[:2] == ["78", "126"]
     assert returned.count == 48
 
 
@@ -148,20 +157,21 @@ def test_the_record_closes_when_all_agree_again() -> None:
     assert incident.stage("returned").count == 126
     ended = [s.ended for s in incident.stages if not s.skipped]
     assert all(ended)
-    assert not any(s.waiting_on for s in incident.stages)
+    assert not any(s.waiting_on or wait_of(s) for s in incident.stages)
 
 
 def test_trees_are_clean_when_all_pairs_were_compared_since_and_nothing_differs() -> None:
     returned = incident_at(STARTED + 1_600 * MS).stage("returned").ended
     early = incident_at(STARTED + 1_700 * MS)
     assert early.stage("trees clean").began == returned
-    assert early.stage("trees clean").waiting_on == "n1 n2 n3 n5 to check their copies against n4's"
+    assert wait_of(early.stage("trees clean")) == "tree-comparison n1 n2 n3 n5"
     assert early.stage("one view").settled
     assert not early.ended
     assert only(story()).stage("trees clean").ended >= STARTED + 2 * SECOND
 
 
-def test_a_copy_that_differs_keeps_the_record_open() -> None:
+@cache
+def incident_with_differing_replica() -> Incident:
     def unlike(fact: Fact) -> Fact:
         if not isinstance(fact.payload, PulseReported) or fact.node != "n1":
             return fact
@@ -170,9 +180,13 @@ def test_a_copy_that_differs_keeps_the_record_open() -> None:
         )
         return replace(fact, payload=replace(fact.payload, trees=trees))
 
-    incident = only([unlike(fact) for fact in story()])
+    return only([unlike(fact) for fact in story()])
+
+
+def test_a_copy_that_differs_keeps_the_record_open() -> None:
+    incident = incident_with_differing_replica()
     assert not incident.ended
-    assert incident.stage("trees clean").waiting_on == "n4 to repair copies that differ from n1"
+    assert wait_of(incident.stage("trees clean")) == "tree-repair n1"
 
 
 # --- moments beside the stages ---------------------------------------------------------------------
@@ -237,14 +251,15 @@ def test_a_removed_member_is_rebuilt_elsewhere_and_the_record_closes_without_it(
     assert incident.removed
     assert not incident.returned
     assert incident.stage("rebuilt").count == 38
-    assert incident.stage("back").waiting_on == "n4 to be started again"
+    assert wait_of(incident.stage("back")) == "restart"
     assert incident.ended == incident.stage("one view").ended
 
 
 @pytest.mark.slow
 def test_while_it_is_rebuilt_the_record_says_who_fills_how_much() -> None:
     rebuilt = incident_at(KILLED + 9_600 * MS, removed_story).stage("rebuilt")
-    assert rebuilt.waiting_on == "n1 n2 n3 n5 are still copying 30 partitions"
+    assert wait_of(rebuilt) == "transfers n1 n2 n3 n5"
+    assert "30" in extract_data(rebuilt.waiting_on)
 
 
 def test_a_removed_member_that_comes_back_goes_on_with_its_record() -> None:
@@ -321,7 +336,8 @@ def test_a_false_alarm_is_over_when_its_hints_are_back() -> None:
     facts = lively(blink)
     (returning,) = book_of(facts, AT + 1_550 * MS).incidents
     assert returning.stage("returned").open
-    assert returning.stage("returned").waiting_on == "hints: 7 of 7 at n2"
+    assert wait_of(returning.stage("returned")) == "hints-delivered n2"
+    assert extract_data(returning.stage("returned").waiting_on)[:2] == ["7", "7"]
     incident = only(facts)
     assert incident.false_alarm
     assert incident.stage("hints").count == incident.stage("returned").count == 7
@@ -513,3 +529,35 @@ def _check(incident: Incident) -> None:
         assert not (stage.skipped and stage.began)
     if incident.ended and not incident.removed:
         assert all(stage.settled for stage in incident.stages)
+
+
+# --- wording ---------------------------------------------------------------------------------------
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("scenario", "stage", "text"),
+    [
+        (lambda: incident_at(KILLED + 10 * MS), "silent", "nobody has noticed yet"),
+        (lambda: incident_at(KILLED + 10 * MS), "back", "n4 to be started again"),
+        (lambda: incident_at(SUSPECTED), "suspected", "n4 to answer; n1 n2 n5 suspect it"),
+        (lambda: incident_at(KILLED + 960 * MS), "dead", "n1 n5 have not heard yet"),
+        (lambda: incident_at(DEAD), "hints", "60 kept for n4 at n1 n3 n5"),
+        (lambda: incident_at(STARTED + 320 * MS), "back", "n2 n5 do not see it alive yet"),
+        (lambda: incident_at(STARTED + 700 * MS), "returned", "hints: 78 of 126 at n1 n3 n5"),
+        (
+            lambda: incident_at(STARTED + 1_700 * MS),
+            "trees clean",
+            "n1 n2 n3 n5 to check their copies against n4's",
+        ),
+        (incident_with_differing_replica, "trees clean", "n4 to repair copies that differ from n1"),
+        pytest.param(
+            lambda: incident_at(KILLED + 9_600 * MS, removed_story),
+            "rebuilt",
+            "n1 n2 n3 n5 are still copying 30 partitions",
+            marks=pytest.mark.slow,
+        ),
+    ],
+)
+def test_wording_of_waits(scenario: Callable[[], Incident], stage: StageName, text: str) -> None:
+    assert scenario().stage(stage).waiting_on == text

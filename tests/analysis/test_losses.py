@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -174,16 +175,16 @@ def test_a_read_that_failed_is_not_judged() -> None:
 
 def test_a_value_that_nobody_wrote_or_that_was_refused_is_from_nowhere() -> None:
     made = book(refused(write("a", 0, 10)), read(20, 30, "a"), read(20, 30, "x"))
-    assert [(n.value, n.why) for n in made.nowhere(("y",))] == [
-        ("a", "its write was refused"),
-        ("x", "nobody wrote it"),
-        ("y", "nobody wrote it"),
+    assert [(n.value, n.code) for n in made.nowhere(("y",))] == [
+        ("a", "write-rejected"),
+        ("x", "never-written"),
+        ("y", "never-written"),
     ]
 
 
 def test_a_value_that_is_read_before_its_write_begins_is_from_nowhere() -> None:
     made = book(read(0, 10, "a"), write("a", 20, 30))
-    assert [n.why for n in made.nowhere(None)] == ["its write began later"]
+    assert [n.code for n in made.nowhere(None)] == ["written-later"]
 
 
 def test_an_incomplete_history_accuses_nobody_for_what_it_did_not_hear() -> None:
@@ -282,3 +283,13 @@ def test_lost_and_stale_agree_with_the_definition_looked_up_pair_by_pair(
         and any(w.ended < r.invoked and not accounts(r.told, w, r.ended) for w in acknowledged)
     ]
     assert sorted(s.read.number for s in made.stale()) == sorted(stale_reads)
+
+
+@pytest.mark.wording
+def test_wording_of_unexplained_values() -> None:
+    history = book(refused(write("a", 0, 10)), read(20, 30, "a", "b", "x"), write("b", 40, 50))
+    assert {value.code: value.why for value in history.nowhere(None)} == {
+        "write-rejected": "its write was refused",
+        "written-later": "its write began later",
+        "never-written": "nobody wrote it",
+    }

@@ -5,11 +5,14 @@ from __future__ import annotations
 import json
 import re
 
+import pytest
+
 from cluster.analysis.exports import PARSER, shiviz_log
 from cluster.config import DEMO
 from cluster.facts import Fact, MessageReceived, MessageSent, NodeStopped, Payload
 from cluster.membership.members import NodeId
 from cluster.messages import PutRequest
+from tests.message_data import extract_data
 from tests.world import World
 
 Clock = dict[str, int]
@@ -36,6 +39,11 @@ def parsed(log: str) -> list[tuple[str, Clock, str]]:
     return [(host, json.loads(clock), event) for host, clock, event in found]
 
 
+def parse_events(log: str) -> list[tuple[str, Clock, str]]:
+    """Parse a log, and reduce each event's text to its message number and node names."""
+    return [(host, clock, " ".join(extract_data(event))) for host, clock, event in parsed(log)]
+
+
 def below(a: Clock, b: Clock) -> bool:
     return a != b and all(count <= b.get(host, 0) for host, count in a.items())
 
@@ -51,12 +59,12 @@ def test_a_message_orders_its_ends_and_nothing_else() -> None:
         ]
     )
     assert log.startswith(PARSER + "\n\n")
-    assert parsed(log) == [
-        ("n1", {"n1": 1}, "sends ping 1 to n2"),
-        ("n3", {"n3": 1}, "sends ping 1 to n1"),
-        ("n2", {"n1": 1, "n2": 1}, "receives ping 1 from n1"),
-        ("n2", {"n1": 1, "n2": 2}, "sends ping 7 to n3"),
-        ("n3", {"n1": 1, "n2": 2, "n3": 2}, "receives ping 7 from n2"),
+    assert parse_events(log) == [
+        ("n1", {"n1": 1}, "1 n2"),
+        ("n3", {"n3": 1}, "1 n1"),
+        ("n2", {"n1": 1, "n2": 1}, "1 n1"),
+        ("n2", {"n1": 1, "n2": 2}, "7 n3"),
+        ("n3", {"n1": 1, "n2": 2, "n3": 2}, "7 n2"),
     ]
 
 
@@ -67,7 +75,7 @@ def test_clocks_of_nodes_that_disagree_about_the_time_do_not_break_the_order() -
 
 def test_a_message_whose_sending_is_not_known_is_an_event_of_its_receiver_alone() -> None:
     log = shiviz_log([fact("n2", 1, 5, received("n1", 1))])
-    assert parsed(log) == [("n2", {"n2": 1}, "receives ping 1 from n1")]
+    assert parse_events(log) == [("n2", {"n2": 1}, "1 n1")]
 
 
 def test_facts_that_contradict_each_other_stop_nothing() -> None:
@@ -91,7 +99,7 @@ def test_what_happens_inside_a_node_is_told_when_asked_for() -> None:
 
 def test_a_fact_told_twice_is_one_event() -> None:
     one = fact("n1", 1, 1, sent(1, "n2", key="k", about="n3"))
-    assert parsed(shiviz_log([one, one])) == [("n1", {"n1": 1}, "sends ping 1 to n2 of k about n3")]
+    assert parse_events(shiviz_log([one, one])) == [("n1", {"n1": 1}, "1 n2 n3")]
 
 
 def test_a_real_trace_gives_each_host_a_count_without_gaps_and_sends_below_receives() -> None:
@@ -103,6 +111,8 @@ def test_a_real_trace_gives_each_host_a_count_without_gaps_and_sends_below_recei
     world.run(2)
     events = parsed(shiviz_log(world.facts))
     assert len(events) > 300
+    ((_, _, sample),) = parsed(shiviz_log([fact("n1", 1, 1, sent(1, "n2"))]))
+    send_verb = sample.split()[0]
     counts: Clock = {}
     sends: dict[tuple[str, str], Clock] = {}
     joined = 0
@@ -110,9 +120,23 @@ def test_a_real_trace_gives_each_host_a_count_without_gaps_and_sends_below_recei
         counts[host] = counts.get(host, 0) + 1
         assert clock[host] == counts[host]
         words = event.split()
-        if words[0] == "sends":
+        if words[0] == send_verb:
             sends[host, words[2]] = clock
         elif (before := sends.get((words[-1], words[2]))) is not None:
             joined += 1
             assert below(before, clock)
     assert joined > 100
+
+
+@pytest.mark.wording
+def test_wording_of_events() -> None:
+    facts = [
+        fact("n1", 1, 1, sent(1, "n2")),
+        fact("n2", 1, 2, received("n1", 1)),
+        fact("n2", 2, 3, sent(2, "n1", key="k", about="n3")),
+    ]
+    assert [event for _, _, event in parsed(shiviz_log(facts))] == [
+        "sends ping 1 to n2",
+        "receives ping 1 from n1",
+        "sends ping 2 to n1 of k about n3",
+    ]

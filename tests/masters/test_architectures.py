@@ -147,6 +147,17 @@ def test_what_the_lost_master_was_asked_is_in_doubt_and_what_it_was_not_is_refus
     them.wait(2)
     refused = them.ask("n2", PutRequest(b"k", b"v"))
     assert isinstance(refused, Refusal)
+    assert (refused.status, refused.error) == (503, "no master")
+    assert "n1" in refused.detail
+
+
+@pytest.mark.wording
+def test_wording_of_a_write_rejected_because_the_master_is_dead() -> None:
+    them = Mastered("single")
+    them.world.kill("n1")
+    them.wait(2)
+    refused = them.ask("n2", PutRequest(b"k", b"v"))
+    assert isinstance(refused, Refusal)
     assert refused.detail == "not written: the master, n1, is believed dead"
 
 

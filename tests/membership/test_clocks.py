@@ -45,7 +45,7 @@ def test_a_damaged_epoch_ends_nobody_but_a_later_life_of_ones_own_name_does() ->
     assert not any(isinstance(e, Halt) for e in one.hear(packet("n2", Gossip(), later)))
     ended = [e for e in one.hear(packet("n2", Gossip(), later)) if isinstance(e, Halt)]
     assert ended[0].failed
-    assert "clock" in ended[0].reason
+    assert ended[0].kind == "name-taken"
     assert ended[0].outlived_by == AHEAD
 
 

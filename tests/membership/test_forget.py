@@ -42,10 +42,10 @@ def forget(world: World, at: str, *names: str) -> object:
     return world.call(at, ForgetCommand(tuple(map(NodeId, names))))
 
 
-def farewell(world: World, name: str) -> str:
-    """Why a process ended by itself."""
+def halt_kind(world: World, name: str) -> str:
+    """Return the kind of halt with which a node stopped itself."""
     halted = world.hosts[NodeId(name)].halted
-    return halted.reason if halted is not None else ""
+    return halted.kind if halted is not None else ""
 
 
 def put(world: World, at: str, key: bytes, value: bytes = b"v") -> WriteResponse:
@@ -115,8 +115,7 @@ def test_a_forgotten_node_that_returns_ends_with_a_sentence_and_brings_nothing_b
         world.start(name)
     world.start("n4")
     world.until(lambda: world.hosts[NodeId("n4")].node is None, 5, "n4 to end")
-    assert "was forgotten" in farewell(world, "n4")
-    assert "empty data directory" in farewell(world, "n4")
+    assert halt_kind(world, "n4") == "forgotten"
     for _ in range(20):
         assert read(world, "n1", b"key") == set()
         world.run(0.2)
@@ -137,15 +136,17 @@ def test_the_same_name_on_a_new_disk_joins_and_the_old_disk_is_still_refused() -
     world.hosts[NodeId("n4")].disk = old
     world.start("n4")
     world.until(lambda: world.hosts[NodeId("n4")].node is None, 5, "the old disk to be refused")
-    assert "newer disk" in farewell(world, "n4")
+    assert halt_kind(world, "n4") == "newer-disk"
 
 
 def test_who_lives_is_not_forgotten() -> None:
     world = formed(3)
-    for name, why in (("n2", "is alive"), ("n1", "itself"), ("n9", "knows no n9")):
+    for name, obstacle in (("n2", "alive"), ("n1", "self"), ("n9", "unknown")):
         response = forget(world, "n1", name)
         assert isinstance(response, Refusal)
-        assert why in response.detail
+        assert (response.status, response.error) == (409, "not forgotten")
+        assert name in response.detail
+        assert world.node("n1").members.find_forget_obstacle(NodeId(name)) == obstacle
     lose(world, "n3")
     assert isinstance(forget(world, "n1", "n3", "n2"), Refusal)
     assert world.node("n1").members.state(NodeId("n3")) is MemberState.DEAD
@@ -224,4 +225,5 @@ def test_a_cluster_with_a_master_forgets_nobody() -> None:
     lose(world, "n3")
     response = forget(world, "n1", "n3")
     assert isinstance(response, Refusal)
-    assert "founded it" in response.detail
+    assert (response.status, response.error) == (409, "not forgotten")
+    assert world.node("n1").members.find_forget_obstacle(NodeId("n3")) is None

@@ -214,8 +214,8 @@ def test_a_process_whose_name_has_begun_a_later_life_elsewhere_is_told_and_ends(
     ours = claim("n1", epoch=EPOCH + 5)
     (end,) = [e for e in twin.hear(packet("n1", Gossip(), ours)) if isinstance(e, Halt)]
     assert end.failed
-    assert f"another process now runs as n1, at {ours.gossip}" in end.reason
-    assert "stop that one, which needs a name of its own, and start this one again" in end.reason
+    assert end.kind == "name-taken"
+    assert ours.gossip in end.reason
 
 
 def test_a_node_with_another_number_of_partitions_is_kept_out_and_ends() -> None:
@@ -238,5 +238,6 @@ def test_a_node_with_another_number_of_partitions_is_kept_out_and_ends() -> None
     effects = joiner.handle(Received(answer, Address("10.0.0.1:7000"), 100), member.now)
     (halt,) = (e for e in effects if isinstance(e, Halt))
     assert halt.failed
+    assert halt.kind == "partitions-differ"
     assert "--partitions 64" in halt.reason
     assert joiner.identity.value == identity

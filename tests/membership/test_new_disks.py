@@ -71,7 +71,7 @@ def test_keys_may_be_gone_when_a_whole_quorum_came_back_with_new_disks() -> None
     world.until(lambda: world.hosts[NodeId("n3")].node is None, 5, "the old disk to be refused")
     halted = world.hosts[NodeId("n3")].halted
     assert halted is not None
-    assert "may have the only copies" in halted.reason
+    assert halted.kind == "newer-disk"
     for name in NAMES:
         world.kill(name)
     for name, disk in real.items():

@@ -31,7 +31,7 @@ def test_a_dead_node_is_not_agreed_on_until_it_is_back() -> None:
     cluster = _cluster(World(1, DEMO))
     cluster.world.kill("n3")
     assert not cluster.agreed()
-    with pytest.raises(NotReachedError, match="not within 2 s: n3 is back"):
+    with pytest.raises(NotReachedError, match=r" 2 s: n3 is back"):
         cluster.wait(cluster.agreed, 2 * SECOND, "n3 is back")
     cluster.world.start("n3", ("n1",))
     cluster.wait(cluster.settled, 30 * SECOND, "n3 is back")

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 from errno import ENOSPC
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -26,6 +27,7 @@ from cluster.sim.trial import (
     options_of,
     play_trial,
 )
+from tests.message_data import extract_data
 from tui.cli.errors import CommandError
 from tui.cli.sim import SCHEDULES
 from tui.cli.trials import write_histories
@@ -64,6 +66,7 @@ def test_a_full_disk_leaves_the_histories_that_were_there(
 
 
 @pytest.mark.slow
+@pytest.mark.wording
 def test_it_says_every_option_first_and_then_one_summary() -> None:
     ran = run("--check", "--seed", "1", "--faults", "kills", "--nodes", "3", "--for", "3s")
     assert ran.returncode == 0, ran.stderr
@@ -88,7 +91,7 @@ def test_its_json_is_one_document() -> None:
 def test_many_seeds_are_counted(tmp_path: Path) -> None:
     ran = run("--check", "--seeds", "1..3", "--faults", "calm", "--nodes", "3", "--for", "2")
     assert ran.returncode == 0, ran.stderr
-    assert "3 seeds, 0 broken" in ran.stdout
+    assert re.search(r"\b3 \w+, 0 \w+", ran.stdout)
     history = tmp_path / "history"
     words = ("--once", "--seed", "1", "--for", "2", "--faults", "calm", "--history", str(history))
     assert run("--check", *words).returncode == 0
@@ -123,17 +126,32 @@ def test_a_wrong_call_is_one_sentence(words: list[str]) -> None:
     assert "Traceback" not in ran.stderr
 
 
-def test_an_interrupted_sweep_says_how_far_it_came() -> None:
+@cache
+def interrupt_sweep() -> tuple[int, str, str, str]:
+    """Return the exit status, first line, remaining output and errors of an interrupted sweep."""
     words = ("--check", "--seeds", "1..5000", "--faults", "calm", "--nodes", "3", "--for", "2")
     command = [sys.executable, str(ROOT / "masterless.py"), "sim", *words, "--once", "--jobs", "1"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as it:
         assert it.stdout is not None
-        assert it.stdout.readline().startswith("seeds 1..5000")
+        first_line = it.stdout.readline()
         it.send_signal(signal.SIGINT)
         said, errors = it.communicate(timeout=30)
-    assert it.returncode == 130
-    assert re.match(r"interrupted after \d+ of 5000 seeds, 0 broken; ", said)
+    return it.returncode, first_line, said, errors
+
+
+def test_an_interrupted_sweep_says_how_far_it_came() -> None:
+    status, first_line, summary, errors = interrupt_sweep()
+    assert status == 130
+    assert "1..5000" in first_line
+    assert extract_data(summary)[1:3] == ["5000", "0"]
     assert "Traceback" not in errors
+
+
+@pytest.mark.wording
+def test_wording_of_an_interrupted_sweep() -> None:
+    _, first_line, summary, _ = interrupt_sweep()
+    assert first_line.startswith("seeds 1..5000")
+    assert re.match(r"interrupted after \d+ of 5000 seeds, 0 broken; ", summary)
 
 
 def test_two_processes_with_different_hash_seeds_play_the_same_world() -> None:
@@ -195,4 +213,4 @@ def test_a_world_is_written_for_elle_cli_and_for_shiviz(tmp_path: Path) -> None:
     lines = trace.read_text().splitlines()
     assert lines[0].startswith("(?<host>")
     assert lines[2].startswith(("n1 {", "n2 {", "n3 {"))
-    assert any(line.startswith("receives ") for line in lines)
+    assert any(len(json.loads(line.partition(" ")[2])) > 1 for line in lines[2::2])

@@ -11,9 +11,10 @@ from cluster.config import DataConfig
 from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse
 from cluster.sim.clients import KeyLog, KeyOperation
-from cluster.sim.invariants import InvariantBrokenError, TypedValueInvariant
+from cluster.sim.invariants import InvariantBrokenError, TypedValueInvariant, ViolationCode
 from cluster.store.crdt import CounterAdd, SetAdd, SetRemove, Update, updated
 from cluster.store.versions import EMPTY, Context, Versions
+from tests.message_data import extract_data
 from tests.sim.test_judges import judged
 
 PROOF = (NodeId("n1"), NodeId("n2"))
@@ -56,11 +57,14 @@ class Story:
         self.judge.judge_key(SET, made(SetAdd(elements)) if elements else EMPTY, "n3")
 
 
-def finds(act: Callable[[], object], what: str) -> None:
+def finds(act: Callable[[], object], code: ViolationCode, *data: str, **numbers: int) -> str:
+    """Check the violation that `act` raises and the data in its message. Return the message."""
     with pytest.raises(InvariantBrokenError) as caught:
         act()
-    assert caught.value.judge == "exact"
-    assert what in caught.value.sentence
+    error = caught.value
+    assert (error.judge, error.code, error.numbers) == ("exact", code, numbers)
+    assert set(data) <= set(extract_data(error.sentence))
+    return error.sentence
 
 
 # --- counters --------------------------------------------------------------------------------------
@@ -72,7 +76,7 @@ def test_a_counter_that_lost_or_doubled_an_acknowledged_addition_is_found() -> N
     story.did("count", amount=4, after={"a": 2})
     story.counts(7)
     for total in (0, 3, 4, 6, 8, 10):
-        finds(lambda total=total: story.counts(total), "from 7 to 7")
+        finds(lambda total=total: story.counts(total), "counter-out-of-range", low=7, high=7)
 
 
 def test_additions_of_unknown_outcome_widen_both_ends_by_their_sign() -> None:
@@ -83,14 +87,14 @@ def test_additions_of_unknown_outcome_widen_both_ends_by_their_sign() -> None:
     for total in (1, 3, 5, 7):
         story.counts(total)
     for total in (0, 8):
-        finds(lambda total=total: story.counts(total), "from 1 to 7")
+        finds(lambda total=total: story.counts(total), "counter-out-of-range", low=1, high=7)
 
 
 def test_an_addition_that_was_answered_with_not_written_does_not_count() -> None:
     story = Story()
     story.did("count", amount=5, after={"a": 1})
     story.did("count", amount=2).outcome = "failed"
-    finds(lambda: story.counts(7), "from 5 to 5")
+    finds(lambda: story.counts(7), "counter-out-of-range", low=5, high=5)
 
 
 def test_a_read_under_load_that_shows_more_than_anybody_added_is_found_at_once() -> None:
@@ -103,7 +107,7 @@ def test_a_read_under_load_that_shows_more_than_anybody_added_is_found_at_once()
 
     told(5)
     told(1)  # a replica may be behind while the load runs
-    finds(lambda: told(6), "from 0 to 5")
+    finds(lambda: told(6), "counter-out-of-range", low=0, high=5)
 
 
 def test_additions_that_lost_all_their_proofs_are_excused_and_counted() -> None:
@@ -113,7 +117,7 @@ def test_additions_that_lost_all_their_proofs_are_excused_and_counted() -> None:
     story.counts(0)
     story.holds()
     assert story.judge.excused == 2
-    finds(lambda: story.counts(6), "from 0 to 5")
+    finds(lambda: story.counts(6), "counter-out-of-range", low=0, high=5)
 
 
 # --- sets ------------------------------------------------------------------------------------------
@@ -123,16 +127,16 @@ def test_an_acknowledged_element_that_is_gone_is_found() -> None:
     story = Story()
     op = story.did("add", amount=2, after={"a": 1})
     story.holds(*op.elements)
-    finds(lambda: story.holds(op.elements[0]), "is gone at n3")
+    finds(lambda: story.holds(op.elements[0]), "element-lost", "n3")
 
 
 def test_an_element_may_be_gone_only_by_a_removal_that_may_have_seen_it() -> None:
     story = Story()
     op = story.did("add", after={"a": 1})
     story.did("remove", value=op.value, after={"b": 1})
-    finds(story.holds, "no removal that may have happened had seen it")
+    finds(story.holds, "element-lost")
     story.did("remove", value=op.value).outcome = "failed"
-    finds(story.holds, "no removal that may have happened had seen it")
+    finds(story.holds, "element-lost")
     story.did("remove", value=op.value)
     story.holds()
     story.holds(*op.elements)
@@ -145,7 +149,7 @@ def test_an_element_whose_acknowledged_removal_had_seen_it_stays_away() -> None:
     story.holds(*op.elements)  # not seen: an addition wins over a concurrent removal
     story.did("remove", value=op.value, after={"a": 1, "b": 2})
     story.holds()
-    finds(lambda: story.holds(*op.elements), "is back in the set s1")
+    finds(lambda: story.holds(*op.elements), "element-resurrected", SET)
 
 
 def test_an_element_of_unknown_outcome_may_be_there_or_not() -> None:
@@ -159,7 +163,7 @@ def test_an_element_of_unknown_outcome_may_be_there_or_not() -> None:
 def test_an_element_that_nobody_added_is_found() -> None:
     story = Story()
     story.did("add", after={"a": 1})
-    finds(lambda: story.holds("w1", "w9"), "shows w9 in the set s1: nobody added it")
+    finds(lambda: story.holds("w1", "w9"), "unexplained-element", "w9", SET)
 
 
 def test_an_element_that_was_answered_with_not_written_is_found_also_in_earlier_reads() -> None:
@@ -169,14 +173,16 @@ def test_an_element_that_was_answered_with_not_written_is_found_also_in_earlier_
     story.judge.was_told(read, ReadResponse(made(SetAdd(op.elements)), PROOF, 2))
     story.holds()
     op.outcome = "failed"
-    finds(story.holds, "read 2 shows it")
-    finds(lambda: story.holds(*op.elements), '"not written"')
+    finds(story.holds, "rejected-write-visible", str(read.number))
+    finds(lambda: story.holds(*op.elements), "rejected-write-visible")
 
 
 def test_a_counter_that_shows_something_else_is_found() -> None:
     story = Story()
     story.did("count", amount=1, after={"a": 1})
-    finds(lambda: story.judge.judge_key(COUNTER, made(SetAdd(("w1",))), "n3"), "shows a set in c0")
+    finds(
+        lambda: story.judge.judge_key(COUNTER, made(SetAdd(("w1",))), "n3"), "wrong-type", COUNTER
+    )
 
 
 def test_what_the_model_makes_of_a_set_satisfies_the_judge() -> None:
@@ -190,4 +196,30 @@ def test_what_the_model_makes_of_a_set_satisfies_the_judge() -> None:
         context = made(*changes[:end]).context
         op.after = context
     story.judge.judge_key(SET, made(*changes), "n3")
-    finds(lambda: story.judge.judge_key(SET, made(*changes[:2]), "n3"), "is back")
+    finds(lambda: story.judge.judge_key(SET, made(*changes[:2]), "n3"), "element-resurrected")
+
+
+@pytest.mark.wording
+def test_wording_of_violations() -> None:
+    story = Story()
+    story.did("count", amount=5, after={"a": 1})
+    added = story.did("add", after={"a": 1})
+    (element,) = added.elements
+    messages = [
+        finds(lambda: story.counts(7), "counter-out-of-range", low=5, high=5),
+        finds(lambda: story.judge.judge_key(COUNTER, made(SetAdd(("w1",))), "n3"), "wrong-type"),
+        finds(story.holds, "element-lost"),
+        finds(lambda: story.holds("w9"), "unexplained-element"),
+    ]
+    story.did("remove", value=added.value, after={"a": 1, "b": 1})
+    messages.append(finds(lambda: story.holds(element), "element-resurrected"))
+    added.outcome = "failed"
+    messages.append(finds(lambda: story.holds(element), "rejected-write-visible"))
+    assert messages == [
+        "n3 shows 7 in the counter c0: 1 acknowledged additions make 5, with 0 more that may have happened it is from 5 to 5",
+        "n3 shows a set in c0, which was only ever used as a counter",
+        f"addition 2 of {element} to the set s1 was acknowledged and is gone at n3: no removal that may have happened had seen it",
+        "n3 shows w9 in the set s1: nobody added it",
+        f"{element} is back in the set s1 at n3: removal 3, which was acknowledged, had seen addition 2",
+        'addition 2 to the set s1 was answered with "not written", and n3 shows it',
+    ]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cache
 
 import pytest
 from msgspec.structs import replace
@@ -61,11 +62,11 @@ def judged(made: World | None = None, log: KeyLog | None = None, *, lost: bool =
     return Judged(made or World(1, DEMO), log or KeyLog(), Injected(lost), 2, gentle=True)
 
 
-def finds(judge: str, act: Callable[[], object]) -> str:
+def finds(judge: str, act: Callable[[], object]) -> InvariantBrokenError:
     with pytest.raises(InvariantBrokenError) as caught:
         act()
     assert caught.value.judge == judge
-    return caught.value.sentence
+    return caught.value
 
 
 def world(size: int = 3) -> World:
@@ -87,7 +88,8 @@ def held(*siblings: Sibling) -> Versions:
 # --- dots ----------------------------------------------------------------------------------------
 
 
-def test_a_dot_that_stands_for_two_values_is_found() -> None:
+@cache
+def reuse_a_dot() -> InvariantBrokenError:
     made = world(1)
     dots, host = DotInvariant(judged(made)), made.hosts[N1]
 
@@ -96,7 +98,13 @@ def test_a_dot_that_stands_for_two_values_is_found() -> None:
 
     store(b"w1")
     store(b"w1")
-    assert "w2 under n1.1.1:1" in finds("dots", lambda: store(b"w2"))
+    return finds("dots", lambda: store(b"w2"))
+
+
+def test_a_dot_that_stands_for_two_values_is_found() -> None:
+    error = reuse_a_dot()
+    assert error.code == "dot-reused"
+    assert "n1.1.1:1" in error.sentence
 
 
 # --- words ---------------------------------------------------------------------------------------
@@ -193,7 +201,8 @@ def judge_of_answers(made: World) -> AnswerInvariant:
     return AnswerInvariant(judged(made))
 
 
-def test_an_acknowledgement_that_is_not_on_w_disks_is_found() -> None:
+@cache
+def acknowledge_too_early() -> InvariantBrokenError:
     made = world()
     answers = judge_of_answers(made)
     op = answers.log.ask(1, "write", KEY, made.now)
@@ -203,9 +212,15 @@ def test_an_acknowledgement_that_is_not_on_w_disks_is_found() -> None:
     write = (PutRecord(partition, RAW, Record(versions)),)
     made.hosts[N1].disk.durable.apply(write)
     made.hosts[N2].disk.persist(Persist(999, write))  # asked for, not durable
-    assert "1 (n1) of 2 disks" in finds("durability", lambda: answers.wrote(op, response))
+    error = finds("durability", lambda: answers.wrote(op, response))
     made.hosts[N2].disk.durable.apply(write)
     answers.wrote(op, response)
+    return error
+
+
+def test_an_acknowledgement_that_is_not_on_w_disks_is_found() -> None:
+    error = acknowledge_too_early()
+    assert (error.code, error.numbers) == ("write-not-durable", {"copies": 1, "needed": 2})
 
 
 def test_a_write_that_was_answered_with_not_written_is_not_found_later() -> None:
@@ -243,11 +258,18 @@ def acknowledged(history: KeyLog, *, saw: Versions = EMPTY) -> bytes:
     return op.value.encode()
 
 
-def test_an_acknowledged_write_that_is_gone_is_found() -> None:
+@cache
+def lose_a_write_at_one_node() -> InvariantBrokenError:
     history = KeyLog()
     acknowledged(history)
     judge = SurvivalInvariant(judged(log=history))
-    assert "is gone at n3" in finds("survival", lambda: judge.judge_key(KEY, EMPTY, "n3"))
+    return finds("survival", lambda: judge.judge_key(KEY, EMPTY, "n3"))
+
+
+def test_an_acknowledged_write_that_is_gone_is_found() -> None:
+    error = lose_a_write_at_one_node()
+    assert error.code == "write-lost"
+    assert "n3" in error.sentence
 
 
 def test_a_write_superseded_by_one_that_had_not_seen_it_is_found() -> None:
@@ -289,17 +311,25 @@ def test_a_deleted_value_that_comes_back_is_found() -> None:
 # --- the one judge's word -------------------------------------------------------------------------
 
 
-def test_the_one_judge_finds_a_lost_write_and_excuses_one_whose_disks_were_lost() -> None:
+@cache
+def lose_a_write_from_the_history() -> InvariantBrokenError:
     history = KeyLog()
     acknowledged(history)
     judge = HistoryInvariant(judged(log=history))
-    assert "is lost" in finds("judged", lambda: judge.judge_all({KEY: EMPTY}))
+    error = finds("judged", lambda: judge.judge_all({KEY: EMPTY}))
     excusing = HistoryInvariant(judged(log=history, lost=True))
     excusing.judge_all({KEY: EMPTY})
     assert excusing.excused == 1
+    return error
 
 
-def test_the_one_judge_finds_a_value_from_nowhere_and_lets_what_is_right_pass() -> None:
+def test_the_one_judge_finds_a_lost_write_and_excuses_one_whose_disks_were_lost() -> None:
+    error = lose_a_write_from_the_history()
+    assert error.code == "write-lost"
+
+
+@cache
+def show_an_unwritten_value() -> InvariantBrokenError:
     history = KeyLog()
     value = acknowledged(history)
     judge = HistoryInvariant(judged(log=history))
@@ -307,7 +337,13 @@ def test_the_one_judge_finds_a_value_from_nowhere_and_lets_what_is_right_pass() 
     assert judge.measures is not None
     assert (judge.measures.acknowledged, judge.measures.lost_count) == (1, 0)
     strange = held(sibling(value), sibling(b"junk", "n2.1.1"))
-    assert "nobody wrote it" in finds("judged", lambda: judge.judge_all({KEY: strange}))
+    return finds("judged", lambda: judge.judge_all({KEY: strange}))
+
+
+def test_the_one_judge_finds_a_value_from_nowhere_and_lets_what_is_right_pass() -> None:
+    error = show_an_unwritten_value()
+    assert error.code == "unexplained-value"
+    assert "junk" in error.sentence
 
 
 # --- bounds, deletions, incidents ----------------------------------------------------------------
@@ -318,7 +354,9 @@ def test_a_queue_past_its_bound_is_found() -> None:
     QueueInvariant(judged(made)).look()
     for number in range(200):
         made.hosts[N1].timers["probe", str(number)] = 0
-    assert "timers" in finds("bounds", QueueInvariant(judged(made)).look)
+    error = finds("bounds", QueueInvariant(judged(made)).look)
+    assert error.code == "limit-exceeded"
+    assert "timers" in error.sentence
 
 
 def test_a_record_dropped_before_an_owner_has_it_is_found() -> None:
@@ -347,7 +385,8 @@ def test_a_crash_without_an_incident_or_an_incident_that_stays_open_is_found() -
     finds("detection", lambda: judge.noticed("n3", killed_at, SECOND))
 
 
-def test_an_owner_that_answers_for_what_it_does_not_have_is_found() -> None:
+@cache
+def serve_a_missing_key() -> InvariantBrokenError:
     made = world(3)
     history = KeyLog()
     op = history.ask(1, "write", KEY, made.now - 5 * SECOND)
@@ -356,8 +395,31 @@ def test_an_owner_that_answers_for_what_it_does_not_have_is_found() -> None:
     node = made.hosts[N1].node
     assert node is not None
     changed = fact(RingChanged(node.placement.table(), 0, 0))
-    assert "has nothing of r1" in finds("readable", lambda: judge.on_fact(changed))
+    error = finds("readable", lambda: judge.on_fact(changed))
     partition = partition_of(RAW, DEMO.ring.partitions)
     record = Record(held(sibling(op.value.encode())))
     made.hosts[N1].disk.persist(Persist(999, (PutRecord(partition, RAW, record),)))
     judge.on_fact(changed)
+    return error
+
+
+def test_an_owner_that_answers_for_what_it_does_not_have_is_found() -> None:
+    error = serve_a_missing_key()
+    assert error.code == "owner-lacks-key"
+    assert KEY in error.sentence
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("scenario", "phrase"),
+    [
+        (reuse_a_dot, "w2 under n1.1.1:1"),
+        (acknowledge_too_early, "1 (n1) of 2 disks"),
+        (lose_a_write_at_one_node, "is gone at n3"),
+        (lose_a_write_from_the_history, "is lost"),
+        (show_an_unwritten_value, "nobody wrote it"),
+        (serve_a_missing_key, "has nothing of r1"),
+    ],
+)
+def test_wording_of_violations(scenario: Callable[[], InvariantBrokenError], phrase: str) -> None:
+    assert phrase in scenario().sentence

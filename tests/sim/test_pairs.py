@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 
 import msgspec
@@ -23,18 +24,21 @@ from tui.cli.compare_text import pair_document, pair_text
 
 ROOT = Path(__file__).parents[2]
 SEED = 1
+play_once = cache(play)
 
 
 def judged(outcome: PairOutcome | PairRecord) -> PairOutcome | PairRecord:
     print(*outcome.wrong, *outcome.right, *outcome.claims, sep="\n")
     assert outcome.claims
+    for figures in (outcome.wrong, outcome.right):
+        assert len({figure.code for figure in figures} - {""}) == len(figures)
     assert [claim.text for claim in outcome.claims if not claim.held] == []
     return outcome
 
 
-def values(outcome: PairOutcome | PairRecord, name: str) -> tuple[float, float]:
-    wrong = next(figure.value for figure in outcome.wrong if figure.name == name)
-    return wrong, next(figure.value for figure in outcome.right if figure.name == name)
+def values(outcome: PairOutcome | PairRecord, code: str) -> tuple[float, float]:
+    wrong = next(figure.value for figure in outcome.wrong if figure.code == code)
+    return wrong, next(figure.value for figure in outcome.right if figure.code == code)
 
 
 def run(*words: str) -> subprocess.CompletedProcess[str]:
@@ -54,27 +58,31 @@ def test_the_claims_of_every_pair_hold_over_many_seeds(name: str, number: int) -
 
 def test_a_pause_is_a_death_by_timeout_and_a_suspicion_refuted_by_swim() -> None:
     record = judged(play("missed-heartbeat", SEED))
-    wrong, right = values(record, "copies moved")
+    wrong, right = values(record, "replicas-moved")
     assert wrong > 100
     assert right == 0
-    assert values(record, "times a node took it off its ring, or back")[1] == 0
+    assert values(record, "ring-changes")[1] == 0
 
 
 def test_one_broken_link_kills_who_is_judged_alone_and_nobody_who_is_asked_for() -> None:
     record = judged(play("own-link", SEED))
-    assert values(record, "beliefs that a healthy node is dead") == (8, 0)
-    assert values(record, "acks over the broken link") == (0, 0)
-    missed = values(record, "pings over the broken link")[1]
+    assert values(record, "false-deaths") == (8, 0)
+    assert values(record, "direct-acks") == (0, 0)
+    missed = values(record, "missed-pings")[1]
     # Three others are asked each time, and there is one way that is broken.
-    assert values(record, "acks through others")[1] >= 2 * missed
+    assert values(record, "indirect-acks")[1] >= 2 * missed
 
 
-def test_a_kill_is_known_at_once_and_what_is_quoted_is_told_apart_from_what_was_counted() -> None:
-    record = play("death-alike", SEED)
-    wrong, right = values(judged(record), "killed, until all know")
+def test_a_kill_is_known_at_once() -> None:
+    record = play_once("death-alike", SEED)
+    wrong, right = values(judged(record), "detection-kill")
     assert wrong > 2 * right
     assert msgspec.json.decode(msgspec.json.encode(record), type=PairRecord) == record
-    lines = pair_text(record)
+
+
+@pytest.mark.wording
+def test_wording_separates_quoted_figures_from_measured_ones() -> None:
+    lines = pair_text(play_once("death-alike", SEED))
     (line,) = (line for line in lines if line.startswith("  not counted here: Erlang's default"))
     assert "45 to 75 s" in line
     assert "net_ticktime 60 s" in lines[lines.index(line) + 1]
@@ -86,10 +94,10 @@ def test_asking_all_doubles_with_the_nodes_and_asking_one_hardly_grows() -> None
     record = judged(play("asking-all", SEED))
     # Each of 16 pings 15 others, or one, in each period; a ping more or less at either edge.
     periods = SECOND / pairs_detection.PERIOD_US
-    everybody, one = values(record, "all 16 together")
+    everybody, one = values(record, "total-pings")
     assert everybody == pytest.approx(16 * 15 * periods, rel=0.02)
     assert one == pytest.approx(16 * periods, rel=0.05)
-    wrong, right = values(record, "each of 16 nodes")
+    wrong, right = values(record, "large-cluster-rate")
     assert wrong > 5 * right
 
 
@@ -114,22 +122,22 @@ def test_the_naive_ways_differ_from_the_demo_in_their_judgement_alone() -> None:
 @pytest.mark.slow
 def test_a_timer_makes_two_masters_and_loses_writes_and_a_majority_does_neither() -> None:
     record = judged(play("two-masters", SEED))
-    lost, kept = values(record, "acknowledged writes lost")
+    lost, kept = values(record, "lost-writes")
     assert lost > 50
     assert kept == 0
-    few, none = values(record, "acknowledged on the side of two")
+    few, none = values(record, "minority-acknowledged")
     assert few > 90
     assert none == 0
-    assert values(record, "time with two masters")[0] > 1
+    assert values(record, "dual-master-time")[0] > 1
 
 
 @pytest.mark.slow
 def test_an_unbounded_queue_ends_service_and_a_bounded_one_keeps_it() -> None:
     outcome = judged(play_one_queue(PairRun(SEED), lasting_us=3 * SECOND))
-    wrong, right = values(outcome, "acknowledged in the last third")
+    wrong, right = values(outcome, "acknowledged-late")
     assert wrong == 0
     assert right > 15  # what one process gets done, a fifth of what arrives
-    wrong, right = values(outcome, "growth of the queue")
+    wrong, right = values(outcome, "queue-growth")
     assert wrong > 50 * abs(right)
 
 
@@ -142,16 +150,16 @@ def test_the_slope_of_a_line_is_found() -> None:
 @pytest.mark.slow
 def test_a_queue_without_a_bound_grows_and_stages_that_ask_keep_theirs() -> None:
     outcome = judged(play_three_queues(PairRun(SEED), lasting_us=2 * SECOND))
-    wrong, right = values(outcome, "longest queue, no bound against demand")
+    wrong, right = values(outcome, "longest-queue")
     assert wrong > 20 * right > 0
-    wrong, right = values(outcome, "oldest that came out, no bound against demand")
+    wrong, right = values(outcome, "oldest")
     assert wrong > 4 * right > 0
 
 
 def test_grouping_by_node_sends_4_messages_where_one_a_subscriber_sends_240() -> None:
     record = judged(play("per-subscriber", SEED))
-    assert values(record, "messages on the wire") == (240, 4)
-    assert values(record, "deliveries to subscribers") == (300, 300)
+    assert values(record, "wire-messages") == (240, 4)
+    assert values(record, "deliveries") == (300, 300)
     assert play("per-subscriber", SEED) == record, "equal seeds give equal records"
 
 
@@ -161,10 +169,10 @@ def test_peers_with_few_links_reach_all_in_order() -> None:
     mesh, few = values(outcome, "links")
     assert mesh == 200 * 199 / 2
     assert 200 < few <= 600
-    most_at_one = values(outcome, "copies sent by the busiest peer, one broadcast")
+    most_at_one = values(outcome, "busiest-peer-copies")
     assert most_at_one[0] == 199
     assert most_at_one[1] <= 6
-    wasted, hardly = values(outcome, "duplicates a delivery")
+    wasted, hardly = values(outcome, "duplicates")
     assert wasted >= 2 > 0.3 > hardly
 
 
@@ -174,12 +182,12 @@ def test_peers_with_few_links_reach_all_in_order() -> None:
 @pytest.mark.slow
 def test_a_sixth_node_moves_most_keys_by_modulo_and_a_sixth_of_the_copies_on_the_ring() -> None:
     outcome = judged(play_modulo(PairRun(SEED), keys=1_000))
-    wrong, right = values(outcome, "share of copies that move")
+    wrong, right = values(outcome, "moved-share")
     assert wrong > 4 * right > 4 * 14
 
 
 def test_one_token_a_node_shares_the_circle_badly_and_partitions_share_it_well() -> None:
-    wrong, right = values(judged(play("one-token", SEED)), "most keys at one node, in means")
+    wrong, right = values(judged(play("one-token", SEED)), "max-load")
     assert wrong == pytest.approx(2.28, abs=0.25)  # the harmonic number of five
     assert 1 <= right < 1.2
 
@@ -188,39 +196,39 @@ def test_one_token_a_node_shares_the_circle_badly_and_partitions_share_it_well()
 def test_what_one_disk_acknowledged_is_gone_with_it_and_what_two_did_is_not() -> None:
     record = judged(play("write-one", SEED))
     assert values(record, "acknowledged") == (100, 100)
-    assert values(record, "acknowledged, and unreadable afterwards") == (100, 0)
+    assert values(record, "lost-writes") == (100, 0)
 
 
 @pytest.mark.slow
 def test_a_write_that_asks_for_every_owner_waits_in_vain_and_a_stand_in_takes_it() -> None:
     record = judged(play("one-down", SEED))
-    assert values(record, "acknowledged while one of three is down") == (0, 100)
-    wrong, right = values(record, "slowest answer")
+    assert values(record, "acknowledged") == (0, 100)
+    wrong, right = values(record, "slowest-response")
     assert wrong >= 2  # the deadline
     assert right < 0.5
-    assert values(record, "hints when the owner came back")[1] == 100
+    assert values(record, "hints")[1] == 100
 
 
 @pytest.mark.slow
 def test_an_old_backup_is_found_by_trees_and_by_nothing_else() -> None:
     record = judged(play("hints-alone", SEED))
-    wrong, right = values(record, "trees whose root differs")
+    wrong, right = values(record, "differing-roots")
     assert wrong > 0
     assert right == 0
-    wrong, right = values(record, "records sent for repair")
+    wrong, right = values(record, "repair-records")
     assert wrong == 0
     assert 10 <= right <= 40
-    named = next(f.value for f in record.right if f.name.startswith("keys named"))
+    named = next(f.value for f in record.right if f.code == "keys-compared")
     assert named < 100
 
 
 @pytest.mark.slow
 def test_the_later_write_wins_over_acknowledged_ones_and_dots_keep_them_all() -> None:
     record = judged(play("wall-clock", SEED))
-    wrong, right = values(record, "survivors of the acknowledged additions")
+    wrong, right = values(record, "survivors")
     assert wrong < 150
     assert right == 200
-    assert values(record, "acknowledged additions") == (200, 200)
+    assert values(record, "acknowledged") == (200, 200)
 
 
 # --- rooms --------------------------------------------------------------------------------------
@@ -228,31 +236,35 @@ def test_the_later_write_wins_over_acknowledged_ones_and_dots_keep_them_all() ->
 
 def test_a_coin_loses_one_side_of_a_split_and_the_rule_loses_none() -> None:
     record = judged(play("random-twin", SEED))
-    wrong, right = values(record, "points when it has healed")
-    acknowledged = values(record, "points acknowledged on both sides")[1]
+    wrong, right = values(record, "points-after-heal")
+    acknowledged = values(record, "points-acknowledged")[1]
     assert right == acknowledged
     assert wrong < acknowledged
-    assert values(record, "copies during the split") == (2, 2)
+    assert values(record, "copies-during-split") == (2, 2)
     assert "coin" not in BEHAVIOURS
 
 
 @pytest.mark.slow
 def test_a_deploy_by_kill_loses_what_is_in_memory_and_one_by_drain_loses_nothing() -> None:
     record = judged(play("kill-deploy", SEED))
-    wrong, right = values(record, "lost by rooms in memory")
+    wrong, right = values(record, "lost-in-memory")
     assert wrong > 100
     assert right == 0
-    assert values(record, "lost by rooms with checkpoints") == (0, 0)
-    ran = values(record, "rooms on stopped nodes")
-    assert values(record, "of them, handed over alive") == (0, ran[1])
+    assert values(record, "lost-with-checkpoints") == (0, 0)
+    ran = values(record, "rooms-stopped")
+    assert values(record, "rooms-handed-over") == (0, ran[1])
 
 
 # --- records, and the command that shows them ------------------------------------------------------
 
 
+def test_every_pair_is_registered_under_its_name() -> None:
+    assert [pair.name for pair in PAIRS.values()] == list(PAIRS)
+
+
+@pytest.mark.wording
 def test_every_pair_says_what_not_to_do_and_what_to_do() -> None:
-    for name, pair in PAIRS.items():
-        assert pair.name == name
+    for pair in PAIRS.values():
         assert pair.dont.startswith("Don't ")
         assert pair.do.startswith("Do ")
         assert pair.dont.endswith(".")
@@ -265,13 +277,21 @@ def test_a_claim_about_nothing_does_not_hold() -> None:
     assert not check("none was lost", (1, "==", 0, "keys"), of=(1, "keys")).held
 
 
-def test_a_broken_claim_is_shown_and_makes_the_record_not_fine() -> None:
-    record = play("one-token", 3)
+def record_with_broken_claim() -> PairRecord:
+    record = play_once("one-token", 3)
     broken = check("nothing moves", (3, "==", 0, "keys"), of=(10, "keys"))
-    record = replace(record, claims=(*record.claims, broken))
+    return replace(record, claims=(*record.claims, broken))
+
+
+def test_a_broken_claim_makes_the_record_not_fine() -> None:
+    record = record_with_broken_claim()
     assert not record.fine
     assert not pair_document([record])["fine"]
-    lines = pair_text(record)
+
+
+@pytest.mark.wording
+def test_wording_of_a_broken_claim() -> None:
+    lines = pair_text(record_with_broken_claim())
     assert "  ✗ BROKEN: nothing moves" in lines
     assert "      3 keys (must be 0; 10 keys)" in lines
     assert lines[-1] == "  3 of 4 claims held"
@@ -285,13 +305,18 @@ def test_without_a_name_the_command_lists_them() -> None:
 
 
 @pytest.mark.slow
-def test_a_pair_is_played_and_told_alike_to_people_and_programs() -> None:
+@pytest.mark.wording
+def test_wording_of_a_played_pair() -> None:
     ran = run("one-token", "--seed", "5")
     assert ran.returncode == 0, ran.stderr
     lines = ran.stdout.splitlines()
     assert lines[0] == "one-token · pair 8 · seed 5"
     assert lines[-1] == "  every claim held"
     assert all(len(line) <= 100 for line in lines)
+
+
+@pytest.mark.slow
+def test_the_json_of_a_pair_is_its_record() -> None:
     found = json.loads(run("one-token", "--seed", "5", "--json").stdout)
     assert found["fine"] is True
     (row,) = found["pairs"]

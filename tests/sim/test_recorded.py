@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 import masterless
+from tests.message_data import extract_data
 from tui.recording.reader import Recording
 from tui.recording.writer import Writer
 
@@ -21,8 +22,9 @@ def test_faults_come_at_their_moments_and_the_same_words_make_the_same_recording
     done = ["--do", "7", "start", "n3", "--do", "5.5s kill n3", "--do", "6", "kill", "n3"]
     assert masterless.main([*WORLD, *done, "--record", str(one)]) == 0
     said = capsys.readouterr()
-    assert said.out.splitlines()[:2] == ["5.5 s  killed n3", "7 s  started n3 again"]
-    assert said.err == "6 s  kill n3: n3 does not run: s starts it\n"
+    applied = [extract_data(line) for line in said.out.splitlines()[:2]]
+    assert applied == [["5", "5", "n3"], ["7", "n3"]]
+    assert extract_data(said.err) == ["6", "n3", "n3"]
     assert masterless.main([*WORLD, *done, "--record", str(two)]) == 0
     assert one.read_bytes() == two.read_bytes()
     with Recording(one) as recording:
@@ -32,31 +34,28 @@ def test_faults_come_at_their_moments_and_the_same_words_make_the_same_recording
         assert (fault.t - recording.begin_us) / 1e6 == pytest.approx(5.5, abs=0.1)
     # The words that it ends with make a page.
     told = capsys.readouterr().out.splitlines()[-1]
-    assert (
-        f"{shlex.quote(str(two))} shows it, with --export {shlex.quote(str(two.with_suffix('.html')))}"
-        in told
-    )
+    assert shlex.quote(str(two)) in told
+    assert f"--export {shlex.quote(str(two.with_suffix('.html')))}" in told
 
 
-@pytest.mark.parametrize(
-    ("words", "why"),
-    [
-        (["--do", "kill", "n3"], "first says when"),
-        (["--do", "5", "kill", "n4"], "there is no node 'n4': n1, n2, n3"),
-        (["--do", "5", "ring"], "does nothing to a cluster"),
-        (["--do", "5", "partition", "n1,n2,n3"], "nodes on both sides"),
-        (["--do", "9", "heal"], "the world ends after 9 s"),
-        (["--check"], "leave out --record"),
-        (["--serve", "0"], "leave out --serve"),
-    ],
-)
+INVALID_ARGUMENTS = [
+    (["--do", "kill", "n3"], "first says when"),
+    (["--do", "5", "kill", "n4"], "there is no node 'n4': n1, n2, n3"),
+    (["--do", "5", "ring"], "does nothing to a cluster"),
+    (["--do", "5", "partition", "n1,n2,n3"], "nodes on both sides"),
+    (["--do", "9", "heal"], "the world ends after 9 s"),
+    (["--check"], "leave out --record"),
+    (["--serve", "0"], "leave out --serve"),
+]
+
+
+@pytest.mark.parametrize("words", [words for words, _ in INVALID_ARGUMENTS])
 def test_what_cannot_be_recorded_is_one_sentence_and_leaves_no_file(
-    words: list[str], why: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    words: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "a.rec"
     assert masterless.main([*WORLD, "--record", str(file), *words]) == 2
     said = capsys.readouterr().err
-    assert why in said
     assert len(said.splitlines()) == 1
     assert not file.exists()
 
@@ -67,14 +66,13 @@ def test_an_older_recording_is_not_written_over(
     file = tmp_path / "a.rec"
     file.write_text("older")
     assert masterless.main([*WORLD, "--record", str(file)]) == 2
-    assert "choose another name" in capsys.readouterr().err
+    assert str(file) in capsys.readouterr().err
     assert file.read_text() == "older"
 
 
-def test_a_full_disk_leaves_what_was_written(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    file = tmp_path / "a.rec"
+@pytest.fixture
+def small_disk(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make the recording writer fail after 50 kB."""
     write = Writer._write
 
     def full(self: Writer, data: bytes) -> None:
@@ -83,8 +81,46 @@ def test_a_full_disk_leaves_what_was_written(
         write(self, data)
 
     monkeypatch.setattr(Writer, "_write", full)
+
+
+@pytest.mark.usefixtures("small_disk")
+def test_a_full_disk_leaves_what_was_written(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "a.rec"
     assert masterless.main([*WORLD, "--record", str(file)]) == 1
-    assert "No space left on device; " in (said := capsys.readouterr().err)
-    assert "facts are kept" in said
+    assert "No space left on device" in capsys.readouterr().err
     with Recording(file) as recording:
         assert recording.count > 100
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(("words", "text"), INVALID_ARGUMENTS)
+def test_wording_of_invalid_arguments(
+    words: list[str], text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    masterless.main([*WORLD, "--record", str(tmp_path / "a.rec"), *words])
+    assert text in capsys.readouterr().err
+
+
+@pytest.mark.wording
+def test_wording_of_progress_and_of_an_existing_file(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    command = [*WORLD, "--for", "2", "--record", str(tmp_path / "a.rec")]
+    masterless.main([*command, "--do", "0.5 kill n3", "--do", "1 kill n3"])
+    output = capsys.readouterr()
+    assert output.out.startswith("0.5 s  killed n3\n")
+    assert " shows it, with --export " in output.out
+    assert output.err == "1 s  kill n3: n3 does not run: s starts it\n"
+    masterless.main(command)
+    assert "choose another name" in capsys.readouterr().err
+
+
+@pytest.mark.wording
+@pytest.mark.usefixtures("small_disk")
+def test_wording_of_a_full_disk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    masterless.main([*WORLD, "--record", str(tmp_path / "a.rec")])
+    error = capsys.readouterr().err
+    assert "No space left on device; " in error
+    assert "facts are kept" in error

@@ -110,7 +110,7 @@ def test_while_the_past_is_played_again_nothing_can_be_done() -> None:
     do(theatre, "kill", "n2")
     play(theatre, START + 6 * SECOND)
     theatre.answer(Rewind(START + 6 * SECOND))
-    assert "wait" in theatre.answer(ManualFault("kill", "n3")).refused
+    assert theatre.answer(ManualFault("kill", "n3")).rejection == "rewinding"
 
 
 @pytest.mark.slow
@@ -120,8 +120,8 @@ def test_nor_where_nothing_was_done_that_must_be_done_again() -> None:
     theatre.answer(Rewind(START + 5 * SECOND))
     play(theatre, START + 4 * SECOND)
     before = theatre.watched.world.now
-    assert "wait" in theatre.answer(ManualFault("add")).refused
-    assert "wait" in theatre.answer(StepOnce("event", LONG_US)).refused
+    assert theatre.answer(ManualFault("add")).rejection == "rewinding"
+    assert theatre.answer(StepOnce("event", LONG_US)).rejection == "rewinding"
     assert theatre.watched.world.now == before, "it is on its way, and nobody turns it"
     play(theatre, START + 5 * SECOND)
     do(theatre, "add")
@@ -132,10 +132,10 @@ def test_every_act_has_its_inverse() -> None:
     theatre = WatchSession(Setup(2, 5))
     world = theatre.watched.world
     play(theatre, START + 5 * SECOND)
-    assert do(theatre, "kill", "n2").said == "killed n2"
+    do(theatre, "kill", "n2")
     assert world.host("n2").node is None
     assert theatre.answer(ManualFault("kill", "n2")).refused
-    assert do(theatre, "start", "n2").said == "started n2 again"
+    do(theatre, "start", "n2")
     assert world.host("n2").running
     do(theatre, "pause", "n3")
     assert world.host("n3").paused
@@ -145,13 +145,13 @@ def test_every_act_has_its_inverse() -> None:
     assert world.network.is_cut(world.host("n4").name, world.host("n1").name)
     do(theatre, "undo")
     assert not world.network.is_cut(world.host("n4").name, world.host("n1").name)
-    assert do(theatre, "add").said == "added n6"
+    assert "n6" in do(theatre, "add").said
     play(theatre, world.now + 5 * SECOND)
     assert world.host("n6").running
     do(theatre, "undo")
     play(theatre, world.now + 20 * SECOND)
     assert world.host("n6").node is None
-    assert theatre.answer(ManualFault("undo")).refused == "nothing to take back"
+    assert theatre.answer(ManualFault("undo")).rejection == "nothing-to-undo"
     assert theatre.answer(ManualFault("kill", "n99")).refused
 
 
@@ -214,16 +214,19 @@ def test_after_all_faults_nothing_acknowledged_is_missing(seed: int) -> None:
 def test_links_between_some_are_cut_and_mended_by_hand() -> None:
     theatre = WatchSession(Setup(4, 5))
     play(theatre, START + 6 * SECOND)
-    assert theatre.answer(ManualFault("cut", "n1,n2")).said == "cut the link between n1 and n2"
-    assert theatre.answer(ManualFault("partition", "n1,n9")).refused == "there is no node 'n9'"
-    assert "both sides" in theatre.answer(ManualFault("partition", "n1,n2,n3,n4,n5")).refused
+    assert theatre.answer(ManualFault("cut", "n1,n2")).rejection == ""
+    assert theatre.answer(ManualFault("partition", "n1,n9")).rejection == "unknown-node"
+    assert (
+        theatre.answer(ManualFault("partition", "n1,n2,n3,n4,n5")).rejection
+        == "one-sided-partition"
+    )
     assert theatre.answer(ManualFault("partition", "n1,n2")).said
     network = theatre.watched.world.network
     assert network.is_cut(NodeId("n1"), NodeId("n3"))
     assert not network.is_cut(NodeId("n3"), NodeId("n4"))
-    assert theatre.answer(ManualFault("heal")).said == "mended every link"
+    assert theatre.answer(ManualFault("heal")).rejection == ""
     assert not network.is_cut(NodeId("n1"), NodeId("n2"))
-    assert theatre.answer(ManualFault("heal")).refused == "no link is cut"
+    assert theatre.answer(ManualFault("heal")).rejection == "nothing-to-undo"
 
 
 def test_a_watched_world_can_be_of_any_architecture() -> None:
@@ -231,7 +234,7 @@ def test_a_watched_world_can_be_of_any_architecture() -> None:
     facts = play(theatre, START + 8 * SECOND)
     assert any(isinstance(fact.payload, TermBegan) for fact in facts)
     assert theatre.watched.players.acknowledged > 20
-    assert theatre.answer(ManualFault("leave", "n3")).said == "sent n3 away"
+    assert theatre.answer(ManualFault("leave", "n3")).rejection == ""
 
 
 def test_who_asks_for_no_load_gets_none() -> None:
@@ -256,15 +259,14 @@ def test_a_lossy_network_loses_as_much_as_was_said_for_newcomers_too_until_it_is
         return sent.count(()) / len(sent)
 
     assert lost("n1", "n2") == 0
-    assert do(theatre, "lose", "20").said == "20 % of all packets are lost"
+    do(theatre, "lose", "20")
     do(theatre, "add")
     for a, b in (("n1", "n2"), ("n2", "n1"), ("n3", "n4"), ("n4", "n3")):
         assert lost(a, b) == pytest.approx(0.2, abs=0.03)
     do(theatre, "lose", "50")
     assert lost("n1", "n2") == pytest.approx(0.5, abs=0.04)
-    assert do(theatre, "undo").said == "took back: loss"
+    do(theatre, "undo")
     assert lost("n1", "n4") == 0
-    refused = theatre.answer(ManualFault("lose", "0")).refused
-    assert refused == "no packet is lost on purpose"
-    assert "between 0 and 90 %" in theatre.answer(ManualFault("lose", "91")).refused
-    assert "no whole number" in theatre.answer(ManualFault("lose", "half")).refused
+    assert theatre.answer(ManualFault("lose", "0")).rejection == "nothing-to-undo"
+    assert theatre.answer(ManualFault("lose", "91")).rejection == "out-of-range"
+    assert theatre.answer(ManualFault("lose", "half")).rejection == "not-a-number"

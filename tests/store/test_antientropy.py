@@ -276,20 +276,25 @@ def test_a_partition_being_filled_does_not_count_as_equal(world: World) -> None:
         assert not like.clean
 
 
-def test_a_comparison_under_another_ring_is_refused(world: World) -> None:
-    node = world.node("n1")
+def compare_under_another_ring(world: World) -> TreeLeaves:
     body = TreeRoots(5, "another", ((0, 1),))
     host = world.hosts[NodeId("n1")]
     packet = Packet("masterless", NodeId("n2"), world.node("n2").epoch, 999, 0, False, body)
     before = len(world.sent)
     world.give(host, received(world, packet))
     world.run(0.01)
-    answers = [b for b in bodies(world, before) if isinstance(b, TreeLeaves) and b.number == 5]
-    assert answers == [TreeLeaves(5, "n1 follows another ring")]
-    assert node.antientropy.table()
+    (answer,) = [b for b in bodies(world, before) if isinstance(b, TreeLeaves) and b.number == 5]
+    return answer
 
 
-def test_keys_of_a_leaf_that_no_tree_has_are_refused(world: World) -> None:
+def test_a_comparison_under_another_ring_is_refused(world: World) -> None:
+    answer = compare_under_another_ring(world)
+    assert "n1" in answer.refused
+    assert answer == TreeLeaves(5, answer.refused)
+    assert world.node("n1").antientropy.table()
+
+
+def compare_a_leaf_out_of_range(world: World) -> LeafRecords:
     ring = world.node("n1").placement.ring
     partition = next(p for p, names in enumerate(ring.owners) if "n1" in names)
     body = LeafKeys(6, ring.digest, partition, DEMO.repair.tree_leaves, b"", b"", ())
@@ -297,8 +302,20 @@ def test_keys_of_a_leaf_that_no_tree_has_are_refused(world: World) -> None:
     before = len(world.sent)
     world.give(world.hosts[NodeId("n1")], received(world, packet))
     world.run(0.01)
-    answers = [b for b in bodies(world, before) if isinstance(b, LeafRecords) and b.number == 6]
-    assert answers == [LeafRecords(6, "no such leaf")]
+    (answer,) = [b for b in bodies(world, before) if isinstance(b, LeafRecords) and b.number == 6]
+    return answer
+
+
+def test_keys_of_a_leaf_that_no_tree_has_are_refused(world: World) -> None:
+    answer = compare_a_leaf_out_of_range(world)
+    assert answer.refused
+    assert answer == LeafRecords(6, answer.refused)
+
+
+@pytest.mark.wording
+def test_wording_of_rejected_comparisons(world: World) -> None:
+    assert compare_under_another_ring(world).refused == "n1 follows another ring"
+    assert compare_a_leaf_out_of_range(world).refused == "no such leaf"
 
 
 def test_keys_that_no_client_may_write_are_not_taken_from_others_either(world: World) -> None:

@@ -41,6 +41,7 @@ from cluster.store.crdt import (
     updated,
 )
 from cluster.store.versions import EMPTY, TypeName, Versions, merge, put
+from tests.message_data import extract_data
 
 REPLICAS = 3
 LIMITS = DataConfig()
@@ -339,7 +340,7 @@ def test_one_key_holds_one_type_until_a_put_with_its_context_replaces_it() -> No
     counted = update(EMPTY, CounterAdd(2))
     refused = updated(counted, "n1.1.1", SetAdd(("x",)), 1, LIMITS)
     assert isinstance(refused, Misfit)
-    assert refused.why.startswith("the key holds a counter, not a set")
+    assert refused.code == "wrong-type"
     replaced = put(counted, counted.context, "n1.1.1", b"plain", "text/plain", 1)
     assert typed(replaced) is None
     assert isinstance(updated(replaced, "n1.1.1", CounterAdd(1), 1, LIMITS), Misfit)
@@ -352,7 +353,7 @@ def test_two_types_made_apart_are_a_conflict_and_not_one_of_them() -> None:
     assert typed(both) is None
     refused = updated(both, "n1.1.1", CounterAdd(1), 1, LIMITS)
     assert isinstance(refused, Misfit)
-    assert "values in conflict" in refused.why
+    assert refused.code == "type-conflict"
 
 
 def test_bytes_under_a_type_of_ours_that_are_no_state_are_no_typed_value() -> None:
@@ -365,17 +366,19 @@ def test_what_would_grow_past_its_limits_is_refused_and_taking_away_never_is() -
     limits = DataConfig(set_elements_max=3, map_fields_max=2, value_bytes_max=400)
     full = update(EMPTY, SetAdd((1, 2, 3)))
     refused = updated(full, "n1.1.1", SetAdd((4,)), 1, limits)
-    assert refused == Misfit("a set has at most 3 elements")
+    assert isinstance(refused, Misfit)
+    assert (refused.code, extract_data(refused.why)) == ("limit-exceeded", ["3"])
     fatter = merge(full, update(EMPTY, SetAdd((7, 8)), "n2.1.1"))
     assert isinstance(updated(fatter, "n1.1.1", SetRemove((1,)), 1, limits), Versions)
     fields_full = update(
         update(EMPTY, MapUpdate("a", CounterAdd(1))), MapUpdate("b", CounterAdd(1))
     )
     third = updated(fields_full, "n1.1.1", MapUpdate("c", CounterAdd(1)), 1, limits)
-    assert third == Misfit("a map has at most 2 fields")
+    assert isinstance(third, Misfit)
+    assert (third.code, extract_data(third.why)) == ("limit-exceeded", ["2"])
     long = updated(EMPTY, "n1.1.1", RegisterSet("x" * 500), 1, limits)
     assert isinstance(long, Misfit)
-    assert long.why.startswith("a value has at most 400 bytes")
+    assert (long.code, extract_data(long.why)[0]) == ("value-too-long", "400")
 
 
 def test_a_counter_that_would_not_fit_the_wire_is_refused() -> None:

@@ -12,6 +12,7 @@ from cluster.inputs import DrainCommand, LeaveCommand, RequestId, SnapshotQuery,
 from cluster.membership.members import MemberState, NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.store.ring import partition_of
+from tests.message_data import extract_data
 from tests.store.test_transfers import loaded, running, slow
 from tests.world import World
 
@@ -263,6 +264,6 @@ def test_a_leaver_says_whose_cancelled_transfer_it_waits_for() -> None:
     world.run(20)
     row = world.node("n3").drain.row()
     assert row is not None
-    assert row.waiting_on == f"{name} to fill partition {partition}"
+    assert extract_data(row.waiting_on) == [name, str(partition)]
     answer = world.call("n3", SnapshotQuery())
     assert getattr(getattr(answer, "payload", None), "drain", None) == row

@@ -60,18 +60,19 @@ def test_keys_nobody_told_are_unknown_not_zero() -> None:
 
 
 @pytest.mark.parametrize(
-    ("joins", "drains", "why"),
+    ("joins", "drains", "code"),
     [
-        ((N1,), (), "n1 is on the ring already"),
-        ((), (N9,), "n9 is not on the ring"),
-        ((), FIVE, "nobody would be left"),
+        ((N1,), (), "already-member"),
+        ((), (N9,), "not-member"),
+        ((), FIVE, "no-members"),
     ],
 )
 def test_a_change_that_makes_no_sense_is_one_sentence(
-    joins: tuple[NodeId, ...], drains: tuple[NodeId, ...], why: str
+    joins: tuple[NodeId, ...], drains: tuple[NodeId, ...], code: str
 ) -> None:
-    with pytest.raises(PlanError, match=why):
+    with pytest.raises(PlanError) as caught:
         plan(ring_of(FIVE), joins, drains, 3, SLACK, KEYS)
+    assert caught.value.code == code
 
 
 @given(st.integers(3, 9), st.sets(st.integers(0, 8), max_size=2), st.integers(0, 2))

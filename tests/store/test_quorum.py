@@ -32,9 +32,11 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
+from cluster.sim.world import NO_SPACE
 from cluster.store.crdt import CounterAdd, typed
 from cluster.store.ring import partition_of
 from cluster.store.versions import EMPTY, Context, put
+from tests.message_data import extract_data
 from tests.world import World
 
 
@@ -146,7 +148,7 @@ def test_a_minority_of_reachable_replicas_says_not_written() -> None:
     world = World(1)
     response = world.call("n1", PutRequest(b"key", b"v"))
     assert isinstance(response, Refusal)
-    assert (response.status, response.detail[:11]) == (503, "not written")
+    assert (response.status, response.error) == (503, "no quorum")
     assert isinstance(world.call("n1", PutRequest(b"key", b"v", w=1)), WriteResponse)
 
 
@@ -169,7 +171,7 @@ def test_full_disks_acknowledge_nothing_and_one_full_disk_is_stood_in_for(world:
     response = world.call("n1", PutRequest(b"key", b"v"))
     assert isinstance(response, WriteResponse)
     assert (response.outcome, response.replicas) == ("maybe written", ())
-    assert response.detail == "no space left on device"
+    assert response.detail == NO_SPACE
     for host in world.hosts.values():
         host.disk.full = host.name == world.owners(b"key")[0]
     assert write(world, "n1", b"key", b"w").outcome == "ok"
@@ -281,7 +283,7 @@ def test_a_waiting_transfer_says_what_it_waits_for() -> None:
     world.start("n4", ("n1",))
     world.run(3)
     waits = {w.waiting_on for w in world.told(TransferWaited, by="n4")}
-    assert any(why.endswith("to come back") for why in waits)
+    assert any(extract_data(why) in (["n2"], ["n3"]) for why in waits)
     assert world.node("n4").transfers.filling
 
 

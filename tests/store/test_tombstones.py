@@ -28,6 +28,7 @@ from cluster.store import crdt
 from cluster.store.crdt import CounterAdd
 from cluster.store.ring import partition_of
 from cluster.store.versions import Context, Versions
+from tests.message_data import extract_data
 from tests.world import World
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
@@ -73,6 +74,11 @@ def delete(world: World, at: str, key: bytes) -> None:
     assert response.outcome == "ok"
 
 
+def awaited_nodes(world: World) -> set[str]:
+    """Return the nodes that tombstone reaping has reported waiting for."""
+    return {" ".join(extract_data(fact.waiting_on)) for fact in world.told(ReapingWaited)}
+
+
 def holders(world: World, key: bytes) -> list[str]:
     return [n for n, host in sorted(world.hosts.items()) if host.disk.record(place(key), key)]
 
@@ -108,7 +114,7 @@ def test_a_member_that_is_away_keeps_every_tombstone_and_the_wait_names_it(world
     assert world.sees(at, gone) is MemberState.REMOVED
     assert holders(world, key) != []
     assert world.told(TombstonesReaped) == []
-    assert {fact.waiting_on for fact in world.told(ReapingWaited)} == {f"{gone} to come back"}
+    assert awaited_nodes(world) == {gone}
     assert shown(world, at, key) == set()
     world.start(gone)
     for _ in range(40):
@@ -285,7 +291,7 @@ def test_who_has_left_with_empty_hands_is_not_waited_for_and_who_has_not_is(
     world.run(4 * GRACE_S)
     assert (holders(world, key) == []) is drained
     if not drained:
-        assert {w.waiting_on for w in world.told(ReapingWaited)} == {"n5 to come back"}
+        assert awaited_nodes(world) == {"n5"}
 
 
 def test_a_counter_deleted_and_forgotten_starts_again_from_nothing(world: World) -> None:

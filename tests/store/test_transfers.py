@@ -17,6 +17,7 @@ from cluster.inputs import TransferCommand
 from cluster.membership.members import NodeId
 from cluster.messages import FetchPage, PutRequest, Refusal, WriteResponse
 from cluster.snapshot import TransferRow
+from cluster.store.transfer import CANCELLED
 from tests.world import World
 
 KEYS = 240
@@ -151,7 +152,7 @@ def test_cancelling_one_transfer_leaves_all_others_running() -> None:
     mine = world.node("n4").transfers
     world.until(lambda: mine.filling == {first}, 60, "all others to be filled")
     assert row(world, "n4", first).state == "cancelled"
-    assert row(world, "n4", first).waiting_on == "cancelled by the operator"
+    assert row(world, "n4", first).waiting_on == CANCELLED
     assert first not in {p.partition for p in world.told(PartitionFilled, by="n4")}
     before = len(world.sent)
     world.run(3)

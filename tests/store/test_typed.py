@@ -79,8 +79,7 @@ def test_an_update_of_another_type_is_refused_and_stores_nothing(world: World) -
     for request in (UpdateRequest(b"key", SetAdd(("x",))), PutRequest(b"key", b"blind")):
         refused = world.call("n2", request)
         assert isinstance(refused, Refusal)
-        assert refused.status == 409
-        assert "counter" in refused.detail or "typed" in refused.detail
+        assert (refused.status, refused.error) == (409, "does not fit")
     assert read(world, "n3", b"key") == ("counter", 1)
     response = world.call("n1", GetRequest(b"key"))
     assert isinstance(response, ReadResponse)

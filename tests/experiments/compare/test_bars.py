@@ -3,6 +3,8 @@ a thousand by `python -m tests.bench.architectures`."""
 
 from __future__ import annotations
 
+from functools import cache
+
 import pytest
 
 from cluster.experiments.compare import (
@@ -55,6 +57,7 @@ def test_the_worlds_of_an_expectation_differ() -> None:
 # --- one register or not -------------------------------------------------------------------------
 
 
+@cache
 def split(architecture: str, seed: int) -> ArchitectureResult:
     bar = next(b for b in EXPECTATIONS if b.name == f"{architecture}/split-2-3")
     row = play(expectation_order(bar, seed))
@@ -99,5 +102,10 @@ def test_failover_tells_that_it_threw_away_what_it_had_acknowledged() -> None:
     assert found.measures.lost_count > 0
     assert found.measures.dual_master_us > 0
     assert sum(each.count for each in found.discards) >= found.measures.lost_count
+
+
+@pytest.mark.wording
+def test_wording_of_the_verdict_on_failover() -> None:
+    found = split("failover", 2)
     assert "two masters for" in found.verdict
     assert "threw away" in found.verdict

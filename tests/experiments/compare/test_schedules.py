@@ -69,7 +69,7 @@ def test_another_master_takes_the_part_of_n1_and_n1_takes_its() -> None:
 
 
 def test_a_schedule_too_short_to_show_anything_is_refused() -> None:
-    with pytest.raises(ValueError, match="at least 14 s"):
+    with pytest.raises(ValueError, match=r"\b14\b"):
         plan("kill-one", 1, 5 * SECOND)
 
 

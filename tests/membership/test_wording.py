@@ -1,0 +1,69 @@
+"""The wording of the messages with which membership stops a node or rejects a command."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import DEMO, ArchitectureConfig
+from cluster.effects import Halt
+from cluster.inputs import ForgetCommand
+from cluster.membership.members import Claim, MemberState, NodeId
+from cluster.messages import Gossip, Refusal
+from tests.membership.lone_node import EPOCH, Lone, claim, packet
+from tests.world import World
+
+pytestmark = pytest.mark.wording
+
+LATER = claim("n1", epoch=EPOCH + 5)
+EARLIER = claim("n1", epoch=EPOCH - 5)
+
+
+@pytest.mark.parametrize(
+    ("own_claim", "phrases"),
+    [
+        (
+            LATER,
+            [
+                f"another process now runs as n1, at {LATER.gossip}",
+                "this computer's clock was set back",
+                "stop that one, which needs a name of its own, and start this one again",
+            ],
+        ),
+        (
+            replace(EARLIER, state=MemberState.LEFT, accuser=NodeId("n2"), disk=EPOCH + 1),
+            ["n1 was forgotten", "empty data directory"],
+        ),
+        (replace(EARLIER, disk=EPOCH + 1), ["n1 has a newer disk", "may have the only copies"]),
+    ],
+    ids=["name-taken", "forgotten", "newer-disk"],
+)
+def test_wording_of_halts(own_claim: Claim, phrases: list[str]) -> None:
+    effects = Lone("n2").hear(packet("n2", Gossip(), own_claim))
+    (halt,) = (effect for effect in effects if isinstance(effect, Halt))
+    for phrase in phrases:
+        assert phrase in halt.reason
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("n2", "n2 is alive: stop it, or tell it to leave"),
+        ("n1", "n1 is this node itself: tell it to leave"),
+        ("n9", "n1 knows no n9"),
+    ],
+)
+def test_wording_of_a_rejected_forget(name: str, text: str) -> None:
+    world = World(2)
+    world.until(world.agreed, 10, "a ring")
+    response = world.call("n1", ForgetCommand((NodeId(name),)))
+    assert isinstance(response, Refusal)
+    assert response.detail == text
+
+
+def test_wording_of_forget_in_a_cluster_with_a_master() -> None:
+    architecture = ArchitectureConfig("majority", ("n1", "n2", "n3"))
+    world = World(3, config=replace(DEMO, architecture=architecture))
+    response = world.call("n1", ForgetCommand((NodeId("n3"),)))
+    assert isinstance(response, Refusal)
+    assert response.detail == "this cluster counts on those that founded it"

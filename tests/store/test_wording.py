@@ -1,0 +1,122 @@
+"""The wording of the store's rejections, and of what its background work waits for."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.config import DEMO, DataConfig
+from cluster.facts import ReapingWaited, TransferWaited
+from cluster.inputs import DrainCommand
+from cluster.membership.members import MemberState, NodeId
+from cluster.messages import DeleteRequest, PutRequest, Refusal, WriteResponse
+from cluster.sim.world import NO_SPACE
+from cluster.store.crdt import CounterAdd, MapUpdate, Misfit, RegisterSet, SetAdd, Update, updated
+from cluster.store.replica import _MIXED
+from cluster.store.ring import PlanError, build_ring, plan
+from cluster.store.transfer import CANCELLED
+from cluster.store.versions import EMPTY, Versions, merge
+from tests.world import World
+
+pytestmark = pytest.mark.wording
+
+LIMITS = DataConfig(set_elements_max=3, map_fields_max=1, value_bytes_max=400)
+
+
+def apply_update(update: Update, actor: str = "n1.1.1") -> Versions:
+    versions = updated(EMPTY, actor, update, 1, LIMITS)
+    assert isinstance(versions, Versions)
+    return versions
+
+
+COUNTER = apply_update(CounterAdd(1))
+
+
+@pytest.mark.parametrize(
+    ("versions", "update", "text"),
+    [
+        (COUNTER, SetAdd(("x",)), "the key holds a counter, not a set"),
+        (
+            merge(COUNTER, apply_update(SetAdd(("x",)), "n2.1.1")),
+            CounterAdd(1),
+            "the key holds values in conflict",
+        ),
+        (EMPTY, SetAdd((1, 2, 3, 4)), "a set has at most 3 elements"),
+        (
+            apply_update(MapUpdate("a", CounterAdd(1))),
+            MapUpdate("b", CounterAdd(1)),
+            "a map has at most 1 fields",
+        ),
+        (EMPTY, RegisterSet("x" * 500), "a value has at most 400 bytes"),
+    ],
+)
+def test_wording_of_rejected_updates(versions: Versions, update: Update, text: str) -> None:
+    misfit = updated(versions, "n1.1.1", update, 1, LIMITS)
+    assert isinstance(misfit, Misfit)
+    assert misfit.why.startswith(text)
+
+
+@pytest.mark.parametrize(
+    ("joins", "drains", "text"),
+    [
+        (("n1",), (), "n1 is on the ring already"),
+        ((), ("n9",), "n9 is not on the ring"),
+        ((), ("n1",), "nobody would be left"),
+    ],
+)
+def test_wording_of_invalid_plans(
+    joins: tuple[NodeId, ...], drains: tuple[NodeId, ...], text: str
+) -> None:
+    slack = DEMO.ring.load_slack
+    with pytest.raises(PlanError, match=text):
+        plan(build_ring((NodeId("n1"),), 4, 3, slack), joins, drains, 3, slack, [0] * 4)
+
+
+def test_wording_of_fixed_messages() -> None:
+    assert CANCELLED == "cancelled by the operator"
+    assert NO_SPACE == "no space left on device"
+    assert _MIXED.detail.startswith("not written: the key holds a typed value")
+
+
+def test_wording_of_a_write_without_a_quorum() -> None:
+    response = World(1).call("n1", PutRequest(b"key", b"v"))
+    assert isinstance(response, Refusal)
+    assert response.detail.startswith("not written")
+
+
+def form_cluster(size: int) -> World:
+    world = World(size)
+    world.until(world.agreed, 5, "a ring")
+    return world
+
+
+def test_wording_of_a_waiting_transfer() -> None:
+    world = form_cluster(3)
+    world.kill("n2")
+    world.kill("n3")
+    world.until(lambda: world.all_see("n3", MemberState.DEAD), 5)
+    world.start("n4", ("n1",))
+    world.run(3)
+    assert "n2 to come back" in {fact.waiting_on for fact in world.told(TransferWaited)}
+
+
+def test_wording_of_waiting_tombstones() -> None:
+    world = form_cluster(3)
+    written = world.call("n1", PutRequest(b"key", b"v"))
+    assert isinstance(written, WriteResponse)
+    world.kill("n3")
+    world.call("n1", DeleteRequest(b"key", written.context))
+    world.until(lambda: bool(world.told(ReapingWaited)), 90)
+    assert world.told(ReapingWaited)[0].waiting_on == "n3 to come back"
+
+
+def test_wording_of_a_waiting_drain() -> None:
+    world = form_cluster(4)
+    world.call("n1", PutRequest(b"key", b"v"))
+    owner = world.owners(b"key")[0]
+    world.call(owner, DrainCommand(on=True))
+
+    def waits_for_a_partition() -> bool:
+        row = world.node(owner).drain.row()
+        return row is not None and " to fill partition " in row.waiting_on
+
+    world.until(waits_for_a_partition, 5)

@@ -1,0 +1,36 @@
+"""A dropped message is classified by its code, and by its text only if it has no code."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from cluster.facts import MessageDropped
+
+
+@pytest.mark.parametrize(
+    ("code", "other_secret"),
+    [
+        ("other-secret", True),
+        ("unencrypted", True),
+        ("no-secret", True),
+        ("damaged", False),
+        ("replayed", False),
+    ],
+)
+@pytest.mark.parametrize("detail", ["sent anything", "anything"])
+def test_the_code_decides_whether_secrets_differ(
+    code: str, other_secret: bool, detail: str
+) -> None:
+    assert MessageDropped("secret", "n2", detail, code).other_secret is other_secret
+
+
+@pytest.mark.parametrize(
+    ("detail", "other_secret"),
+    [("knows another secret than this node", True), ("sent something that came before", False)],
+)
+def test_a_fact_of_an_earlier_release_is_classified_by_its_text(
+    detail: str, other_secret: bool
+) -> None:
+    stored = msgspec.msgpack.encode(["msg.drop", "secret", "n2", detail])
+    assert msgspec.msgpack.decode(stored, type=MessageDropped).other_secret is other_secret
