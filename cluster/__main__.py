@@ -22,6 +22,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.config import ArchitectureConfig, ArchitectureName
+from cluster.errors import ClassifiedError
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser, Namespace
@@ -75,8 +76,12 @@ class NodeOptions(Struct, frozen=True):
     rooms: str = ""
 
 
-class WrongCallError(Exception):
-    """The options make no sense. Its text is one sentence that says what to do."""
+class WrongCallError(ClassifiedError[str]):
+    """The options are invalid. The message is one sentence that says what to do.
+
+    If a file that an option specifies is at fault, the kind is that of the `SecretError` or
+    `RoomFileError`.
+    """
 
 
 def add_arguments(parser: ArgumentParser) -> None:
@@ -158,9 +163,18 @@ def options_from(args: Namespace) -> NodeOptions:
     )
 
 
-def run_node(options: NodeOptions) -> int:
-    """Run one node until it ends. Returns the exit code; says what is wrong on standard error."""
-    from cluster.runtime.process import die_with_parent, import_lightly, new_event_loop, run
+def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
+    """Run one node until it stops, and return the exit status.
+
+    A failure is reported on standard error. With `json_errors`, it is also printed on standard
+    output as a `NodeFailure`.
+    """
+    from cluster.runtime.process import (
+        die_with_parent,
+        import_lightly,
+        new_event_loop,
+        run,
+    )
 
     import_lightly()
     from msgspec.structs import replace
@@ -178,16 +192,15 @@ def run_node(options: NodeOptions) -> int:
             try:
                 if options.rooms:
                     _load_rooms(options.rooms)
-                return run(_run(whole, config), new_event_loop)
+                return run(_run(whole, config, json_errors=json_errors), new_event_loop)
             except (WrongCallError, BindError, StoreError) as error:
                 LOG.info("did not start: %s", error)
                 raise
-    except WrongCallError as error:
+    except (WrongCallError, BindError, StoreError) as error:
         print(f"{PREFIX}{error}", file=sys.stderr)  # noqa: T201
-        return 2
-    except (BindError, StoreError) as error:
-        print(f"{PREFIX}{error}", file=sys.stderr)  # noqa: T201
-        return 1
+        if json_errors:
+            _print_failure(error.kind, str(error))
+        return 2 if isinstance(error, WrongCallError) else 1
 
 
 # --- what was asked for --------------------------------------------------------------------------
@@ -202,20 +215,26 @@ def _checked(options: NodeOptions) -> Config:
     for word, what in ((options.name, "--name"), (options.cluster, "--cluster")):
         if not NAME.match(word):
             rule = "letters, digits, dots, dashes and underscores, at most 64"
-            raise WrongCallError(f"{what} {word!r} will not do; use {rule}.")
+            raise WrongCallError(f"{what} {word!r} will not do; use {rule}.", kind="bad-name")
     profile = next((p for p in PROFILES.values() if p.profile == options.profile), None)
     if profile is None:
-        raise WrongCallError(f"There is no profile {options.profile!r}; use demo or lan.")
+        raise WrongCallError(
+            f"There is no profile {options.profile!r}; use demo or lan.", kind="bad-profile"
+        )
     count = options.partitions
     if not 1 <= count <= PARTITIONS_MAX or count & (count - 1):
-        raise WrongCallError(f"--partitions is a power of two, at most {PARTITIONS_MAX}.")
+        raise WrongCallError(
+            f"--partitions is a power of two, at most {PARTITIONS_MAX}.", kind="bad-partitions"
+        )
     if not 1 <= options.replicas <= REPLICAS_MAX:
-        raise WrongCallError(f"--replicas is 1 to {REPLICAS_MAX}.")
+        raise WrongCallError(f"--replicas is 1 to {REPLICAS_MAX}.", kind="bad-replicas")
     _check_bind("--gossip", options.gossip, public=options.public or bool(options.secret_file))
     _check_bind("--window", options.window, public=options.public or bool(options.token_file))
     _check_told(options)
     if bool(options.tls_cert) != bool(options.tls_key):
-        raise WrongCallError("--tls-cert and --tls-key go together: name both files.")
+        raise WrongCallError(
+            "--tls-cert and --tls-key go together: name both files.", kind="incomplete-tls"
+        )
     architecture = _architecture(options)
     majority = options.replicas // 2 + 1
     return replace(
@@ -234,7 +253,7 @@ def _load_rooms(path: str) -> None:
     try:
         load_rooms(Path(path), TimeLimit().run)
     except RoomFileError as error:
-        raise WrongCallError(f"--rooms {path}: {error}.") from None
+        raise WrongCallError(f"--rooms {path}: {error}.", kind=error.kind) from None
 
 
 def _log_file(path: str) -> LineFile | None:
@@ -243,23 +262,27 @@ def _log_file(path: str) -> LineFile | None:
     try:
         return LineFile(path) if path else None
     except OSError as error:
-        raise WrongCallError(f"--log {path}: {error.strerror or error}.") from None
+        raise WrongCallError(
+            f"--log {path}: {error.strerror or error}.", kind="bad-log-file"
+        ) from None
 
 
 def _architecture(options: NodeOptions) -> ArchitectureConfig:
     kind, founders = options.architecture, options.founders
     if kind not in get_args(ArchitectureName):
         names = ", ".join(get_args(ArchitectureName))
-        raise WrongCallError(f"There is no architecture {kind!r}; there are {names}.")
+        raise WrongCallError(
+            f"There is no architecture {kind!r}; there are {names}.", kind="bad-architecture"
+        )
     if kind != "masterless" and not founders:
         rule = "name the cluster's first members, the same on every node: --founders n1,n2,n3"
-        raise WrongCallError(f"--architecture {kind} needs --founders; {rule}.")
+        raise WrongCallError(f"--architecture {kind} needs --founders; {rule}.", kind="no-founders")
     if wrong := [name for name in founders if not NAME.match(name)]:
-        raise WrongCallError(f"--founders {wrong[0]!r} is no name of a node.")
+        raise WrongCallError(f"--founders {wrong[0]!r} is no name of a node.", kind="bad-name")
     if len(set(founders)) != len(founders):
-        raise WrongCallError("--founders names somebody twice.")
+        raise WrongCallError("--founders names somebody twice.", kind="duplicate-founder")
     if options.queue < 0:
-        raise WrongCallError("--queue is 0 (no limit) or more.")
+        raise WrongCallError("--queue is 0 (no limit) or more.", kind="bad-queue")
     return ArchitectureConfig(
         kind=cast("ArchitectureName", kind), founders=founders, queue_max=options.queue
     )
@@ -271,11 +294,15 @@ def _check_bind(what: str, address: str, *, public: bool) -> None:
     numeric = resolve_address(address)
     place = None if numeric is None else parse_address(numeric)
     if place is None:
-        raise WrongCallError(f"{what} {address} is not an address; write it as 127.0.0.1:7400.")
+        raise WrongCallError(
+            f"{what} {address} is not an address; write it as 127.0.0.1:7400.", kind="bad-address"
+        )
     if not public and not is_loopback(place[0]):
         file = "--secret-file" if what == "--gossip" else "--token-file"
         way = f"give all nodes a {file}, or add --public if everybody may come in"
-        raise WrongCallError(f"{what} {address} can be reached by others; {way}.")
+        raise WrongCallError(
+            f"{what} {address} can be reached by others; {way}.", kind="unprotected-address"
+        )
 
 
 def _check_told(options: NodeOptions) -> None:
@@ -287,11 +314,15 @@ def _check_told(options: NodeOptions) -> None:
     for what, address in told:
         place = split_name(address)
         if address and (place is None or (what == "--join" and not place[1])):
-            raise WrongCallError(f"{what} {address} is not an address; write it as HOST:PORT.")
+            raise WrongCallError(
+                f"{what} {address} is not an address; write it as HOST:PORT.", kind="bad-address"
+            )
     where = options.advertise or options.gossip
     if is_wildcard((split_name(where) or ("", 0))[0]):
         way = "say with --advertise HOST:PORT where others find this node"
-        raise WrongCallError(f"{where} is no address to be found at; {way}.")
+        raise WrongCallError(
+            f"{where} is no address to be found at; {way}.", kind="wildcard-address"
+        )
 
 
 # --- the node and its surroundings ---------------------------------------------------------------
@@ -334,7 +365,7 @@ def _security(options: NodeOptions) -> _Security:
 
             certificate = Certificate(Path(options.tls_cert), Path(options.tls_key))
     except SecretError as error:
-        raise WrongCallError(str(error)) from None
+        raise WrongCallError(str(error), kind=error.kind) from None
     return _Security(ring, tokens, certificate)
 
 
@@ -358,7 +389,7 @@ def warn_if_open(options: NodeOptions) -> None:
         LOG.warning(what)
 
 
-async def _run(options: NodeOptions, config: Config) -> int:
+async def _run(options: NodeOptions, config: Config, *, json_errors: bool = False) -> int:
     """Everything of one node, from bound sockets to the last word."""
     import asyncio
 
@@ -409,13 +440,25 @@ async def _run(options: NodeOptions, config: Config) -> int:
     _tell_ready(ready, logs_output=bool(options.rooms))
     if not names.numeric:
         following += [asyncio.create_task(follow_names(names, found, driver.names_changed))]
-    failed = await _until_the_end(driver, shutdown, config, leaves=not options.keep_places)
+    failed = await _until_the_end(
+        driver, shutdown, config, leaves=not options.keep_places, json_errors=json_errors
+    )
     await driver.farewell(FAREWELL_S)
     for task in following:
         task.cancel()
     await api.close()
     await driver.stop()
     return 1 if failed else 0
+
+
+def _print_failure(kind: str, message: str) -> None:
+    """Print a `NodeFailure` on the process's own standard output, which `--rooms` may have replaced."""
+    from cluster.runtime.process import NodeFailure
+    from cluster.runtime.room_files import LoggedOutput
+
+    output = sys.__stdout__ if isinstance(sys.stdout, LoggedOutput) else sys.stdout
+    detail = message.encode(errors="backslashreplace").decode()  # A path can contain surrogates.
+    print(msgspec.json.encode(NodeFailure(kind, detail)).decode(), file=output, flush=True)
 
 
 def _tell_ready(ready: Ready, *, logs_output: bool) -> None:
@@ -438,7 +481,7 @@ def _log_start(options: NodeOptions, gossip: str, window: str) -> None:
 
 
 async def _until_the_end(
-    driver: Driver, shutdown: ShutdownRequests, config: Config, *, leaves: bool
+    driver: Driver, shutdown: ShutdownRequests, config: Config, *, leaves: bool, json_errors: bool
 ) -> bool:
     """Wait until the node halts or somebody wants it to end; whether it went wrong.
 
@@ -470,6 +513,8 @@ async def _until_the_end(
         return False
     halt = driver.halted.result()
     LOG.log(logging.ERROR if halt.failed else logging.INFO, "ended: %s", halt.reason)
+    if halt.failed and json_errors:
+        _print_failure(halt.kind, halt.reason)
     return halt.failed
 
 
@@ -488,8 +533,14 @@ def main() -> int:
     command = "python -m cluster"  # verbatim
     parser = Parser(prog=command, description="Run one node of a cluster.")
     add_arguments(parser)
+    parser.add_argument(
+        "--json-errors",
+        action="store_true",
+        help="Also print a fatal error as JSON on standard output, with a stable code",
+    )
     try:
-        return run_node(options_from(parser.parse_args()))
+        args = parser.parse_args()
+        return run_node(options_from(args), json_errors=args.json_errors)
     except KeyboardInterrupt:
         return 128 + signal.SIGINT
 

@@ -95,14 +95,18 @@ class Keyring:
         found = [line for line in lines if line != CLEAR]
         way = f"openssl rand -base64 32 > {path}"  # verbatim
         if not found:
-            raise SecretError(f"{path} holds no secret; make one with: {way}")
+            raise SecretError(f"{path} holds no secret; make one with: {way}", kind="no-secret")
         if min(map(len, found)) < SECRET_CHARACTERS_MIN:
             rule = f"less than {SECRET_CHARACTERS_MIN} characters can be guessed"
             raise SecretError(
-                f"{path} holds a secret that is too short: {rule}; make one with: {way}"
+                f"{path} holds a secret that is too short: {rule}; make one with: {way}",
+                kind="secret-too-short",
             )
         if len(found) > SECRETS_MAX:
-            raise SecretError(f"{path} holds more than {SECRETS_MAX} secrets; remove the oldest.")
+            raise SecretError(
+                f"{path} holds more than {SECRETS_MAX} secrets; remove the oldest.",
+                kind="too-many-secrets",
+            )
         self.speaks_clear, self.takes_clear = lines[0] == CLEAR, CLEAR in lines
         return tuple(Secret(secret) for secret in dict.fromkeys(found))
 
@@ -205,26 +209,26 @@ class DatagramSeal:
         if data[:1] != DATAGRAM_MARK and self._ring.takes_clear:
             return data
         if data[:1] != DATAGRAM_MARK or len(data) < DATAGRAM_OVERHEAD:
-            raise SealError("speaks in clear, and this node has a secret")
+            raise SealError("speaks in clear, and this node has a secret", "unencrypted")
         _, secret_id, sender, receiver, counter = _HEAD.unpack_from(data)
         session = self._sessions.get((secret_id, sender))
         secret = self._ring.find(secret_id)
         if secret is None:
             self._answer(data, place, self._ring.first, sender)
-            raise SealError("knows another secret than this node")
+            raise SealError("knows another secret than this node", "other-secret")
         cipher = session.cipher if session is not None else secret.cipher(b"datagram", sender)
         head, sealed = data[: _HEAD.size], data[_HEAD.size :]
         try:
             plain = cipher.decrypt(_nonce(counter), sealed, head)
         except InvalidTag:
-            raise SealError("sent what does not open under our secret") from None
+            raise SealError("sent what does not open under our secret", "damaged") from None
         if receiver != self._boot:
             self._answer(data, place, secret, sender)
             return None
         if session is None:
             session = self._begun(secret_id, sender, cipher)
         if not session.is_new(counter):
-            raise SealError("sent something that came before")
+            raise SealError("sent something that came before", "replayed")
         return self._taken(plain, place, secret, sender)
 
     def _taken(self, plain: bytes, place: Place, secret: Secret, sender: bytes) -> bytes | None:
@@ -360,7 +364,7 @@ class LinkSeal:
                 parts.append(inward.decrypt(opened.to_bytes(12, "big"), record, None))
             self._opened = opened
         except (MalformedMessageError, InvalidTag):
-            raise SealError("sent what does not open under our secret") from None
+            raise SealError("sent what does not open under our secret", "damaged") from None
         return parts[0] if len(parts) == 1 else b"".join(parts)
 
     def _greeted(self, data: bytes) -> bytes:
@@ -373,7 +377,7 @@ class LinkSeal:
                 return came
             if not self._dialled:
                 self._send(GREETING)  # so that it can say what is wrong
-            raise SealError("speaks in clear, and this node has a secret")
+            raise SealError("speaks in clear, and this node has a secret", "unencrypted")
         if len(came) < size:
             self._came = came
             return b""
@@ -382,7 +386,7 @@ class LinkSeal:
         if secret is None:
             if not self._dialled:
                 self._send(GREETING + os.urandom(NUMBER_BYTES) + NO_SECRET)
-            raise SealError("knows another secret than this node")
+            raise SealError("knows another secret than this node", "other-secret")
         if not self._dialled:
             self._greeting = GREETING + os.urandom(NUMBER_BYTES) + secret.id
             self._send(self._greeting)

@@ -12,7 +12,9 @@ from __future__ import annotations
 import codecs
 import re
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
+
+from cluster.errors import ClassifiedError
 
 MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),
@@ -84,7 +86,13 @@ def plain_blanks(text: str) -> str:
 # --- secrets -----------------------------------------------------------------------------------------
 
 
-class SecretError(ValueError):
+SecretErrorKind = Literal[
+    "bad-certificate", "bad-token", "bad-token-list", "file-not-text", "file-unreadable",
+    "no-secret", "no-token", "secret-too-short", "token-too-short", "too-many-secrets",
+]  # fmt: skip
+
+
+class SecretError(ClassifiedError[SecretErrorKind], ValueError):
     """The file cannot be used. One sentence that says what to do."""
 
 
@@ -99,9 +107,13 @@ class SecretFile:
             if is_marked(data):  # else a secret may be any bytes
                 data = decoded(data).encode()
         except OSError as error:
-            raise SecretError(f"{self.path} cannot be read ({error.strerror}).") from None
+            raise SecretError(
+                f"{self.path} cannot be read ({error.strerror}).", kind="file-unreadable"
+            ) from None
         except (UnicodeError, UnknownTextError):
-            raise SecretError(f"{self.path} is no text; save it as UTF-8.") from None
+            raise SecretError(
+                f"{self.path} is no text; save it as UTF-8.", kind="file-not-text"
+            ) from None
         found = (line.strip() for line in data.splitlines())
         return [line for line in found if line and not line.startswith(b"#")]
 

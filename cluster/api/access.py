@@ -39,13 +39,20 @@ class Tokens:
             name = right.decode("ascii", "replace")
             if name not in RIGHTS or not token.strip():
                 rule = f"write one a line, after {', '.join(RIGHTS[:-1])} or {RIGHTS[-1]}"
-                raise SecretError(f"{self._file.path} is no list of tokens; {rule}.")
+                raise SecretError(
+                    f"{self._file.path} is no list of tokens; {rule}.", kind="bad-token-list"
+                )
             if len(token.strip()) < TOKEN_CHARACTERS_MIN:
                 rule = f"less than {TOKEN_CHARACTERS_MIN} characters can be guessed"
-                raise SecretError(f"{self._file.path} holds a token that is too short: {rule}.")
+                raise SecretError(
+                    f"{self._file.path} holds a token that is too short: {rule}.",
+                    kind="token-too-short",
+                )
             found.append((token.strip(), RIGHTS.index(name)))
         if not found:
-            raise SecretError(f"{self._file.path} holds no token; write one as: read TOKEN")
+            raise SecretError(
+                f"{self._file.path} holds no token; write one as: read TOKEN", kind="no-token"
+            )
         return found
 
     def check(self, request: HttpRequest, right: Right) -> None:

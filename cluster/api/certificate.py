@@ -47,7 +47,9 @@ class Certificate:
             self.ends = x509.load_pem_x509_certificate(chain.read_bytes()).not_valid_after_utc
         except (OSError, ValueError) as error:
             why = (isinstance(error, OSError) and error.strerror) or "not PEM"
-            raise SecretError(f"{chain} and {key} are no certificate and key ({why}).") from None
+            raise SecretError(
+                f"{chain} and {key} are no certificate and key ({why}).", kind="bad-certificate"
+            ) from None
 
     def look(self, now: datetime) -> str:
         """Take changed files into force. What an operator should know now, mostly nothing."""

@@ -82,16 +82,23 @@ def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> Archite
             return wanted
         return _same(root, _decoder.decode(file.read_bytes()), wanted)
     except OSError as error:
-        raise LabError(f"{file} cannot be used ({error.strerror}).") from None
+        raise LabError(
+            f"{file} cannot be used ({error.strerror}).", kind="directory-unusable"
+        ) from None
     except UNDECODABLE:
-        raise LabError(f"{file} is damaged; name another directory.") from None
+        raise LabError(
+            f"{file} is damaged; name another directory.", kind="cluster-file-damaged"
+        ) from None
 
 
 def _same(root: Path, found: ArchitectureConfig, wanted: ArchitectureConfig) -> ArchitectureConfig:
     if found.kind == wanted.kind:
         return found
     way = f"start it with --architecture {found.kind}, or name another directory"
-    raise LabError(f"{root} holds a {found.kind} cluster, not a {wanted.kind} one; {way}.")
+    raise LabError(
+        f"{root} holds a {found.kind} cluster, not a {wanted.kind} one; {way}.",
+        kind="other-architecture",
+    )
 
 
 # --- what its nodes are asked ---------------------------------------------------------------------
@@ -202,7 +209,9 @@ class Lab:
     ) -> None:
         """`server`: one that was started before and is closed with the lab."""
         if not 1 <= options.nodes <= NODES_MAX:
-            raise LabError(f"Ask for 1 to {NODES_MAX} nodes, not {options.nodes}.")
+            raise LabError(
+                f"Ask for 1 to {NODES_MAX} nodes, not {options.nodes}.", kind="bad-node-count"
+            )
         self.options = options
         self.root = Path(options.data).absolute() if options.data else fresh_directory()
         self.cluster = options.cluster or f"lab-{os.getpid()}"
@@ -386,7 +395,7 @@ class Lab:
         """Take back the latest act that still can be."""
         inverse = self._undo_stack.pop()
         if inverse is None:
-            raise LabError("There is nothing to undo.")
+            raise LabError("There is nothing to undo.", kind="nothing-to-undo")
         return await inverse.apply()
 
     def _undo_by(
@@ -421,12 +430,12 @@ class Lab:
     async def _start_again(self, name: NodeId) -> str:
         node = self.nodes.get(name)
         if node.process is not None or node.starting:
-            raise LabError(f"{name} is running already.")
+            raise LabError(f"{name} is running already.", kind="already-running")
         seeds = self.nodes.seeds(name)
         try:
             await self._all([self._bring_up(node, seeds)])
         except LabError as error:
-            if "in use" not in str(error):
+            if error.kind != "address-in-use":
                 raise
             node.gossip = node.window = ANY_PORT
             await self._all([self._bring_up(node, seeds)])
@@ -441,7 +450,7 @@ class Lab:
     async def _pause(self, name: NodeId) -> str:
         process = self.nodes.process(name)
         if process.paused:
-            raise LabError(f"{name} is paused already.")
+            raise LabError(f"{name} is paused already.", kind="already-paused")
         self._facts.emit(FaultInjected("pause", name))
         process.pause()
         self._observe(name, process)
@@ -450,7 +459,7 @@ class Lab:
     async def _resume(self, name: NodeId) -> str:
         process = self.nodes.process(name)
         if not process.paused:
-            raise LabError(f"{name} is not paused.")
+            raise LabError(f"{name} is not paused.", kind="not-paused")
         process.resume()
         self._facts.emit(FaultHealed("pause", name))
         self._observe(name, process)
@@ -461,7 +470,9 @@ class Lab:
         process = self.nodes.process(name)
         node = self.nodes.get(name)
         if process.paused:
-            raise LabError(f"{name} is paused and cannot say farewell; resume it first.")
+            raise LabError(
+                f"{name} is paused and cannot say farewell; resume it first.", kind="paused"
+            )
         node.left = True
         process.terminate()
         within_s = PROFILES[self.options.profile].data.drain_max_us / 1e6 + LEAVES_WITHIN_S
@@ -470,7 +481,9 @@ class Lab:
                 await node.gone.wait()
         except TimeoutError:
             node.left = False
-            raise LabError(f"{name} has not left in {within_s:.0f} s; kill it.") from None
+            raise LabError(
+                f"{name} has not left in {within_s:.0f} s; kill it.", kind="leave-timeout"
+            ) from None
         return f"{name} said farewell and left."
 
     # --- starting and watching -------------------------------------------------------------------
@@ -515,6 +528,7 @@ class Lab:
 
     async def _watch(self, node: LabNode, process: NodeProcess) -> None:
         node.last_words = await process.wait()
+        node.failure = process.failure
         node.process = None
         if self._cleanup is not None:
             self._cleanup.forget(process.pid)
@@ -528,7 +542,7 @@ class Lab:
     def _go_on(self) -> None:
         """LabError once the lab has stopped: what starts now would be left behind."""
         if self._stopped:
-            raise LabError("The lab was stopped meanwhile.")
+            raise LabError("The lab was stopped meanwhile.", kind="lab-stopped")
 
     async def _all(self, coroutines: Iterable[Coroutine[None, None, None]]) -> None:
         """Run beside each other; all end before the first failure is raised; `stop` cancels."""
@@ -553,7 +567,7 @@ async def _all_free(nodes: Iterable[LabNode]) -> None:
     for node in nodes:
         while refused := in_use(node.data):
             if monotonic_ns() > deadline:
-                raise LabError(refused)
+                raise LabError(refused, kind="directory-in-use")
             await asyncio.sleep(ASK_AGAIN_S)
 
 
@@ -561,4 +575,6 @@ def _make_directory(path: Path) -> None:
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
-        raise LabError(f"{path} cannot be used ({error.strerror}); name another.") from None
+        raise LabError(
+            f"{path} cannot be used ({error.strerror}); name another.", kind="directory-unusable"
+        ) from None

@@ -158,7 +158,9 @@ class Demo:
             case "slow", (name, late_ms) if late_ms.isdecimal():
                 return await self.lab.links.slow(name, int(late_ms))
             case _:
-                raise LabError(f"A live cluster cannot {order} {' '.join(nodes)}.")
+                raise LabError(
+                    f"A live cluster cannot {order} {' '.join(nodes)}.", kind="unsupported-order"
+                )
 
     async def kill(self, name: NodeId) -> str:
         return await self.lab.kill(name)
@@ -208,7 +210,7 @@ class Demo:
     async def quiz(self, room: str, keep: Keep) -> str:
         """Open a room that keeps its state so, and fill it with answers."""
         if room in self._quizzes:
-            raise LabError(f"{room} is open already: name another.")
+            raise LabError(f"{room} is open already: name another.", kind="room-already-open")
         given = await self.players.quiz(room, keep)
         self._quizzes[room] = (keep, given)
         await self.count(room)
@@ -217,7 +219,10 @@ class Demo:
     async def count(self, room: str) -> str:
         """Ask such a room how many of its answers it still has."""
         if room not in self._quizzes:
-            raise LabError(f"Nobody knows what {room} had: `fill {room} heir` opens it.")
+            raise LabError(
+                f"Nobody knows what {room} had: `fill {room} heir` opens it.",
+                kind="room-state-unknown",
+            )
         keep, given = self._quizzes[room]
         held = await self.players.count(room)
         self._facts.emit(RoomCounted(room, keep, given, held))

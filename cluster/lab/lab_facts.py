@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from cluster.errors import ClassifiedError
 from cluster.facts import Fact, Payload
 from cluster.membership.members import NodeId
 from cluster.runtime import clock
@@ -18,8 +19,11 @@ LAB: Final = NodeId("lab")
 OnFact = Callable[[Fact], None]
 
 
-class LabError(Exception):
-    """Something the lab was asked for cannot be done. One sentence that says what to do next."""
+class LabError(ClassifiedError[str]):
+    """The lab cannot do what was requested. The message is one sentence that says what to do next.
+
+    If a node failed to start, the kind is the code that the node reported in its `NodeFailure`.
+    """
 
 
 class LabFacts:

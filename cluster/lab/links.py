@@ -140,7 +140,7 @@ class LabLinks:
             self._nodes.get(name)
         rest = [name for name in self._nodes.names() if name not in side]
         if not side or not rest:
-            raise LabError("A partition needs nodes on both sides.")
+            raise LabError("A partition needs nodes on both sides.", kind="one-sided-partition")
         said = f"{' '.join(side)} and {' '.join(rest)} were cut off from each other."
         return await self._cut(LinkCut("partition", frozenset(side)), said)
 
@@ -149,7 +149,7 @@ class LabLinks:
         self._nodes.get(a)
         self._nodes.get(b)
         if a == b:
-            raise LabError("A link has two ends; name two nodes.")
+            raise LabError("A link has two ends; name two nodes.", kind="bad-link")
         cut = LinkCut("cut", frozenset((a,)), frozenset((b,)))
         return await self._cut(cut, f"The link between {a} and {b} was cut.")
 
@@ -164,7 +164,10 @@ class LabLinks:
             bad = ["lose nothing"] * bool(self._lost)  # verbatim
             bad += [f"slow {n} nothing" for n in self._late]  # verbatim
             also = f" Other faults end with: {', '.join(bad)}." if bad else ""
-            raise LabError(f"No link is cut.{also}" if name is None else f"{name} is not cut off.")
+            raise LabError(
+                f"No link is cut.{also}" if name is None else f"{name} is not cut off.",
+                kind="not-cut",
+            )
         said = await self._mend(acts)
         self._undo_stack.push(
             UndoStep(
@@ -178,11 +181,14 @@ class LabLinks:
     async def lose(self, percent: int) -> str:
         """Lose so many of a hundred packets between any two nodes, until told otherwise; 0: none."""
         if not 0 <= percent <= LOST_PERCENT_MAX:
-            raise LabError(f"Between 0 and {LOST_PERCENT_MAX} % of all packets can be lost.")
+            raise LabError(
+                f"Between 0 and {LOST_PERCENT_MAX} % of all packets can be lost.", kind="bad-loss"
+            )
         before = self._lost
         if percent == before:
             raise LabError(
-                f"{percent} % of all packets are lost already." if percent else NONE_LOST
+                f"{percent} % of all packets are lost already." if percent else NONE_LOST,
+                kind="loss-unchanged",
             )
         said = await self._lose(percent)
         if not before:
@@ -193,10 +199,12 @@ class LabLinks:
     async def slow(self, name: NodeId, late_ms: int) -> str:
         """Hold up all that a node sends to others by so much, until told otherwise; 0: no longer."""
         if not 0 <= late_ms <= DELAY_MS_MAX:
-            raise LabError(f"A node is slowed down by at most {DELAY_MS_MAX // 1_000} s.")
+            raise LabError(
+                f"A node is slowed down by at most {DELAY_MS_MAX // 1_000} s.", kind="bad-delay"
+            )
         self._nodes.process(name)
         if not late_ms and name not in self._late:
-            raise LabError(f"{name} is not slowed down; say by how much: 1 s.")
+            raise LabError(f"{name} is not slowed down; say by how much: 1 s.", kind="not-delayed")
         said = await self._slow(name, late_ms)
         if late_ms:
             again = UndoStep(
@@ -267,7 +275,7 @@ class LabLinks:
 
     async def _cut(self, cut: LinkCut, said: str) -> str:
         if not self._cuts.add(cut):
-            raise LabError("That is cut already; heal it first.")
+            raise LabError("That is cut already; heal it first.", kind="already-cut")
         self._facts.emit(FaultInjected(cut.kind, *self._ends(cut)))
         try:
             await self.retell()

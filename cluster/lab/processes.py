@@ -28,7 +28,14 @@ from cluster.config import ArchitectureConfig, RingConfig
 from cluster.lab.fork_server import ForkServer, can_fork
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import Address, NodeId, natural_order
-from cluster.runtime.process import READY_WITHIN_S, Child, Ready, end_child, send_signal
+from cluster.runtime.process import (
+    READY_WITHIN_S,
+    Child,
+    NodeFailure,
+    Ready,
+    end_child,
+    send_signal,
+)
 from cluster.undecodable import UNDECODABLE
 
 T = TypeVar("T")
@@ -147,7 +154,16 @@ class NodeStart(Struct, frozen=True):
 class NodeProcess:
     """A running (or paused, or ended) process that has been ready once."""
 
-    def __init__(self, process: Child, ready: Ready, errors: asyncio.Task[deque[str]]) -> None:
+    def __init__(
+        self,
+        process: Child,
+        ready: Ready,
+        errors: asyncio.Task[deque[str]],
+        output: asyncio.StreamReader | None = None,
+    ) -> None:
+        self._output = output
+        self.failure: NodeFailure | None = None
+        """The fatal error that the node reported, if any. `wait` sets it."""
         self._process = process
         self._errors = errors
         self.ready = ready
@@ -180,13 +196,16 @@ class NodeProcess:
         self._signal(signal.SIGTERM)
 
     async def wait(self) -> str:
-        """Wait for its end; return the last line it wrote to standard error."""
+        """Wait for its end; return its fatal error, or else its last line on standard error."""
         await self._process.wait()
         lines = await self._errors
         code = self._process.returncode or 0
         said = f"signal {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
-        own = f"masterless: {self.ready.name}: ended: "
-        return lines[-1].removeprefix(own).removeprefix("masterless: ") if lines else said
+        if code == 1 and self._output is not None and self.failure is None:
+            self.failure = _decode_failure(await self._output.readline())
+        if self.failure is not None:
+            return self.failure.detail
+        return lines[-1].removeprefix("masterless: ") if lines else said
 
     def _signal(self, number: int) -> None:
         send_signal(self._process, number)
@@ -227,7 +246,7 @@ async def start_node(
     `register` is told the process's number before anything can interrupt us. With a `server` it takes
     much less time.
     """
-    command = start.command()
+    command = [*start.command(), "--json-errors"]
     process = await server.start(command, LINE_BYTES_MAX) if server is not None else None
     if process is None:
         process = await asyncio.create_subprocess_exec(
@@ -243,6 +262,7 @@ async def start_node(
     assert process.stdout is not None
     assert process.stderr is not None
     errors = asyncio.get_running_loop().create_task(_keep_tail(process.stderr))
+    line = b""
     try:
         async with asyncio.timeout(READY_WITHIN_S):
             line = await process.stdout.readline()
@@ -257,16 +277,25 @@ async def start_node(
     if ready is None:
         await end_child(process)
         lines = await errors
+        if failure := _decode_failure(line):
+            raise LabError(_why(start, failure.detail), kind=failure.error)
         last = lines[-1] if lines else ""
         if missing := re.match(r"ModuleNotFoundError: No module named '([\w.]+)'", last):
             raise ModuleNotFoundError(missing[0], name=missing[1])  # the command knows what to do
-        raise LabError(_why(start, last))
-    return NodeProcess(process, ready, errors)
+        raise LabError(_why(start, last.removeprefix("masterless: ")), kind="not-started")
+    return NodeProcess(process, ready, errors, process.stdout)
+
+
+def _decode_failure(line: bytes) -> NodeFailure | None:
+    try:
+        return msgspec.json.decode(line, type=NodeFailure)
+    except UNDECODABLE:
+        return None
 
 
 def _why(start: NodeStart, last: str) -> str:
     if last:
-        return f"{start.name} did not start: {last.removeprefix('masterless: ')}"
+        return f"{start.name} did not start: {last}"
     return f"{start.name} did not start within {READY_WITHIN_S:.0f} s; is this machine overloaded?"
 
 
@@ -283,8 +312,8 @@ async def answer_of(window: Address, request: Awaitable[T]) -> T:
     except HttpApiError as error:
         if not error.status:
             sentence = f"The node at {window} does not answer; is it paused?"
-            raise LabError(sentence) from None
-        raise LabError(f"The node at {window} refused: {error}") from None
+            raise LabError(sentence, kind="no-answer") from None
+        raise LabError(f"The node at {window} refused: {error}", kind="node-refused") from None
 
 
 class NodeAddresses(Struct, frozen=True):
@@ -311,6 +340,8 @@ class LabNode:
         """Its disk was taken away and it has not been started since."""
         self.last_words = ""
         """The last line the last life wrote to its standard error."""
+        self.failure: NodeFailure | None = None
+        """The fatal error that its last process reported, if any."""
         self.told: frozenset[NodeId] = frozenset()
         """From whom its present life knows itself cut off."""
         self.loses = 0.0
@@ -328,7 +359,9 @@ class LabNodes:
     def new(self) -> LabNode:
         """Under a name never used here before."""
         if len(self.present()) >= NODES_MAX:
-            raise LabError(f"{NODES_MAX} nodes are as many as this lab runs.")
+            raise LabError(
+                f"{NODES_MAX} nodes are as many as this lab runs.", kind="too-many-nodes"
+            )
         self._given += 1
         name = NodeId(f"n{self._given}")
         node = self._by_name[name] = LabNode(name, self.root / name)
@@ -358,14 +391,17 @@ class LabNodes:
         """LabError, which lists the names there are, if it is not one of them."""
         node = self._by_name.get(name)
         if node is None:
-            raise LabError(f"There is no node {name} here, only {', '.join(self.names())}.")
+            raise LabError(
+                f"There is no node {name} here, only {', '.join(self.names())}.",
+                kind="unknown-node",
+            )
         return node
 
     def process(self, name: NodeId) -> NodeProcess:
         """LabError if it is not running."""
         process = self.get(name).process
         if process is None:
-            raise LabError(f"{name} is not running; start it again first.")
+            raise LabError(f"{name} is not running; start it again first.", kind="not-running")
         return process
 
     def seeds(self, name: NodeId) -> tuple[Address, ...]:

@@ -154,7 +154,9 @@ class RoomPlayers:
             if isinstance(answer, RoomResponse):
                 return answer.reply
             await asyncio.sleep(OPEN_AGAIN_S)
-        raise LabError(f"{request.room} does not answer: see `:rooms` who runs it.")
+        raise LabError(
+            f"{request.room} does not answer: see `:rooms` who runs it.", kind="room-no-answer"
+        )
 
     async def _call(self, room: str, message: dict[str, Any]) -> bool:
         return await self._say(RoomRequest(room, "call", _encode(message), again=True))

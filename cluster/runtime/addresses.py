@@ -9,8 +9,9 @@ import errno
 import re
 import socket
 from functools import lru_cache
-from typing import Final
+from typing import Final, Literal
 
+from cluster.errors import ClassifiedError
 from cluster.membership.members import Address
 
 PORT_MAX: Final = 65_535
@@ -21,7 +22,13 @@ RECEIVE_BUFFER_BYTES: Final = 1 << 20
 """Room for a burst of gossip while the node is busy with something else."""
 
 
-class BindError(Exception):
+BindErrorKind = Literal[
+    "address-in-use", "bad-address", "cannot-listen", "foreign-address", "local-address",
+    "no-free-port", "port-not-permitted", "unknown-host",
+]  # fmt: skip
+
+
+class BindError(ClassifiedError[BindErrorKind]):
     """A port cannot be had. Its text is one sentence that says what to do."""
 
 
@@ -118,7 +125,9 @@ def bind_pair(address: str) -> tuple[socket.socket, socket.socket]:
     numeric = resolve_address(address)
     place = None if numeric is None else parse_address(numeric)
     if place is None:
-        raise BindError(f"{address} is not an address; write it as 127.0.0.1:7400.")
+        raise BindError(
+            f"{address} is not an address; write it as 127.0.0.1:7400.", kind="bad-address"
+        )
     host, wanted = place
     for _ in range(BIND_TRIES):
         datagrams = _bound(host, wanted, socket.SOCK_DGRAM)
@@ -130,14 +139,18 @@ def bind_pair(address: str) -> tuple[socket.socket, socket.socket]:
             # The same number was taken for TCP: another one will do, if any will.
             if wanted:
                 raise
-    raise BindError(f"No port on {host} is free for both UDP and TCP; try again.")
+    raise BindError(
+        f"No port on {host} is free for both UDP and TCP; try again.", kind="no-free-port"
+    )
 
 
 def bind_listener(address: str) -> socket.socket:
     numeric = resolve_address(address)
     place = None if numeric is None else parse_address(numeric)
     if place is None:
-        raise BindError(f"{address} is not an address; write it as 127.0.0.1:7500.")
+        raise BindError(
+            f"{address} is not an address; write it as 127.0.0.1:7500.", kind="bad-address"
+        )
     return _bound(*place, socket.SOCK_STREAM)
 
 
@@ -162,20 +175,24 @@ def _bound(host: str, port: int, kind: socket.SocketKind) -> socket.socket:
             fresh.listen(BACKLOG)
     except OSError as error:
         fresh.close()
-        raise BindError(_sentence(format_address(host, port), error)) from None
+        raise _bind_error(format_address(host, port), error) from None
     return fresh
 
 
-def _sentence(address: Address, error: OSError) -> str:
+def _bind_error(address: Address, error: OSError) -> BindError:
     match error.errno:
         case errno.EADDRINUSE:
-            return (
+            return BindError(
                 f"{address} is in use by another program; if that is this node already, stop it first, "
-                "else choose another port, or 0 for any."
+                "else choose another port, or 0 for any.",
+                kind="address-in-use",
             )
         case errno.EADDRNOTAVAIL:
-            return f"{address} is not an address of this computer; choose one that is."
+            message = f"{address} is not an address of this computer; choose one that is."
+            return BindError(message, kind="foreign-address")
         case errno.EACCES | errno.EPERM:
-            return f"This user may not listen at {address}; choose a port above 1023."
+            message = f"This user may not listen at {address}; choose a port above 1023."
+            return BindError(message, kind="port-not-permitted")
         case _:
-            return f"Cannot listen at {address} ({error.strerror}); choose another address."
+            message = f"Cannot listen at {address} ({error.strerror}); choose another address."
+            return BindError(message, kind="cannot-listen")

@@ -11,12 +11,13 @@ import fcntl
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
 
 import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.errors import ClassifiedError
 from cluster.undecodable import UNDECODABLE
 
 LOCK_FILE: Final = "lock"
@@ -26,7 +27,14 @@ OLDER_COPY_FILE: Final = "older-copy"
 """Made by a node that has heard that its disk is one. Whoever starts it again by itself would have it taken at last."""
 
 
-class StoreError(Exception):
+StoreErrorKind = Literal[
+    "directory-in-use", "directory-unusable", "disk-full", "identity-damaged", "not-a-directory",
+    "not-writable", "older-copy", "other-cluster", "other-format", "other-node",
+    "other-partitions", "store-damaged",
+]  # fmt: skip
+
+
+class StoreError(ClassifiedError[StoreErrorKind]):
     """The data directory cannot be used. Its text is one sentence that says what to do."""
 
 
@@ -44,17 +52,28 @@ class Identity(Struct, frozen=True):
     """The boot before that; 0 if there was none."""
 
 
-def explain_os_error(path: Path, error: OSError) -> str:
-    """One sentence that says what to do."""
+def classify_os_error(path: Path, error: OSError) -> StoreError:
+    """Convert a failed file operation in the data directory into the error to report."""
     match error.errno:
         case errno.ENOSPC | errno.EDQUOT:
-            return f"The disk that holds {path} is full; free some space or choose another --data."
+            message = (
+                f"The disk that holds {path} is full; free some space or choose another --data."
+            )
+            return StoreError(message, kind="disk-full")
         case errno.EACCES | errno.EPERM | errno.EROFS:
-            return f"{path} cannot be written by this user; choose another --data."
+            message = f"{path} cannot be written by this user; choose another --data."
+            return StoreError(message, kind="not-writable")
         case errno.ENOTDIR | errno.EEXIST:
-            return f"{path} is not a directory; choose another --data."
+            message = f"{path} is not a directory; choose another --data."
+            return StoreError(message, kind="not-a-directory")
         case _:
-            return f"{path} cannot be used ({error.strerror}); choose another --data."
+            message = f"{path} cannot be used ({error.strerror}); choose another --data."
+            return StoreError(message, kind="directory-unusable")
+
+
+def explain_os_error(path: Path, error: OSError) -> str:
+    """Return the message of `classify_os_error`."""
+    return str(classify_os_error(path, error))
 
 
 def lock_directory(path: Path) -> int:
@@ -63,7 +82,7 @@ def lock_directory(path: Path) -> int:
         path.mkdir(parents=True, exist_ok=True)
         held = os.open(path / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
     except OSError as error:
-        raise StoreError(explain_os_error(path, error)) from None
+        raise classify_os_error(path, error) from None
     try:
         fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
         os.ftruncate(held, 0)
@@ -71,10 +90,10 @@ def lock_directory(path: Path) -> int:
     except BlockingIOError:
         owner = os.pread(held, 20, 0).decode(errors="replace") or "unknown"
         os.close(held)
-        raise StoreError(_in_use(path, owner)) from None
+        raise StoreError(_in_use(path, owner), kind="directory-in-use") from None
     except OSError as error:
         os.close(held)
-        raise StoreError(explain_os_error(path, error)) from None
+        raise classify_os_error(path, error) from None
     return held
 
 
@@ -131,7 +150,8 @@ def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
     if (path / OLDER_COPY_FILE).exists():
         raise StoreError(
             f"{path} is an older copy of what {wanted.name} had; choose an empty --data, the other nodes fill it. Only "
-            f"if none of them has its keys any more, delete {path / OLDER_COPY_FILE} and start it again."
+            f"if none of them has its keys any more, delete {path / OLDER_COPY_FILE} and start it again.",
+            kind="older-copy",
         )
     if held is not None:
         _refuse_strangers(path, wanted, held)
@@ -140,7 +160,7 @@ def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
     try:
         _write(path, new)
     except OSError as error:
-        raise StoreError(explain_os_error(path, error)) from None
+        raise classify_os_error(path, error) from None
     return new
 
 
@@ -162,32 +182,37 @@ def _read(path: Path) -> Identity | None:
     except FileNotFoundError:
         return None
     except OSError as error:
-        raise StoreError(explain_os_error(path, error)) from None
+        raise classify_os_error(path, error) from None
     except UNDECODABLE:
         raise StoreError(
-            f"{path / IDENTITY_FILE} is damaged; restore it or choose an empty --data."
+            f"{path / IDENTITY_FILE} is damaged; restore it or choose an empty --data.",
+            kind="identity-damaged",
         ) from None
 
 
 def _refuse_strangers(path: Path, wanted: Identity, held: Identity) -> None:
     if held.name != wanted.name:
         raise StoreError(
-            f"{path} belongs to node {held.name}, not {wanted.name}; choose another --data."
+            f"{path} belongs to node {held.name}, not {wanted.name}; choose another --data.",
+            kind="other-node",
         )
     if held.cluster != wanted.cluster:
         raise StoreError(
             f"{path} belongs to cluster {held.cluster}, not {wanted.cluster}; "
-            "choose another --data or --cluster."
+            "choose another --data or --cluster.",
+            kind="other-cluster",
         )
     if held.format != wanted.format:
         raise StoreError(
             f"{path} lies in format {held.format}, this program reads {wanted.format}; choose an "
-            "empty --data, the other nodes fill it."
+            "empty --data, the other nodes fill it.",
+            kind="other-format",
         )
     if held.partitions != wanted.partitions:
         raise StoreError(
             f"{path} was made for {held.partitions} partitions, not {wanted.partitions}; "
-            f"start with --partitions {held.partitions} or choose another --data."
+            f"start with --partitions {held.partitions} or choose another --data.",
+            kind="other-partitions",
         )
 
 

@@ -14,6 +14,7 @@ journal of our own in front of LMDB was measured too: at most 1.2 times the puts
 
 from __future__ import annotations
 
+import errno
 import os
 import threading
 import time
@@ -37,7 +38,7 @@ from cluster.runtime.datadir import (
     StoreError,
     begin_after,
     claim_directory,
-    explain_os_error,
+    classify_os_error,
     lock_directory,
     mark_older_copy,
     may_grow,
@@ -61,16 +62,21 @@ def _damaged(path: Path) -> str:
     )
 
 
-def explain_lmdb_error(path: Path, error: lmdb.Error) -> str:
-    """One sentence that says what to do."""
+def _classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
+    """Convert LMDB's error into the error to report. LMDB passes on an errno only as text."""
     text = str(error)
     if isinstance(error, lmdb.CorruptedError | lmdb.PageNotFoundError | lmdb.InvalidError):
-        return _damaged(path)
-    if "No space left" in text:
-        return f"The disk that holds {path} is full; free some space or choose another --data."
-    if "Permission denied" in text or "Read-only" in text:
-        return f"{path} cannot be written by this user; choose another --data."
-    return f"{path} cannot be opened as a store ({text}); choose another --data."
+        return StoreError(_damaged(path), kind="store-damaged")
+    for number in (errno.ENOSPC, errno.EACCES, errno.EROFS):
+        if os.strerror(number) in text:
+            return classify_os_error(path, OSError(number, text))
+    message = f"{path} cannot be opened as a store ({text}); choose another --data."
+    return StoreError(message, kind="directory-unusable")
+
+
+def explain_lmdb_error(path: Path, error: lmdb.Error) -> str:
+    """Return the message for an error that prevents opening the store."""
+    return str(_classify_lmdb_error(path, error))
 
 
 # The layout in LMDB.
@@ -697,9 +703,9 @@ class Store:
             self._hints = env.open_db(b"hints")
             self._meta = env.open_db(b"meta")
         except OSError as error:
-            raise StoreError(explain_os_error(self._path, error)) from None
+            raise classify_os_error(self._path, error) from None
         except lmdb.Error as error:
-            raise StoreError(explain_lmdb_error(self._path, error)) from None
+            raise _classify_lmdb_error(self._path, error) from None
         return env
 
     def _count(self, partitions: int) -> dict[int, int]:
@@ -710,7 +716,7 @@ class Store:
                     partition = int.from_bytes(place[:2], "big")
                     counts[partition] = counts.get(partition, 0) + 1
         except lmdb.Error as error:
-            raise StoreError(explain_lmdb_error(self._path, error)) from None
+            raise _classify_lmdb_error(self._path, error) from None
         return counts
 
 

@@ -81,6 +81,7 @@ from cluster.runtime.node_log import LOG
 from cluster.runtime.transport import (
     AnswerReceiver,
     ClientConnection,
+    CodedDetail,
     Datagrams,
     FramedStream,
     FrameReader,
@@ -424,7 +425,10 @@ class Driver:
             self._complain(f"{peer.rpartition(':')[0]} {detail}")
         elif reason == "family":
             self._complain(f"{peer} {detail}; let every node listen at [::]")
-        self.feed(Rejected(reason, peer, detail))
+        if isinstance(detail, CodedDetail):
+            self.feed(Rejected(reason, peer, detail.message, detail.code))
+        else:
+            self.feed(Rejected(reason, peer, detail))
 
     def link_lost(self, address: Address, reason: LossReason) -> None:
         self.feed(LinkClosed(address, reason))

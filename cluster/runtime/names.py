@@ -147,13 +147,15 @@ async def own_addresses(names: Names, say: Callable[[str], None]) -> NamesChange
     said = False
     while (found := await _looked_up(names)) is None:
         if loop.time() > deadline:
-            raise BindError(f"Nobody knows the name in {names.gossip} or {names.window}.")
+            raise BindError(
+                f"Nobody knows the name in {names.gossip} or {names.window}.", kind="unknown-host"
+            )
         if not said:
             say(f"nobody knows the name in {names.gossip} or {names.window} yet; waiting for it")
             said = True
         await asyncio.sleep(RETRY_S)
     if why := names.hidden(found):
-        raise BindError(why)
+        raise BindError(why, kind="local-address")
     return found
 
 

@@ -38,6 +38,14 @@ class Ready(Struct, frozen=True):
     data: str
 
 
+class NodeFailure(Struct, frozen=True):
+    """The line that a node with `--json-errors` prints if it cannot start or has to stop."""
+
+    error: str
+    """The kind of the `WrongCallError`, `BindError` or `StoreError`, or a `HaltKind`."""
+    detail: str
+
+
 NO_CERTIFICATES: Final = {"SSL_CERT_FILE": os.devnull, "SSL_CERT_DIR": os.devnull}
 """Environment variables with which OpenSSL finds none."""
 

@@ -10,14 +10,20 @@ from importlib.util import decode_source, module_from_spec, spec_from_file_locat
 from io import TextIOBase
 from pathlib import Path
 from traceback import extract_tb
-from typing import Any, Final
+from typing import Any, Final, Literal
 
+from cluster.errors import ClassifiedError
 from cluster.rooms.json_room import JsonBehaviour, JsonRoom, Run, TookTooLongError
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.runtime.node_log import LOG
 
+RoomFileErrorKind = Literal[
+    "bad-room-class", "duplicate-room-kind", "no-room-class", "not-python", "not-utf-8",
+    "rooms-raised", "rooms-unreadable",
+]  # fmt: skip
 
-class RoomFileError(Exception):
+
+class RoomFileError(ClassifiedError[RoomFileErrorKind]):
     """The file cannot be used. Its text says why."""
 
 
@@ -65,35 +71,43 @@ def load_rooms(path: Path, run: Run = lambda method: method()) -> None:
     where = str(path.absolute())
     spec = spec_from_file_location(f"masterless_rooms.{path.stem}", where)
     if spec is None or spec.loader is None:
-        raise RoomFileError("it is no Python file; call it NAME.py")
+        raise RoomFileError("it is no Python file; call it NAME.py", kind="not-python")
     module = sys.modules[spec.name] = module_from_spec(spec)
     sys.path.append(str(path.absolute().parent))
     try:
         if not _is_text(Path(where).read_bytes()):
-            raise ValueError("it is not saved as UTF-8; save it so")
+            raise RoomFileError("it is not saved as UTF-8; save it so", kind="not-utf-8")
         with redirect_stdout(LoggedOutput()):
             spec.loader.exec_module(module)
+    except RoomFileError:
+        raise
     except OSError as error:
         if error.filename != where:
-            raise RoomFileError(_told(error, where)) from error
-        raise RoomFileError(error.strerror or "it cannot be read") from None
+            raise RoomFileError(_told(error, where), kind="rooms-raised") from error
+        raise RoomFileError(
+            error.strerror or "it cannot be read", kind="rooms-unreadable"
+        ) from None
     except (Exception, SystemExit) as error:
-        raise RoomFileError(_told(error, where)) from error
+        raise RoomFileError(_told(error, where), kind="rooms-raised") from error
     kinds = [
         each
         for each in vars(module).values()
         if isinstance(each, type) and issubclass(each, JsonRoom) and each.__module__ == spec.name
     ]
     if not kinds:
-        raise RoomFileError("it defines no class of rooms; derive one from JsonRoom")
+        raise RoomFileError(
+            "it defines no class of rooms; derive one from JsonRoom", kind="no-room-class"
+        )
     log = LoggedOutput()
     for kind in kinds:
         try:
             behaviour = JsonBehaviour(kind(), run, lambda said: log.write(f"{said}\n"))
         except Exception as error:
-            raise RoomFileError(_told(error, where)) from error
+            raise RoomFileError(_told(error, where), kind="bad-room-class") from error
         if behaviour.name in BEHAVIOURS:
-            raise RoomFileError(f"there are rooms called {behaviour.name!r} already")
+            raise RoomFileError(
+                f"there are rooms called {behaviour.name!r} already", kind="duplicate-room-kind"
+            )
         BEHAVIOURS[behaviour.name] = behaviour
 
 

@@ -21,7 +21,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, Literal, Protocol, cast
+from typing import TYPE_CHECKING, Final, Literal, Protocol, Self, cast
 from weakref import WeakSet
 
 from msgspec.structs import replace
@@ -68,7 +68,25 @@ from cluster.wire import (
 if TYPE_CHECKING:
     from cluster.sealing import Keyring, LinkSeal  # its library costs a start 30 ms
 
-NO_SECRET_HERE: Final = "speaks under a secret, and this node has none"
+
+class CodedDetail(str):
+    """The message for a rejected packet, together with the code that `Rejected.code` receives.
+
+    It is a string so that receivers which need only the message can treat every rejection alike.
+    """
+
+    __slots__ = ("code", "message")
+    code: str
+    message: str
+    """The message as a plain string, which can be encoded."""
+
+    def __new__(cls, message: str, code: str = "") -> Self:
+        detail = super().__new__(cls, message)
+        detail.message, detail.code = message, code
+        return detail
+
+
+NO_SECRET_HERE: Final = CodedDetail("speaks under a secret, and this node has none", "no-secret")
 
 
 class PacketReceiver(Protocol):
@@ -172,7 +190,7 @@ class Datagrams(asyncio.DatagramProtocol):
                 return
             packet = decode(opened)
         except SealError as error:
-            listener.rejected("secret", source, str(error))
+            listener.rejected("secret", source, CodedDetail(str(error), error.code))
             return
         except MalformedMessageError as error:
             if self._seal is None and data[:1] == DATAGRAM_MARK:
@@ -451,7 +469,7 @@ class FramedStream(asyncio.Protocol):
         try:
             frames = self._deframer.feed(data) if self._seal is None else self._opened(data)
         except SealError as error:
-            self.reader.nonsense(self, "secret", str(error))
+            self.reader.nonsense(self, "secret", CodedDetail(str(error), error.code))
             self.close()
             return
         except MalformedMessageError as error:

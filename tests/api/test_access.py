@@ -22,6 +22,7 @@ from cluster.messages import ReadResponse, WriteResponse
 from cluster.store.versions import EMPTY
 from cluster.text_files import SecretError
 from tests.api.fake_node import N1, FakeNode, exchange, http, parse, window
+from tests.runtime.failures import raises_kind
 
 READ, WRITE, HURT = "reads-and-no-more", "writes-and-reads-", "hurts-and-writes-"
 LIST = f"# who may what\n\nread {READ}\nwrite {WRITE}\nhurt  {HURT}\n"
@@ -80,15 +81,15 @@ async def test_a_changed_list_is_in_force_at_once_and_a_wrong_one_never(tmp_path
 
 
 @pytest.mark.parametrize(
-    ("text", "why"),
+    ("text", "kind"),
     [
-        ("", "no token"),
-        ("just-a-token-of-somebody\n", "read, write or hurt"),
-        ("read short\n", "guessed"),
+        ("", "no-token"),
+        ("just-a-token-of-somebody\n", "bad-token-list"),
+        ("read short\n", "token-too-short"),
     ],
 )
-def test_a_list_that_would_keep_nobody_out_is_refused(tmp_path: Path, text: str, why: str) -> None:
-    with pytest.raises(SecretError, match=why):
+def test_a_list_that_would_keep_nobody_out_is_refused(tmp_path: Path, text: str, kind: str) -> None:
+    with raises_kind(SecretError, kind):
         tokens(tmp_path / "t", text)
 
 
@@ -112,7 +113,7 @@ def test_what_cannot_stand_in_a_header_is_no_token(
     typed: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("MASTERLESS_TOKEN", typed)
-    with pytest.raises(SecretError, match="MASTERLESS_TOKEN holds no token") as refused:
+    with pytest.raises(SecretError, match=r"^MASTERLESS_TOKEN ") as refused:
         http_client.token_header()
     assert typed not in str(refused.value)
 
@@ -180,11 +181,11 @@ async def test_a_window_uses_a_renewed_certificate_without_a_restart(tmp_path: P
     async with window(FakeNode(), tls=held.context) as address:
         assert await ends(address) == first
         said = held.look(first - timedelta(days=2))
-        assert "ends on 2030-01-01" in said
+        assert "2030-01-01" in said
         assert held.look(first - timedelta(days=1, hours=2)) == "", "once a day"
         files[0].write_bytes(new[0].read_bytes())
         said = "".join(held.look(first - timedelta(days=30)) for _ in range(PATIENCE))
-        assert said.count("no certificate and key") == 1
+        assert said.count(str(files[1])) == 1
         assert await ends(address) == first
         files[1].write_bytes(new[1].read_bytes())
         assert held.look(first) == ""

@@ -89,23 +89,22 @@ async def test_a_quorum_not_reached_says_whether_the_write_may_still_land(
 
 
 @pytest.mark.parametrize(
-    ("method", "siblings", "said"),
+    ("method", "siblings", "has_note"),
     [
-        ("PUT", 1, None),
-        ("PUT", 2, "what the key held is kept beside it"),
-        ("DELETE", 0, None),
-        ("DELETE", 1, "the key still holds a value"),
+        ("PUT", 1, False),
+        ("PUT", 2, True),
+        ("DELETE", 0, False),
+        ("DELETE", 1, True),
     ],
 )
 async def test_a_write_that_did_not_replace_everything_says_what_would(
-    method: str, siblings: int, said: str | None
+    method: str, siblings: int, has_note: bool
 ) -> None:
     answer = WriteResponse("ok", TWO, 2, CONTEXT, siblings)
     status, _, body = await ask(FakeNode(), answer, http(method, "/kv/a"))
     detail = msgspec.json.decode(body).get("detail")
     assert status == 200
-    assert detail is None if said is None else detail.startswith(said)
-    assert said is None or "X-Masterless-Context" in detail
+    assert "X-Masterless-Context" in detail if has_note else detail is None
 
 
 async def test_a_head_is_that_of_the_get() -> None:

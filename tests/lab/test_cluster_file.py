@@ -10,6 +10,7 @@ from cluster.config import ArchitectureConfig
 from cluster.lab.cluster import architecture_of_directory, founding_architecture
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
+from tests.runtime.failures import raises_kind
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
@@ -31,7 +32,7 @@ def test_more_nodes_on_a_later_start_do_not_become_voters(tmp_path: Path) -> Non
 
 def test_another_architecture_on_the_same_disks_is_refused_by_name(tmp_path: Path) -> None:
     architecture_of_directory(tmp_path, founding_architecture("failover", (N1, N2)))
-    with pytest.raises(LabError, match=r"failover cluster, not a masterless one; .*--architecture"):
+    with raises_kind(LabError, "other-architecture", "failover", "masterless", "--architecture"):
         architecture_of_directory(tmp_path, founding_architecture("masterless", (N1, N2)))
 
 
@@ -42,7 +43,7 @@ def test_disks_from_before_there_were_architectures_are_masterless(tmp_path: Pat
         architecture_of_directory(tmp_path, founding_architecture("masterless", (N1,)))
         == ArchitectureConfig()
     )
-    with pytest.raises(LabError, match="holds a masterless cluster"):
+    with raises_kind(LabError, "other-architecture", " masterless", " single"):
         architecture_of_directory(tmp_path, founding_architecture("single", (N1,)))
 
 

@@ -18,6 +18,7 @@ from cluster.lab.processes import (
     start_node,
 )
 from cluster.membership.members import NodeId
+from tests.runtime.failures import raises_kind
 
 pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
 
@@ -45,12 +46,12 @@ async def test_a_forked_node_is_our_child_and_outlives_the_server(tmp_path: Path
         assert os.getsid(first.pid) == first.pid
         assert "-m cluster --stdin-guard --name n1 --data" in command_line(first.pid)
         assert command_line(server.pid).endswith("-m cluster.lab.fork_server")
-        with pytest.raises(LabError, match=r"n1 did not start: .* in use by process"):
+        with raises_kind(LabError, "directory-in-use", "n1", first.pid):
             await start("n1")
 
         os.kill(server.pid, signal.SIGKILL)
         second.terminate()
-        assert await second.wait() == "exit code 0"
+        assert (await second.wait()).endswith(" 0")
         third = await start("n3")  # without the server
         assert command_line(third.pid) != command_line(first.pid)
     finally:
@@ -58,4 +59,4 @@ async def test_a_forked_node_is_our_child_and_outlives_the_server(tmp_path: Path
             process.kill()
         ends = [await process.wait() for process in running]
         await server.close()
-    assert ends == ["signal SIGKILL", "exit code 0", "signal SIGKILL"]
+    assert [end.split()[-1] for end in ends] == ["SIGKILL", "0", "SIGKILL"]

@@ -12,6 +12,7 @@ from cluster.lab.links import CUTS_MAX, LabLinks, LinkCut, LinkCuts, loss_at_eac
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
 from cluster.membership.members import NodeId
+from tests.runtime.failures import raises_kind
 
 N1, N2, N3, N4, N5 = (NodeId(f"n{i}") for i in range(1, 6))
 ALL = (N1, N2, N3, N4)
@@ -65,8 +66,8 @@ def test_what_passes_both_ends_of_a_lossy_link_is_what_is_not_lost(percent: int)
 
 async def test_who_heals_lossy_links_is_told_what_ends_the_loss(tmp_path: Path) -> None:
     links = LabLinks(LabNodes(tmp_path), LabFacts(lambda _fact: None), UndoStack())
-    with pytest.raises(LabError, match=r"^No link is cut\.$"):
+    with raises_kind(LabError, "not-cut"):
         await links.heal()
     await links.lose(20)
-    with pytest.raises(LabError, match="end with: lose nothing"):
+    with raises_kind(LabError, "not-cut", "lose nothing"):
         await links.heal()

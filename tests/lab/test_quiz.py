@@ -38,5 +38,5 @@ def test_an_answer_of_unknown_outcome_may_be_there_and_an_acknowledged_one_must(
 
 
 def test_an_audit_names_what_is_unreadable() -> None:
-    assert str(Audit(3, (), ())) == "all 3 acknowledged answers asked for are readable"
-    assert str(Audit(3, ("a",), ("b",))) == "2 of 3 are unreadable: a, b"
+    assert Audit(3, (), ()).unreadable == ()
+    assert Audit(3, ("a",), ("b",)).unreadable == ("a", "b")

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import signal
 
-import pytest
-
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.demo import stop_requests
 from cluster.lab.lab_facts import LabError, LabFacts
+from tests.runtime.failures import raises_kind
 
 
 async def test_a_hangup_that_nohup_ignores_stays_ignored() -> None:
@@ -25,7 +24,7 @@ async def test_a_hangup_that_nohup_ignores_stays_ignored() -> None:
 async def test_a_lab_that_was_stopped_starts_nothing_any_more() -> None:
     lab = Lab(LabOptions(nodes=1), LabFacts(lambda _fact: None))
     await lab.stop()
-    with pytest.raises(LabError, match="stopped"):
+    with raises_kind(LabError, "lab-stopped"):
         await lab.start()
     assert not lab.windows()
     assert not lab.root.exists()

@@ -14,6 +14,7 @@ from cluster.lab.links import LabLinks
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
 from cluster.membership.members import Address, NodeId
+from tests.runtime.failures import raises_kind
 
 N1, N3 = NodeId("n1"), NodeId("n3")
 
@@ -35,7 +36,7 @@ class Told:
     async def _fault(self, window: str, kind: str, peers: list[str]) -> None:
         await asyncio.sleep(0)
         if window == self.silent:
-            raise LabError(f"{window} does not answer")
+            raise LabError(f"{window} does not answer", kind="no-answer")
         held = self.cuts.setdefault(window, set())
         (held.difference_update if kind == "heal" else held.update)(peers)
 
@@ -55,7 +56,7 @@ async def test_a_link_that_one_end_keeps_cut_is_not_called_whole(
     told = Told(monkeypatch)
     await told.links.isolate(N3)
     told.silent = N1
-    with pytest.raises(LabError, match="n1 does not answer"):
+    with raises_kind(LabError, "no-answer", "n1"):
         await told.links.heal()
     told.silent = ""
     await told.links.heal()

@@ -19,6 +19,7 @@ from cluster.experiments.compare_record import ArchitectureResult, broken_by
 from cluster.experiments.compare_schedules import plan
 from cluster.lab.lab_facts import LabError
 from cluster.sim.faults import Episode
+from tests.runtime.failures import raises_kind
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
 
@@ -65,7 +66,7 @@ async def test_a_real_split_costs_majority_its_answers_and_neither_of_them_a_wri
 async def test_what_cannot_be_done_to_processes_ends_it_in_a_sentence() -> None:
     planned = plan("kill-one", 1, SHORT_US)
     bad = replace(planned, episodes=(Episode(1, "kill", 0, SECOND, "n9"),))
-    with pytest.raises(LabError, match="no node n9"):
+    with raises_kind(LabError, "unknown-node", "n9"):
         await RealComparison(ComparisonOrder("kill-one", 1, "single", SHORT_US), bad).play(
             lambda _seconds: None
         )

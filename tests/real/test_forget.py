@@ -16,8 +16,9 @@ N1, N4 = NodeId("n1"), NodeId("n4")
 @pytest.mark.slow
 async def test_a_forgotten_node_leaves_the_screen_and_returns_only_as_new() -> None:
     async with stage(4) as play, HttpApiClient(play.lab.windows()[N1]) as n1:
-        with pytest.raises(HttpApiError, match="n4 is alive"):
+        with pytest.raises(HttpApiError, match="n4") as rejected:
             await n1.forget(N4)
+        assert rejected.value.status == 409
         await play.lab.kill(N4)
         await play.until(lambda: play.state(N4) is MemberState.DEAD, "n4 to be dead")
         await n1.forget(N4)
@@ -26,7 +27,8 @@ async def test_a_forgotten_node_leaves_the_screen_and_returns_only_as_new() -> N
         await play.lab.restart(N4)
         old = play.lab.nodes.get(N4)
         await play.until(lambda: not play.lab.is_running(N4), "n4 to be refused")
-        assert "n4 was forgotten" in str(old.last_words)
+        assert old.failure is not None
+        assert (old.failure.error, old.failure.detail) == ("forgotten", old.last_words)
         old.data.rename(old.data.with_name("lost"))
         await play.lab.restart(N4)
         await play.until(play.all_alive, "n4 to be a new member")

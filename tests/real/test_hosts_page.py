@@ -139,7 +139,8 @@ def test_five_hosts_set_up_by_the_page_lose_nothing_when_one_dies_and_two_are_cu
         async with Clients([Address(f"{each}:7500") for each in hosts.addresses]) as clients:
             await until_whole(clients, STARTED_WITHIN_S)
             writing = asyncio.create_task(clients.write())
-            assert "5 nodes agree" in await on("n4", block("export MASTERLESS_TOKEN_FILE"))
+            status = await on("n4", block("export MASTERLESS_TOKEN_FILE"))
+            assert all(f"n{number} " in status for number in range(1, 6))
 
             cluster.kill("n5")
             await asyncio.sleep(5)

@@ -17,6 +17,7 @@ from cluster.lab.lab_facts import LabError, LabFacts
 from cluster.membership.members import MemberState, NodeId
 from tests.real.stage import stage
 from tests.real.test_nothing_left import is_gone
+from tests.runtime.failures import raises_kind
 
 pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
 
@@ -74,24 +75,24 @@ async def test_undo_brings_a_killed_node_back_as_itself(rig: Rig) -> None:
         *("starting", "running", "kill healed"),
     ]
     assert slot.told == frozenset()
-    with pytest.raises(LabError, match="nothing to undo"):
+    with raises_kind(LabError, "nothing-to-undo"):
         await rig.lab.undo()
 
 
 @pytest.mark.slow
 async def test_acts_that_make_no_sense_say_what_to_do(rig: Rig) -> None:
     await rig.lab.kill(N2)
-    with pytest.raises(LabError, match="n2 is not running; start it again first"):
+    with raises_kind(LabError, "not-running", N2):
         await rig.lab.kill(N2)
-    with pytest.raises(LabError, match="n2 is not running"):
+    with raises_kind(LabError, "not-running", N2):
         await rig.lab.pause(N2)
-    with pytest.raises(LabError, match="n1 is running already"):
+    with raises_kind(LabError, "already-running", N1):
         await rig.lab.restart(N1)
-    with pytest.raises(LabError, match="There is no node n9 here, only n1, n2"):
+    with raises_kind(LabError, "unknown-node", "n9", "n1, n2"):
         await rig.lab.kill(NodeId("n9"))
-    with pytest.raises(LabError, match="No link is cut"):
+    with raises_kind(LabError, "not-cut"):
         await rig.lab.links.heal()
-    with pytest.raises(LabError, match="both sides"):
+    with raises_kind(LabError, "one-sided-partition"):
         await rig.lab.links.partition((N1, N2))
 
 
@@ -116,7 +117,7 @@ async def test_an_end_that_nobody_ordered_is_seen(rig: Rig) -> None:
     os.kill(rig.lab.nodes.process(N2).pid, signal.SIGKILL)
     await slot.gone.wait()
     assert rig.seen(N2) == ["starting", "running", "gone"]
-    assert slot.last_words == "signal SIGKILL"
+    assert slot.last_words.endswith(" SIGKILL")
 
 
 @pytest.mark.slow
@@ -131,7 +132,7 @@ async def test_an_isolated_node_is_given_up_and_undo_brings_it_back() -> None:
             ),
             "n1 and n2 hold n3 dead",
         )
-        assert on.lab.can_undo() == "heal the links"
+        assert on.lab.can_undo()
         await on.lab.undo()
         await on.until(on.all_alive, "everyone agrees again", 60)
 

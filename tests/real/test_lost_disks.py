@@ -42,7 +42,7 @@ async def test_keys_return_with_the_disks_that_were_not_mounted() -> None:
         async with HttpApiClient(on.lab.windows()[N1]) as client:
             assert (await client.put("late", b"v")).status == 503, "two of three disks are gone"
         await on.until(
-            lambda: "directory is gone" in on.view.nodes[N3].refusal, "n3 to say why it refuses"
+            lambda: str(places[1]) in on.view.nodes[N3].refusal, "n3 to say why it refuses"
         )
         await power_cut(on)
         await start(on)

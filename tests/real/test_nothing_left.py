@@ -130,7 +130,8 @@ def test_a_second_owner_of_a_disk_is_refused_in_one_sentence(tmp_path: Path) -> 
         refused = subprocess.run(second, capture_output=True, text=True, timeout=60, check=False)
         assert refused.returncode == 1
         assert refused.stdout == ""
-        assert "is in use by process" in refused.stderr
+        owner = (Path(data) / "n1" / "lock").read_text()
+        assert f" {owner};" in refused.stderr
         assert len(refused.stderr.splitlines()) == 1
         # Nothing was started on the disks that were free.
         disks = sorted(path.name for path in Path(data).iterdir() if path.is_dir())

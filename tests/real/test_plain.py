@@ -18,6 +18,7 @@ LINE = re.compile(r"\d\d:\d\d:\d\d\.\d{3}  (--|n\d+|lab|observer)  \S.*")
 
 
 @pytest.mark.slow
+@pytest.mark.wording
 def test_a_plain_demo_prints_dated_lines_and_ends_with_an_audit(tmp_path: Path) -> None:
     ran = subprocess.run(
         [*COMMAND, "demo", "--plain", "--nodes", "3", "--seed", "7", "--for", "3s"],
@@ -47,8 +48,10 @@ def test_ctrl_c_ends_a_plain_demo_silently(tmp_path: Path) -> None:
         env={**os.environ, "TMPDIR": str(tmp_path)},
     ) as process:
         assert process.stdout is not None
+        sources: set[str] = set()
         for line in process.stdout:
-            if "3 nodes agree" in line:
+            sources.add(line.split()[1])
+            if sources >= {"n1", "n2", "n3"}:
                 break
         process.send_signal(signal.SIGINT)
         _, errors = process.communicate(timeout=30)

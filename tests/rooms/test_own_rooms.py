@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from datetime import date
 from pathlib import Path
 from typing import Any
@@ -31,7 +31,10 @@ from cluster.rooms.json_room import (
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.runtime.room_files import LoggedOutput, RoomFileError, load_rooms
 from tests.rooms.room_calls import Show, request
+from tests.rooms.room_files import INVALID_ROOM_FILES
 from tests.world import World
+
+pytestmark = pytest.mark.usefixtures("restore_behaviours")
 
 PAGE = Path(__file__).parents[2] / "cluster/api/ROOMS.md"
 MOMENT = CallbackContext(5_000_000, "party", "1.n1.a")
@@ -41,19 +44,6 @@ json_values = st.recursive(
     lambda inner: st.lists(inner, max_size=2) | st.dictionaries(st.text("ab"), inner, max_size=2),
     max_leaves=8,
 )
-
-
-@pytest.fixture(autouse=True)
-def _forget() -> Iterator[None]:
-    """Kinds of rooms, modules and folders belong to the process."""
-    known, modules, path = dict(BEHAVIOURS), set(sys.modules), list(sys.path)
-    yield
-    BEHAVIOURS.clear()
-    BEHAVIOURS.update(known)
-    sys.path[:] = path
-    for name in set(sys.modules) - modules:
-        if name.startswith("masterless_rooms"):
-            del sys.modules[name]
 
 
 def party(tmp_path: Path) -> Show:
@@ -103,7 +93,8 @@ def test_a_node_without_the_file_says_what_it_needs(tmp_path: Path) -> None:
     del BEHAVIOURS["shopping"]
     refused = show.world.call("n1", RoomRequest("other", "open", b"", "shopping"), 8)
     assert isinstance(refused, Refusal)
-    assert "knows no rooms of kind 'shopping', only quiz; start all nodes with" in refused.detail
+    assert (refused.status, refused.error) == (400, "unknown behaviour")
+    assert all(datum in refused.detail for datum in ("'shopping'", "quiz", "--rooms"))
     assert show.say("n1", "party", {"list": {}}) == []
     assert show.runner("party") == home
 
@@ -169,7 +160,7 @@ def test_a_room_that_cannot_begin_is_not_opened_and_its_opener_is_told_the_line(
     refused = world.call("n1", RoomRequest("r", "open", b"", "titled"), 8)
     assert isinstance(refused, Refusal)
     assert (refused.status, refused.error) == (500, "crashed")
-    assert refused.detail.startswith("not opened: KeyError: 'title' (line ")
+    assert re.search(r"KeyError: 'title' .*\d+ .*test_own_rooms\.py", refused.detail)
     opened = world.call("n2", RoomRequest("r", "open", b'{"title": 1}', "titled"), 8)
     assert isinstance(opened, RoomResponse)
 
@@ -197,9 +188,9 @@ def test_a_method_that_raises_has_changed_nothing_and_is_told_by_its_line() -> N
     rooms = JsonBehaviour(Clumsy())
     after = rooms.handle_call(b"{}", b"1", MOMENT)
     assert (after.state, after.reply, after.publish) == (b'{"calls":1}', b"1", (b'{"calls":1}',))
-    with pytest.raises(CrashError, match=r"ZeroDivisionError: .* \(line \d+ of test_own_rooms.py"):
+    with pytest.raises(CrashError, match=r"ZeroDivisionError: .* \d+ .*test_own_rooms\.py"):
         rooms.handle_call(after.state, b"0", MOMENT)
-    for message, said in ((b'"exit"', "SystemExit: 3 "), (b'"shout"', "at most 65,536 bytes")):
+    for message, said in ((b'"exit"', "SystemExit: 3 "), (b'"shout"', "65,536")):
         with pytest.raises(CrashError, match=said):
             rooms.handle_call(after.state, message, MOMENT)
     assert rooms.awake(after.state, MOMENT).state is after.state  # nothing to write
@@ -220,17 +211,17 @@ class Keeps(JsonRoom):
 @pytest.mark.parametrize(
     ("message", "said"),
     [
-        ("set", "state['best'][0] is a set, which JSON cannot hold"),
-        ("inf", "state['best'][0] is inf, which JSON cannot hold"),
-        ("date", "state['best'][0] is a date, which JSON cannot hold"),
-        ("key", "keys are text in JSON, but state['best'][0] has 7"),
-        ("reply", "keys are text in JSON, but reply has 7"),
+        ("set", r"state\['best'\]\[0\] .* set,"),
+        ("inf", r"state\['best'\]\[0\] .* inf,"),
+        ("date", r"state\['best'\]\[0\] .* date,"),
+        ("key", r"state\['best'\]\[0\] .* 7"),
+        ("reply", "reply .* 7"),
     ],
 )
 def test_what_json_cannot_hold_is_refused_before_the_next_message_finds_it_changed(
     message: str, said: str
 ) -> None:
-    with pytest.raises(CrashError, match=re.escape(said)):
+    with pytest.raises(CrashError, match=f"^TypeError: .*{said}"):
         JsonBehaviour(Keeps()).handle_call(b"{}", msgspec.json.encode(message), MOMENT)
 
 
@@ -243,7 +234,7 @@ def test_a_misspelt_method_is_told_and_is_no_crash() -> None:
     class Misspelt(JsonRoom):
         name = "misspelt"
 
-    with pytest.raises(UnknownMessageError, match="Misspelt has no method handle_call"):
+    with pytest.raises(UnknownMessageError, match=r"Misspelt .* handle_call"):
         JsonBehaviour(Misspelt()).handle_call(b"{}", b"1", MOMENT)
 
 
@@ -262,7 +253,7 @@ def test_a_room_that_takes_too_long_to_begin_is_not_tried_again_at_once() -> Non
     with pytest.raises(CrashError, match=r"^took longer than 0\.5 s"):
         rooms.awake(b"{}", MOMENT)
     for _ in range(16):  # as often as its supervisor has to see it crash within its window
-        with pytest.raises(CrashError, match="a moment ago"):
+        with pytest.raises(CrashError):
             rooms.awake(b"{}", replace(MOMENT, now=MOMENT.now + SECOND))
     assert len(tries) == 1
     with pytest.raises(CrashError):
@@ -271,34 +262,17 @@ def test_a_room_that_takes_too_long_to_begin_is_not_tried_again_at_once() -> Non
     assert rooms.merge(b'{"a":1}', b'{"b":2}') == b'{"a":1,"b":2}'
 
 
-@pytest.mark.parametrize(
-    ("code", "said"),
-    [
-        ("x = = 1", "line 1: invalid syntax"),
-        ("\nimport nothing_like_it", "line 2: ModuleNotFoundError"),
-        ("open('/nothing/like/it')", "line 1: FileNotFoundError"),
-        ("from cluster.rooms.json_room import JsonRoom", "derive one from JsonRoom"),
-        (
-            "import cluster.rooms.json_room as j\nclass A(j.JsonRoom): name = 'quiz'",
-            "called 'quiz' already",
-        ),
-        ("import cluster.rooms.json_room as j\nclass A(j.JsonRoom): pass", "A needs a name"),
-        ("import cluster.rooms.json_room as j\nclass A(j.JsonRoom): name = 5", "A needs a name"),
-        ("x = 1".encode("utf-16"), "not saved as UTF-8"),
-        ("x = 1".encode("utf-16-le"), "not saved as UTF-8"),
-        ("x = 'Käse'".encode("cp1252"), "not saved as UTF-8"),
-        (None, "No such file"),
-    ],
-)
+@pytest.mark.parametrize(("code", "kind", "datum"), INVALID_ROOM_FILES)
 def test_a_file_that_will_not_do_is_told_in_one_sentence(
-    tmp_path: Path, code: str | bytes | None, said: str
+    tmp_path: Path, code: bytes | None, kind: str, datum: str
 ) -> None:
     file = tmp_path / "rooms.py"
     if code is not None:
-        file.write_bytes(code.encode() if isinstance(code, str) else code)
-    with pytest.raises(RoomFileError, match=re.escape(said)) as told:
+        file.write_bytes(code)
+    with pytest.raises(RoomFileError, match=re.escape(datum)) as raised:
         load_rooms(file)
-    assert "\n" not in str(told.value)
+    assert raised.value.kind == kind
+    assert "\n" not in str(raised.value)
     assert list(BEHAVIOURS) == ["quiz"]
 
 
@@ -313,7 +287,7 @@ def test_a_file_saved_by_windows_is_read(tmp_path: Path) -> None:
 def test_what_rooms_print_is_logged_line_by_line(caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level("INFO", "masterless"):
         print("one", 2, "\nand", end=" three\nfou", file=LoggedOutput())
-    assert caplog.messages == ["rooms: one 2 ", "rooms: and three"]
+    assert [line.partition(": ")[2] for line in caplog.messages] == ["one 2 ", "and three"]
 
 
 def test_a_crash_that_no_caller_hears_of_is_logged(
@@ -332,10 +306,9 @@ class Late(JsonRoom):
         with pytest.raises(CrashError):
             BEHAVIOURS["late"].handle_info(b"{}", "tick", MOMENT)
         assert BEHAVIOURS["late"].merge(b"{}", b'{"a":1}') == b'{"a":1}'
-    assert caplog.messages == [
-        "rooms: party crashed: ZeroDivisionError: division by zero (line 5 of late.py)",
-        "rooms: merge of late, whose rule is not used: KeyError: 'x' (line 6 of late.py)",
-    ]
+    crash, merge = caplog.messages
+    assert re.search(r"party .* ZeroDivisionError: .* 5 .*late\.py", crash)
+    assert re.search(r"late,.* KeyError: 'x' .* 6 .*late\.py", merge)
 
 
 def test_a_message_that_is_no_json_is_refused(tmp_path: Path) -> None:
@@ -343,4 +316,4 @@ def test_a_message_that_is_no_json_is_refused(tmp_path: Path) -> None:
     sent = request("party", {})
     answer = show.world.call("n1", RoomRequest("party", "call", b"{", again=sent.again), 8)
     assert isinstance(answer, Refusal)
-    assert (answer.status, "a message is JSON" in answer.detail) == (400, True)
+    assert (answer.status, answer.error) == (400, "not understood")

@@ -22,6 +22,7 @@ from cluster.runtime import disk as store_module
 from cluster.runtime.datadir import StoreError, in_use, may_grow
 from cluster.runtime.disk import Later, Store
 from cluster.store.versions import Record, Sibling, Versions, position
+from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
 
 N2 = NodeId("n2")
@@ -287,7 +288,8 @@ async def test_a_disk_counts_as_full_until_there_is_space_whatever_small_still_f
     monkeypatch.setattr(Store, "_write", real)
     await disk.write(2, put(b"k"))
     assert disk.store.trouble == disk.refused[0][1]
-    assert "the disk is full" in disk.store.trouble
+    assert disk.path.name in disk.store.trouble
+    assert "Input/output error" not in disk.store.trouble
     space[0] = True
     assert disk.store.trouble == ""
 
@@ -300,7 +302,7 @@ async def test_nothing_is_written_to_a_directory_that_is_gone_until_it_is_back(
     monkeypatch.setattr(store_module, "LOOK_US", -1)
     away = disk.path.with_name("away")
     disk.path.rename(away)
-    assert "the data directory is gone" in disk.store.trouble
+    assert str(disk.path) in disk.store.trouble
     disk.store.persist(2, (put(b"k", b"new"),))
     await soon(lambda: disk.refused)
     assert disk.refused == [(2, disk.store.trouble)]
@@ -414,7 +416,7 @@ def test_a_directory_known_as_an_older_copy_is_refused_until_somebody_decides(
     store = Store(tmp_path, "n1", "test", 64)
     store.retire()
     store.close()
-    with pytest.raises(StoreError, match="older copy of what n1 had; choose an empty --data"):
+    with raises_kind(StoreError, "older-copy", "n1", "--data"):
         Store(tmp_path, "n1", "test", 64)
     (tmp_path / "older-copy").unlink()
     Store(tmp_path, "n1", "test", 64).close()
@@ -459,36 +461,36 @@ def test_the_epoch_is_on_disk_before_it_is_used(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "cluster", "partitions", "says"),
+    ("name", "cluster", "partitions", "kind", "datum"),
     [
-        ("n2", "test", 64, "belongs to node n1"),
-        ("n1", "other", 64, "belongs to cluster test"),
-        ("n1", "test", 128, "made for 64 partitions"),
+        ("n2", "test", 64, "other-node", "n1,"),
+        ("n1", "other", 64, "other-cluster", "test,"),
+        ("n1", "test", 128, "other-partitions", "--partitions 64"),
     ],
 )
 def test_a_directory_of_somebody_else_is_refused(
-    tmp_path: Path, name: str, cluster: str, partitions: int, says: str
+    tmp_path: Path, name: str, cluster: str, partitions: int, kind: str, datum: str
 ) -> None:
     Store(tmp_path, "n1", "test", 64).close()
-    with pytest.raises(StoreError, match=says):
+    with raises_kind(StoreError, kind, datum):
         Store(tmp_path, name, cluster, partitions)
     Store(tmp_path, "n1", "test", 64).close()
 
 
 def test_a_directory_in_use_is_refused_and_says_by_whom(tmp_path: Path) -> None:
     store = Store(tmp_path, "n1", "test", 64)
-    with pytest.raises(StoreError, match=f"in use by process {os.getpid()}"):
+    with raises_kind(StoreError, "directory-in-use", os.getpid()):
         Store(tmp_path, "n1", "test", 64)
-    assert f"in use by process {os.getpid()}" in in_use(tmp_path)
+    assert f" {os.getpid()};" in in_use(tmp_path)
     store.close()
     assert in_use(tmp_path) == in_use(tmp_path / "new") == ""
 
 
 def test_a_path_that_cannot_be_a_directory_is_one_sentence(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("x")
-    with pytest.raises(StoreError, match="not a directory"):
+    with raises_kind(StoreError, "not-a-directory"):
         Store(tmp_path / "file", "n1", "test", 64)
-    with pytest.raises(StoreError, match="not a directory"):
+    with raises_kind(StoreError, "not-a-directory"):
         Store(tmp_path / "file" / "n1", "n1", "test", 64)
 
 
@@ -502,7 +504,7 @@ def test_a_damaged_identity_is_one_sentence(tmp_path: Path) -> None:
 def test_a_damaged_store_is_one_sentence(tmp_path: Path) -> None:
     Store(tmp_path, "n1", "test", 64).close()
     (tmp_path / "data.mdb").write_bytes(b"junk" * 4_096)
-    with pytest.raises(StoreError, match="damaged; move it away"):
+    with raises_kind(StoreError, "store-damaged"):
         Store(tmp_path, "n1", "test", 64)
 
 
@@ -524,7 +526,7 @@ def test_a_truncated_store_is_one_sentence_and_not_the_silent_end_of_the_process
 ) -> None:
     whole = filled(tmp_path)
     (tmp_path / "data.mdb").write_bytes(whole[: int(len(whole) * part)])
-    with pytest.raises(StoreError, match="damaged; move it away"):
+    with raises_kind(StoreError, "store-damaged"):
         Store(tmp_path, "n1", "test", 64)
 
 
@@ -538,7 +540,7 @@ def test_a_store_with_pages_of_noise_opens_or_says_one_sentence(tmp_path: Path, 
     try:
         Store(tmp_path, "n1", "test", 64).close()
     except StoreError as error:
-        assert "damaged; move it away" in str(error)  # noqa: PT017
+        assert error.kind == "store-damaged"  # noqa: PT017
 
 
 def damage(path: Path, table: bytes, value: bytes) -> int:
@@ -636,9 +638,7 @@ def test_a_directory_of_an_older_format_is_refused_with_a_sentence(tmp_path: Pat
     Store(tmp_path, "n1", "test", 64).close()
     identity = tmp_path / "node.json"
     identity.write_bytes(identity.read_bytes().replace(b'"format":2', b'"format":1'))
-    with pytest.raises(
-        StoreError, match=r"lies in format 1, this program reads 2; choose an empty"
-    ):
+    with raises_kind(StoreError, "other-format", " 1,", " 2;"):
         Store(tmp_path, "n1", "test", 64)
 
 

@@ -258,10 +258,11 @@ async def test_a_defect_is_told_once_and_nothing_is_handled_after_it(
 async def test_a_fault_is_told_to_the_node_and_so_is_its_end(tmp_path: Path) -> None:
     async with stage(tmp_path, lambda _event, _now: []) as driver:
         n2 = NodeId("n2")
-        assert driver.fault("cut", (n2,), "both", 0, 0) == ("cut from n2",)
+        (description,) = driver.fault("cut", (n2,), "both", 0, 0)
+        assert n2 in description
         assert driver.fault("heal", (), "both", 0, 0) == ()
         assert driver.puppet.of(FaultChanged) == [
-            FaultChanged("cut", (n2,), "cut from n2", False, ("cut from n2",)),
+            FaultChanged("cut", (n2,), description, False, (description,)),
             FaultChanged("cut", (n2,), "", True, ()),
         ]
 

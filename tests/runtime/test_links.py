@@ -25,6 +25,7 @@ from cluster.runtime.transport import FramedStream
 from cluster.runtime.transport_faults import TransportFault
 from cluster.store.versions import EMPTY
 from cluster.wire import LENGTH_BYTES, encode_frame
+from tests.runtime.failures import raises_kind
 from tests.runtime.linked_nodes import exchanges, ping
 from tests.runtime.soon import soon
 
@@ -212,14 +213,14 @@ async def test_a_malformed_frame_is_dropped_and_the_link_goes_on() -> None:
 
 
 @pytest.mark.parametrize(
-    ("packet", "reason", "said"),
+    ("packet", "reason", "data"),
     [
-        (ping(NodeId("n9"), 1), "unknown", ""),
-        (ping(NodeId("n9"), 1, cluster="other"), "foreign", "n9 belongs to cluster other, this "),
+        (ping(NodeId("n9"), 1), "unknown", ()),
+        (ping(NodeId("n9"), 1, cluster="other"), "foreign", ("n9", "other")),
     ],
 )
 async def test_a_stranger_that_does_not_introduce_itself_is_hung_up_on(
-    packet: Packet, reason: str, said: str
+    packet: Packet, reason: str, data: tuple[str, ...]
 ) -> None:
     async with exchanges("n1") as (a,):
         reader, writer = await raw(a.address)
@@ -227,7 +228,7 @@ async def test_a_stranger_that_does_not_introduce_itself_is_hung_up_on(
         assert await reader.read() == b""
         writer.close()
         assert [found for found, _ in a.rejections] == [reason]
-        assert a.details[0].startswith(said)
+        assert all(datum in a.details[0] for datum in data)
         assert a.packets == []
 
 
@@ -283,7 +284,7 @@ async def test_datagrams_arrive_and_junk_is_counted() -> None:
 def test_both_ports_have_the_same_number() -> None:
     udp, tcp = addresses.bind_pair("127.0.0.1:0")
     assert udp.getsockname() == tcp.getsockname()
-    with pytest.raises(addresses.BindError, match="in use"):
+    with raises_kind(addresses.BindError, "address-in-use"):
         addresses.bind_pair(addresses.bound_address(tcp))
     udp.close()
     tcp.close()

@@ -12,6 +12,7 @@ from cluster.membership.members import Address
 from cluster.runtime import names
 from cluster.runtime.addresses import BindError, format_address
 from cluster.runtime.names import follow_names, own_addresses, told_names
+from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
 
 ANY4, ANY6 = Address("0.0.0.0:7400"), Address("[::]:7500")
@@ -119,7 +120,7 @@ async def test_the_name_of_a_computer_that_stands_for_loopback_too_is_told_as_it
     here = told_names(ANY4, ANY6, "n1:7400", "", ())
     found = await own_addresses(here, pytest.fail)
     assert (found.gossip, found.window) == ("10.0.0.1:7400", "10.0.0.1:7500")
-    with pytest.raises(BindError, match=r"n2 stands for 127\.0\.1\.1 here"):
+    with raises_kind(BindError, "local-address", "n2", "127.0.1.1"):
         await own_addresses(told_names(ANY4, ANY6, "n2:7400", "", ()), pytest.fail)
     everywhere = ("fe80::1", "2001:db8::1", "192.0.2.1")
     NameService(monkeypatch, n3=everywhere, n4=everywhere[:1], localhost=("::1",))
@@ -129,7 +130,7 @@ async def test_the_name_of_a_computer_that_stands_for_loopback_too_is_told_as_it
     assert both.gossip == "[2001:db8::1]:7400"
     one = await own_addresses(told_names(ANY4, ANY6, "n3:7400", "", ()), pytest.fail)
     assert one.gossip == "192.0.2.1:7400"
-    with pytest.raises(BindError, match="n4 stands for fe80::1 here"):
+    with raises_kind(BindError, "local-address", "n4", "fe80::1"):
         await own_addresses(told_names(ANY4, ANY6, "n4:7400", "", ()), pytest.fail)
     alone = told_names(ANY4, ANY6, "localhost:7400", "", ())
     assert (await own_addresses(alone, pytest.fail)).gossip == "[::1]:7400"

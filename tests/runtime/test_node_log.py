@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import resource
 from pathlib import Path
 from typing import Never
 
@@ -74,5 +75,6 @@ async def test_a_process_that_may_open_no_more_files_says_so_once_in_a_while(
             patch.setattr("builtins.open", nothing_left)
             await soon(lambda: tried[0] > 20)
         looking.cancel()
-    assert path.read_text().count("can open no more files (ulimit -n is ") == 1
-    assert capsys.readouterr().err.count("can open no more files") == 1
+    (warning,) = capsys.readouterr().err.splitlines()
+    assert str(resource.getrlimit(resource.RLIMIT_NOFILE)[0]) in warning
+    assert path.read_text().count(warning.removeprefix("masterless: n1: ")) == 1

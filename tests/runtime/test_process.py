@@ -6,6 +6,7 @@ import asyncio
 import gc
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -21,7 +22,8 @@ from msgspec.structs import replace
 
 from cluster.__main__ import NodeOptions, run_node, warn_if_open
 from cluster.runtime.node_log import node_log
-from cluster.runtime.process import run
+from cluster.runtime.process import NodeFailure, run
+from tests.runtime.failures import INVALID_OPTIONS
 
 ENDS_S = 5.0
 
@@ -51,54 +53,39 @@ def node(path: Path, *more: str) -> Generator[tuple[subprocess.Popen[bytes], dic
             process.kill()
 
 
-def sentence(capsys: pytest.CaptureFixture[str]) -> str:
-    said = capsys.readouterr()
-    assert said.out == ""
-    assert said.err.startswith("masterless: ")
-    assert said.err.count("\n") == 1
-    assert "Traceback" not in said.err
-    return said.err
+def start_failure(
+    options: NodeOptions, status: int, capsys: pytest.CaptureFixture[str]
+) -> NodeFailure:
+    """Start a node that must exit with this status and one line on standard error."""
+    assert run_node(options, json_errors=True) == status
+    output = capsys.readouterr()
+    failure = NodeFailure(**json.loads(output.out))
+    assert output.err == f"masterless: {failure.detail}\n"
+    assert "\n" not in failure.detail
+    return failure
 
 
-@pytest.mark.parametrize(
-    ("options", "says"),
-    [
-        ({"name": "a b"}, "--name"),
-        ({"name": ""}, "--name"),
-        ({"name": "x" * 65}, "--name"),
-        ({"cluster": "no/slashes"}, "--cluster"),
-        ({"profile": "wan"}, "demo or lan"),
-        ({"partitions": 48}, "power of two"),
-        ({"partitions": 0}, "power of two"),
-        ({"partitions": 1 << 20}, "power of two"),
-        ({"replicas": 0}, "--replicas"),
-        ({"gossip": "nowhere"}, "not an address"),
-        ({"gossip": "127.0.0.1:x"}, "not an address"),
-        ({"window": "127.0.0.1:99999"}, "not an address"),
-        ({"gossip": "0.0.0.0:0"}, "--public"),
-        ({"window": "192.0.2.1:0"}, "--public"),
-        ({"gossip": "0.0.0.0:0", "public": True}, "no address to be found at"),
-        ({"gossip": "[::]:0", "public": True}, "--advertise"),
-        ({"advertise": "0.0.0.0:7400"}, "no address to be found at"),
-        ({"advertise": "n1"}, "HOST:PORT"),
-        ({"advertise_window": "n1:port"}, "HOST:PORT"),
-        ({"gossip": "192.0.2.1:0"}, "--secret-file"),
-        ({"window": "192.0.2.1:0"}, "--token-file"),
-        ({"secret_file": "/nowhere/secret"}, "cannot be read"),
-        ({"token_file": "/nowhere/tokens"}, "cannot be read"),
-        ({"tls_cert": "/nowhere/cert"}, "go together"),
-        ({"tls_cert": "/nowhere/cert", "tls_key": "/nowhere/key"}, "no certificate and key"),
-        ({"join": ("127.0.0.1",)}, "HOST:PORT"),
-        ({"join": ("127.0.0.1:0",)}, "HOST:PORT"),
-    ],
-)
+@pytest.mark.parametrize(("options", "code", "datum"), INVALID_OPTIONS)
 def test_a_wrong_call_is_one_sentence_and_exit_2(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], options: dict[str, Any], says: str
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+    options: dict[str, Any],
+    code: str,
+    datum: str,
 ) -> None:
-    fine = NodeOptions(name="n1", data=str(tmp_path / "n1"))
-    assert run_node(replace(fine, **options)) == 2
-    assert says in sentence(capsys)
+    valid = NodeOptions(name="n1", data=str(tmp_path / "n1"))
+    failure = start_failure(replace(valid, **options), 2, capsys)
+    assert failure.error == code
+    assert datum in failure.detail
     assert not (tmp_path / "n1").exists()
+
+
+def test_standard_output_stays_empty_without_json_errors(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run_node(NodeOptions("a b", str(tmp_path))) == 2
+    output = capsys.readouterr()
+    assert (output.out, output.err.count("\n")) == ("", 1)
 
 
 @pytest.mark.parametrize("taken", ["gossip", "window"])
@@ -108,24 +95,24 @@ def test_a_taken_port_is_one_sentence_and_exit_1(
     with socket.create_server(("127.0.0.1", 0)) as other:
         address = f"127.0.0.1:{other.getsockname()[1]}"
         fine = NodeOptions(name="n1", data=str(tmp_path / "n1"))
-        assert run_node(replace(fine, **{taken: address})) == 1
-    assert "in use" in sentence(capsys)
+        failure = start_failure(replace(fine, **{taken: address}), 1, capsys)
+    assert failure.error == "address-in-use"
+    assert address in failure.detail
 
 
 def test_a_foreign_address_is_one_sentence_and_exit_1(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     options = NodeOptions("n1", str(tmp_path / "n1"), gossip="192.0.2.1:0", public=True)
-    assert run_node(options) == 1
-    assert "not an address of this computer" in sentence(capsys)
+    assert start_failure(options, 1, capsys).error == "foreign-address"
 
 
 def test_a_data_path_that_is_a_file_is_one_sentence_and_exit_1(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "n1").write_text("x")
-    assert run_node(NodeOptions("n1", str(tmp_path / "n1"))) == 1
-    assert "not a directory" in sentence(capsys)
+    options = NodeOptions("n1", str(tmp_path / "n1"))
+    assert start_failure(options, 1, capsys).error == "not-a-directory"
 
 
 @pytest.mark.parametrize("arguments", [[], ["--name", "n1"], ["--name", "n1", "--bogus"]])
@@ -140,9 +127,10 @@ def test_missing_arguments_are_one_sentence_and_exit_2(arguments: list[str]) -> 
 @pytest.mark.real
 def test_a_second_process_in_the_same_directory_is_refused_by_name(tmp_path: Path) -> None:
     with node(tmp_path) as (first, _):
-        done = subprocess.run(command(tmp_path), capture_output=True, check=False)
+        done = subprocess.run(command(tmp_path, "--json-errors"), capture_output=True, check=False)
         assert done.returncode == 1
-        assert f"in use by process {first.pid}" in done.stderr.decode()
+        assert json.loads(done.stdout)["error"] == "directory-in-use"
+        assert f" {first.pid};" in done.stderr.decode()
 
 
 @pytest.mark.slow
@@ -164,16 +152,35 @@ def test_a_polite_signal_ends_with_0_and_the_same_ports_can_be_had_again(tmp_pat
         assert process.wait(ENDS_S) in (0, 128 + signal.SIGTERM, 128 + signal.SIGINT)
 
 
-@pytest.mark.real
-def test_a_guarded_node_ends_when_its_standard_input_does(tmp_path: Path) -> None:
-    log = tmp_path / "n1.log"
-    with node(tmp_path, "--stdin-guard", "--log", str(log)) as (process, ready):
+@pytest.fixture(scope="module")
+def guarded_run(tmp_path_factory: pytest.TempPathFactory) -> tuple[int, dict[str, Any], list[str]]:
+    """The exit status, ready line and log of a guarded node whose standard input was closed."""
+    path = tmp_path_factory.mktemp("guarded")
+    log = path / "n1.log"
+    with node(path, "--stdin-guard", "--log", str(log)) as (process, ready):
         assert process.stdin is not None
         process.stdin.close()
-        assert process.wait(ENDS_S) == 0
-    began, ended = log.read_text().splitlines()
-    assert f"started as process {process.pid}" in began
+        status = process.wait(ENDS_S)
+    return status, ready, log.read_text().splitlines()
+
+
+@pytest.mark.real
+def test_a_guarded_node_ends_when_its_standard_input_does(
+    guarded_run: tuple[int, dict[str, Any], list[str]],
+) -> None:
+    status, ready, (began, _) = guarded_run
+    assert status == 0
+    assert f" {ready['pid']} " in began
     assert ready["window"] in began
+
+
+@pytest.mark.real
+@pytest.mark.wording
+def test_wording_of_the_first_and_last_log_lines(
+    guarded_run: tuple[int, dict[str, Any], list[str]],
+) -> None:
+    _, ready, (began, ended) = guarded_run
+    assert f"started as process {ready['pid']}" in began
     assert ended.endswith("n1  ended: whoever started it is gone")
 
 
@@ -208,22 +215,22 @@ def _runs(pid: int) -> bool:
 @pytest.mark.parametrize(
     ("options", "says"),
     [
-        ({}, ""),
-        ({"gossip": "192.0.2.1:1", "secret_file": "s"}, ""),
-        ({"gossip": "192.0.2.1:1"}, "without --secret-file whoever reaches 192.0.2.1:1 can"),
+        ({}, []),
+        ({"gossip": "192.0.2.1:1", "secret_file": "s"}, []),
+        ({"gossip": "192.0.2.1:1"}, ["--secret-file", "192.0.2.1:1"]),
         (
             {"gossip": "192.0.2.1:1", "window": "192.0.2.1:2"},
-            "without --secret-file and --token-file whoever reaches 192.0.2.1:1 and 192.0.2.1:2 can",
+            ["--secret-file", "--token-file", "192.0.2.1:1", "192.0.2.1:2"],
         ),
     ],
 )
 def test_a_node_that_is_open_to_others_says_once_what_that_means(
-    capsys: pytest.CaptureFixture[str], options: dict[str, Any], says: str
+    capsys: pytest.CaptureFixture[str], options: dict[str, Any], says: list[str]
 ) -> None:
     with node_log("n1", None):
         warn_if_open(replace(NodeOptions(name="n1", data="d", public=True), **options))
     said = capsys.readouterr().err
-    assert says in said
+    assert re.findall(r"--[\w-]+|[\d.]+:\d+", said) == says
     assert said.count("\n") == bool(says)
 
 

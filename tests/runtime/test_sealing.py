@@ -28,6 +28,7 @@ from cluster.sealing import (
     Session,
 )
 from cluster.wire import SealError
+from tests.runtime.failures import raises_kind
 from tests.runtime.linked_nodes import exchanges
 from tests.runtime.soon import soon
 
@@ -65,7 +66,7 @@ class Wire:
         try:
             opened = self.seals[to].open(data, ("", number))
         except SealError as error:
-            self.refused.append(str(error))
+            self.refused.append(error.code)
             return
         if opened is not None:
             self.taken.append((to, opened))
@@ -126,7 +127,7 @@ def test_one_that_slept_through_a_change_of_secrets_is_understood_while_the_old_
     wire.say(0, 1, b"the old one is gone")
     wire.say(1, 0, b"hello?")
     assert len(wire.taken) == 3
-    assert "knows another secret than this node" in wire.refused
+    assert "other-secret" in wire.refused
 
 
 def test_a_changed_file_is_read_again_and_one_that_cannot_be_used_changes_nothing(
@@ -139,22 +140,22 @@ def test_a_changed_file_is_read_again_and_one_that_cannot_be_used_changes_nothin
     assert secrets.refresh()
     newest = secrets.first.id
     path.write_bytes(b"short\n")
-    with pytest.raises(SecretError, match="too short"):
+    with raises_kind(SecretError, "secret-too-short"):
         secrets.refresh()
     assert not secrets.refresh()
     assert secrets.first.id == newest
 
 
 @pytest.mark.parametrize(
-    ("content", "why"),
-    [(b"", "no secret"), (b"# none\n", "no secret"), (b"1234567890\n", "too short")],
+    ("content", "kind"),
+    [(b"", "no-secret"), (b"# none\n", "no-secret"), (b"1234567890\n", "secret-too-short")],
 )
 def test_a_file_without_a_good_secret_says_how_to_make_one(
-    tmp_path: Path, content: bytes, why: str
+    tmp_path: Path, content: bytes, kind: str
 ) -> None:
     path = tmp_path / "s"
     path.write_bytes(content)
-    with pytest.raises(SecretError, match=f"{why}.*openssl rand"):
+    with raises_kind(SecretError, kind, "openssl rand"):
         Keyring(path)
 
 

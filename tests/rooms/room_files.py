@@ -1,0 +1,22 @@
+"""Files that `--rooms` must reject."""
+
+from __future__ import annotations
+
+from typing import Final
+
+_CLASS: Final = b"import cluster.rooms.json_room as j\nclass A(j.JsonRoom): "
+
+INVALID_ROOM_FILES: Final[list[tuple[bytes | None, str, str]]] = [
+    (b"x = = 1", "rooms-raised", " 1: invalid syntax"),
+    (b"\nimport nothing_like_it", "rooms-raised", " 2: ModuleNotFoundError"),
+    (b"open('/nothing/like/it')", "rooms-raised", " 1: FileNotFoundError"),
+    (b"from cluster.rooms.json_room import JsonRoom", "no-room-class", "JsonRoom"),
+    (_CLASS + b"name = 'quiz'", "duplicate-room-kind", "'quiz'"),
+    (_CLASS + b"pass", "bad-room-class", "A "),
+    (_CLASS + b"name = 5", "bad-room-class", " 5"),
+    ("x = 1".encode("utf-16"), "not-utf-8", "UTF-8"),
+    ("x = 1".encode("utf-16-le"), "not-utf-8", "UTF-8"),
+    ("x = 'Käse'".encode("cp1252"), "not-utf-8", "UTF-8"),
+    (None, "rooms-unreadable", "No such file"),
+]
+"""The content (None if the file is missing), the error kind, and a datum that the message contains."""
