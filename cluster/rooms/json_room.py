@@ -14,6 +14,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from math import isfinite
+from types import FunctionType
 from typing import Any, Final
 
 import msgspec
@@ -232,11 +233,15 @@ class JsonBehaviour:
 
     def _place(self, error: BaseException) -> str:
         """The line of the room's class where it was raised: whoever wrote it is told over HTTP."""
-        file = type(self._kind).handle_call.__code__.co_filename
-        line, frame = 0, error.__traceback__
+        classes = [each for each in type(self._kind).__mro__ if each is not JsonRoom]
+        methods = [
+            each for cls in classes for each in vars(cls).values() if isinstance(each, FunctionType)
+        ]
+        files = {method.__code__.co_filename for method in methods}
+        file, line, frame = "", 0, error.__traceback__
         while frame is not None:
-            if frame.tb_frame.f_code.co_filename == file:
-                line = frame.tb_lineno
+            if frame.tb_frame.f_code.co_filename in files:
+                file, line = frame.tb_frame.f_code.co_filename, frame.tb_lineno
             frame = frame.tb_next
         return f" (line {line} of {file.rpartition('/')[2]})" if line else ""
 
