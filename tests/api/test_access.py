@@ -6,14 +6,10 @@ import asyncio
 import ssl
 from datetime import UTC, datetime, timedelta
 from http.client import HTTPSConnection
-from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.x509.oid import NameOID
 
 from cluster.api import http_client
 from cluster.api.access import Tokens
@@ -21,6 +17,7 @@ from cluster.api.certificate import PATIENCE, Certificate
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.store.versions import EMPTY
 from cluster.text_files import SecretError
+from tests.api.certificates import certificate
 from tests.api.fake_node import N1, FakeNode, exchange, http, parse, window
 from tests.runtime.failures import raises_kind
 
@@ -116,37 +113,6 @@ def test_what_cannot_stand_in_a_header_is_no_token(
     with pytest.raises(SecretError, match=r"^MASTERLESS_TOKEN ") as refused:
         http_client.token_header()
     assert typed not in str(refused.value)
-
-
-def certificate(
-    folder: Path, ends: datetime = datetime(2100, 1, 1, tzinfo=UTC)
-) -> tuple[Path, Path]:
-    """One for 127.0.0.1, signed by itself, and its key."""
-    key = ec.generate_private_key(ec.SECP256R1())
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "n1")])
-    made = (
-        x509.CertificateBuilder()
-        .subject_name(name)
-        .issuer_name(name)
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(datetime(2020, 1, 1, tzinfo=UTC))
-        .not_valid_after(ends)
-        .add_extension(
-            x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]), critical=False
-        )
-        .sign(key, hashes.SHA256())
-    )
-    chain, private = folder / "cert.pem", folder / "key.pem"
-    chain.write_bytes(made.public_bytes(serialization.Encoding.PEM))
-    private.write_bytes(
-        key.private_bytes(
-            serialization.Encoding.PEM,
-            serialization.PrivateFormat.PKCS8,
-            serialization.NoEncryption(),
-        )
-    )
-    return chain, private
 
 
 async def test_a_window_speaks_tls(tmp_path: Path) -> None:

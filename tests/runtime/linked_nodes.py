@@ -113,3 +113,8 @@ async def exchanges(
         for each in made:
             await each.close()
         await asyncio.sleep(0.01)  # the transports say goodbye in the loop's next turns
+
+
+async def raw(address: Address) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    host, _, port = address.rpartition(":")
+    return await asyncio.open_connection(host, int(port))

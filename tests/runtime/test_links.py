@@ -26,13 +26,8 @@ from cluster.runtime.transport_faults import TransportFault
 from cluster.store.versions import EMPTY
 from cluster.wire import LENGTH_BYTES, encode_frame
 from tests.runtime.failures import raises_kind
-from tests.runtime.linked_nodes import exchanges, ping
+from tests.runtime.linked_nodes import exchanges, ping, raw
 from tests.runtime.soon import soon
-
-
-async def raw(address: Address) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    host, _, port = address.rpartition(":")
-    return await asyncio.open_connection(host, int(port))
 
 
 async def test_the_first_send_dials_and_the_answer_comes_back_on_the_same_link() -> None:

@@ -1,0 +1,32 @@
+"""The wording of the HTTP server's notes and of its errors about token and certificate files."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from cluster.api.access import Tokens
+from cluster.api.certificate import PATIENCE, Certificate
+from cluster.api.routes_kv import _kept
+from cluster.text_files import SecretError
+from tests.api.certificates import certificate
+from tests.runtime.wording import assert_wording, error_text
+
+pytestmark = pytest.mark.wording
+
+
+def test_server_messages(tmp_path: Path) -> None:
+    messages = [_kept(2, deleted=False), _kept(1, deleted=True)]
+    tokens = tmp_path / "tokens"
+    for content in ("", "a-token-without-a-scope\n", "read short\n"):
+        tokens.write_text(content)
+        messages.append(error_text(SecretError, Tokens, tokens))
+    expiry = datetime(2030, 1, 1, tzinfo=UTC)
+    chain, key = certificate(tmp_path, expiry)
+    loaded = Certificate(chain, key)
+    messages += [loaded.look(expiry + timedelta(days=days)) for days in (-2, 2)]
+    key.unlink()
+    messages.append("".join(loaded.look(expiry) for _ in range(PATIENCE)))
+    assert_wording(Path(__file__).with_name("server_wording.txt"), messages, tmp_path)

@@ -1,0 +1,54 @@
+"""The wording of the lab's errors, undo labels and audit results."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from pathlib import Path
+
+import pytest
+
+from cluster.lab.cluster import Lab, LabOptions, architecture_of_directory, founding_architecture
+from cluster.lab.lab_facts import LabError, LabFacts
+from cluster.lab.processes import ANY_PORT, NodeStart, _why
+from cluster.lab.quiz_load import Audit
+from cluster.membership.members import NodeId
+from tests.runtime.wording import assert_wording, error_text
+
+pytestmark = pytest.mark.wording
+
+N1, N2 = NodeId("n1"), NodeId("n2")
+
+
+async def rejection(action: Awaitable[object]) -> str:
+    with pytest.raises(LabError) as raised:
+        await action
+    return str(raised.value)
+
+
+async def test_lab_messages(tmp_path: Path) -> None:
+    architecture_of_directory(tmp_path, founding_architecture("failover", (N1, N2)))
+    other = founding_architecture("masterless", (N1, N2))
+    lab = Lab(LabOptions(nodes=2, data=str(tmp_path)), LabFacts(lambda _fact: None))
+    lab.nodes.new().starting = True
+    lab.nodes.new()
+    start = NodeStart(N1, "data", "lab", "demo", ANY_PORT, ANY_PORT)
+    messages = [
+        error_text(LabError, architecture_of_directory, tmp_path, other),
+        _why(start, "REASON"),
+        _why(start, ""),
+        str(Audit(3, (), ())),
+        str(Audit(3, ("a",), ("b",))),
+        await rejection(lab.undo()),
+        await rejection(lab.kill(N2)),
+        await rejection(lab.kill(NodeId("n9"))),
+        await rejection(lab.restart(N1)),
+        await rejection(lab.links.partition((N1, N2))),
+        await rejection(lab.links.heal()),
+        await lab.links.lose(20),
+        await rejection(lab.links.heal()),
+        await lab.links.partition((N1,)),
+        lab.can_undo(),
+    ]
+    await lab.stop()
+    messages.append(await rejection(lab.start()))
+    assert_wording(Path(__file__).with_name("wording.txt"), messages, tmp_path)

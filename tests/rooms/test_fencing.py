@@ -1,0 +1,115 @@
+"""A fenced write reports the higher token, also between this release and release 0.1."""
+
+from __future__ import annotations
+
+import re
+
+import msgspec
+import pytest
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.effects import PutRecord, Send
+from cluster.membership.members import NodeId
+from cluster.messages import PutRequest, Refusal, ReplicaWritten
+from cluster.rooms.behaviour import (
+    CONTENT_TYPE,
+    FENCED,
+    Token,
+    encode_checkpoint,
+    fence_text,
+    read_fence,
+    room_key,
+)
+from cluster.sim.world import Host
+from cluster.store.versions import Record, Sibling, Versions
+from tests.rooms.room_calls import Show
+from tests.world import CodedWorld, World
+
+ROOM = "room-7"
+HIGHER = Token(41, NodeId("n9"), 1)
+OLD_SENTENCE = "fenced by token 41 of n9, known to n2"
+
+
+class OldRefusal(Struct, array_like=True, tag=25):
+    status: int
+    error: str
+    detail: str
+
+
+class OldReplicaWritten(Struct, array_like=True, tag=7):
+    number: int
+    refused: str = ""
+
+
+def test_release_0_1_reads_the_token_from_our_messages() -> None:
+    text = fence_text(HIGHER, "n2")
+    refusal = msgspec.msgpack.encode(Refusal(409, FENCED, text, 41))
+    written = msgspec.msgpack.encode(ReplicaWritten(5, text, 41))
+    assert msgspec.msgpack.decode(refusal, type=OldRefusal) == OldRefusal(409, "fenced", text)
+    assert msgspec.msgpack.decode(written, type=OldReplicaWritten) == OldReplicaWritten(5, text)
+    assert re.match(r"fenced by token 41 ", text), "the pattern that release 0.1 uses"
+
+
+def test_we_read_the_token_from_messages_of_release_0_1() -> None:
+    encoded = msgspec.msgpack.encode(OldRefusal(409, "fenced", OLD_SENTENCE))
+    refusal = msgspec.msgpack.decode(encoded, type=Refusal)
+    assert (refusal.fence, read_fence(refusal.fence, refusal.detail)) == (0, 41)
+    encoded = msgspec.msgpack.encode(OldReplicaWritten(5, OLD_SENTENCE))
+    written = msgspec.msgpack.decode(encoded, type=ReplicaWritten)
+    assert (written.fence, read_fence(written.fence, written.refused)) == (0, 41)
+
+
+def test_the_field_takes_precedence_and_other_failures_are_not_fences() -> None:
+    assert read_fence(42, OLD_SENTENCE) == 42
+    assert read_fence(0, "the disk is full") == 0
+
+
+def write_after_takeover(*, known_locally: bool) -> tuple[Show, object]:
+    """Put a higher token on some disks, and return the response to a write with the room's token."""
+    world = World(3)
+    world.until(world.agreed, 5, "a ring")
+    show = Show(world)
+    show.open("n1", ROOM)
+    world.run(0.1)
+    ((home, process),) = show.processes(ROOM)
+    checkpoint = process.record(process.behaviour.checkpoint(process.safe))
+    value = encode_checkpoint(replace(checkpoint, token=HIGHER))
+    sibling = Sibling("n9.1.1", 1, value, CONTENT_TYPE, world.now)
+    record = Record(Versions({**process.context, sibling.actor: 1}, (sibling,)))
+    rooms, key = world.node(home).rooms, room_key(ROOM)
+    for name in world.owners(key):
+        if name != home or known_locally:
+            world.change_disk(name, PutRecord(rooms.homes.partition(ROOM), key, record))
+    responses: list[object] = []
+    put = PutRequest(key, encode_checkpoint(checkpoint), CONTENT_TYPE, process.context)
+    rooms.runner.store(put, responses.append)
+    world.until(lambda: bool(responses), 1, "a response")
+    return show, responses[0]
+
+
+@pytest.mark.parametrize("known_locally", [True, False])
+def test_a_fenced_write_reports_the_token_in_a_field(*, known_locally: bool) -> None:
+    _, response = write_after_takeover(known_locally=known_locally)
+    assert isinstance(response, Refusal)
+    assert (response.status, response.error, response.fence) == (409, FENCED, HIGHER.number)
+
+
+@pytest.mark.parametrize("change", [{"fence": 0}, {"refused": "?"}], ids=["sentence", "field"])
+def test_either_the_field_or_the_sentence_fences_a_room(
+    change: dict[str, object], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    send_unchanged = CodedWorld._send
+
+    def send_changed(world: CodedWorld, host: Host, send: Send) -> None:
+        body = send.packet.body
+        if isinstance(body, ReplicaWritten) and body.fence:
+            send = replace(send, packet=replace(send.packet, body=replace(body, **change)))
+        send_unchanged(world, host, send)
+
+    monkeypatch.setattr(CodedWorld, "_send", send_changed)
+    show, response = write_after_takeover(known_locally=False)
+    assert isinstance(response, Refusal)
+    assert (response.error, response.fence) == (FENCED, HIGHER.number)
+    assert show.answer("n1", ROOM, "ada") == 10
+    assert show.token(ROOM) > HIGHER
