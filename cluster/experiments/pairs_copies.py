@@ -283,7 +283,7 @@ def _hint_figures(result: OwnerDownResult) -> tuple[Figure, ...]:
 def _write_without_owner(run: PairRun, way: Way, pw: int) -> OwnerDownResult:
     cluster = PairCluster(run, way, NODES, replace(QUIET, repair=NO_TREES))
     world = cluster.world
-    rng = Random(f"{run.seed}/one down")
+    rng = Random(f"{run.seed}/one down")  # verbatim
     owner = NodeId(rng.choice(cluster.expected))
     keys = list(islice(cluster.owned_keys(owner, rng), KEYS))
     delivered = 0
@@ -457,7 +457,7 @@ class _OldBackup:
         result = self.result = RepairResult()
         cluster = PairCluster(run, way, NODES, replace(QUIET, repair=repair))
         self._cluster, world = cluster, cluster.world
-        rng = Random(f"{run.seed}/hints alone")
+        rng = Random(f"{run.seed}/hints alone")  # verbatim
         replica = self._replica = NodeId(rng.choice(cluster.expected))
         mine = cluster.owned_keys(replica, rng)
         self._changed = [next(mine) for _ in range(CHANGED)]

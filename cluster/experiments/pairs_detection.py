@@ -487,7 +487,8 @@ def _detection_figures(times: dict[str, DetectionTime]) -> tuple[Figure, ...]:
 
 
 def _detect_all(run: PairRun, way: Way, config: Config) -> dict[str, DetectionTime]:
-    phase = Random(f"{run.seed}/death alike").randrange(config.membership.probe_period_us)
+    rng = Random(f"{run.seed}/death alike")  # verbatim
+    phase = rng.randrange(config.membership.probe_period_us)
     times: dict[str, DetectionTime] = {}
     for kind, text in SILENCES.items():
         cluster = PairCluster(run, way, NODES, config)

@@ -204,7 +204,7 @@ def play_one_token(run: PairRun, keys: int = KEYS) -> PairOutcome:
     run.note("wrong", 0, f"{keys:,} random places on the circle counted for each draw")
     cluster = PairCluster(run, "right", NODES, replace(QUIET, ring=replace(DEMO.ring, replicas=1)))
     cluster.note(f"the same {keys:,} places counted by the nodes' table")
-    rng = Random(f"{run.seed}/keys and tokens")
+    rng = Random(f"{run.seed}/keys and tokens")  # verbatim
     hashes = sorted(rng.randrange(CIRCLE) for _ in range(keys))
     one = [_by_tokens(hashes, 1, rng) for _ in range(DRAWS)]
     many = [_by_tokens(hashes, MANY, rng) for _ in range(DRAWS)]

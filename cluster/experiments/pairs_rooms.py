@@ -150,7 +150,7 @@ def _split(run: PairRun, way: Way, behaviour: str) -> MergeResult:
         found = quiz.processes(ROOM)
         return any(node in side and process.status == "serving" for node, process in found)
 
-    rng = Random(f"{run.seed}/random twin")
+    rng = Random(f"{run.seed}/random twin")  # verbatim
     few = _some_of_its_owners(cluster, rng)
     many = tuple(name for name in cluster.expected if name not in few)
     network.partition(tuple(map(NodeId, few)), tuple(map(NodeId, many)))

@@ -170,7 +170,7 @@ class _Split:
         cluster.wait(cluster.one_master, AGREED_WITHIN_US, "everybody follows one master")
         master = cluster.node("n1").policy.rule().master
         cluster.note(f"{master} is master, everybody follows it")
-        self._rng = Random(f"{run.seed}/split and clients")
+        self._rng = Random(f"{run.seed}/split and clients")  # verbatim
         others = [name for name in founders if name != master]
         few = (master, self._rng.choice(others))
         self._sides = (few, tuple(name for name in others if name not in few))
@@ -211,11 +211,11 @@ class _Split:
         world.after(EVERY_US, lambda: self._write(side))
         number = len(self._operations) + 1
         node = self._rng.choice(self._sides[side])
-        key = f"answer {number}"
+        key, value = f"answer {number}", f"of {node}"  # verbatim
         self._operations[number] = ClientOperation(
-            number, side, "write", key, world.now, value=f"of {node}", node=NodeId(node)
+            number, side, "write", key, world.now, value=value, node=NodeId(node)
         )
-        request = PutRequest(key.encode(), f"of {node}".encode())
+        request = PutRequest(key.encode(), value.encode())
         world.ask(node, request, lambda response: self._answered(number, response))
 
     def _answered(self, number: int, response: Response) -> None:

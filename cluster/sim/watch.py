@@ -156,7 +156,7 @@ class QuizClients(KeyClients):
         if entry.busy:
             return
         entry.busy = True
-        value = f"{'ABCD'[self._rng.randrange(4)]} answer {self._turn}"
+        value = f"{'ABCD'[self._rng.randrange(4)]} answer {self._turn}"  # verbatim
         entry.possible.add(value)
         op = self.history.ask(place, "write", _key(place), self.now, value=value)
 
