@@ -55,6 +55,10 @@ def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
         os.truncate(path / "data.mdb", whole)
 
 
+DISK_FULL: Final = "the disk is full"  # verbatim
+"""The start of `Store.trouble` on a full disk. It is sent in facts, and `status` matches it."""
+
+
 def _damaged(path: Path) -> str:
     return (
         f"{path / 'data.mdb'} is damaged; move it away and start the node again: "
@@ -465,7 +469,7 @@ class Store:
         """LMDB calls a full disk an input/output error; people should read what it is."""
         if self._gone or self._has_space():
             return str(error)
-        self._full = f"the disk is full: free some space where {self._path.name} keeps its data"
+        self._full = f"{DISK_FULL}: free some space where {self._path.name} keeps its data"
         return self._full
 
     def _has_space(self) -> bool:

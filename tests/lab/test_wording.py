@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -25,7 +26,7 @@ async def rejection(action: Awaitable[object]) -> str:
     return str(raised.value)
 
 
-async def test_lab_messages(tmp_path: Path) -> None:
+async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     architecture_of_directory(tmp_path, founding_architecture("failover", (N1, N2)))
     other = founding_architecture("masterless", (N1, N2))
     lab = Lab(LabOptions(nodes=2, data=str(tmp_path)), LabFacts(lambda _fact: None))
@@ -49,6 +50,9 @@ async def test_lab_messages(tmp_path: Path) -> None:
         await lab.links.partition((N1,)),
         lab.can_undo(),
     ]
+    monkeypatch.setattr(lab, "_kill", AsyncMock())
+    await lab.kill(N2)
+    messages.append(lab.can_undo())
     await lab.stop()
     messages.append(await rejection(lab.start()))
     assert_wording(Path(__file__).with_name("wording.txt"), messages, tmp_path)

@@ -59,7 +59,7 @@ async def test_undo_brings_a_killed_node_back_as_itself(rig: Rig) -> None:
     before = rig.lab.nodes.process(N2).ready
     assert str(before.pid) in await rig.lab.kill(N2)
     assert rig.lab.windows().keys() == {N1}
-    assert rig.lab.can_undo() == "start n2 again"
+    assert N2 in rig.lab.can_undo()
     await rig.lab.undo()
     after = rig.lab.nodes.process(N2).ready
     assert (after.name, after.gossip, after.window, after.data) == (
@@ -197,7 +197,7 @@ async def test_a_wiped_node_starts_again_with_its_name_and_an_empty_disk(rig: Ri
     said = await rig.lab.wipe(N2)
     assert "wiped" in said
     assert not slot.data.exists()
-    assert rig.lab.can_undo() == "start n2 again"
+    assert N2 in rig.lab.can_undo()
     await rig.lab.undo()
     assert rig.lab.is_running(N2)
     assert rig.seen(N2)[-7:] == [
