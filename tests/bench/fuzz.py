@@ -29,7 +29,6 @@ from cluster.config import DEMO, MS, SECOND
 from cluster.facts import DropReason
 from cluster.inputs import Received, Rejected
 from cluster.membership.members import Address, NodeId
-from cluster.membership.membership import OUT_OF_DATE
 from cluster.messages import (
     ClientCall,
     Compound,
@@ -251,7 +250,7 @@ class Fuzz:
             host = self._world.host(name)
             if host.node is None:
                 self.said["nodes ended"] += 1
-                if host.halted is not None and OUT_OF_DATE in host.halted.reason:
+                if host.halted is not None and host.halted.kind in ("forgotten", "newer-disk"):
                     self._world.wipe(name)
                 self._world.start(name, tuple(other for other in NAMES if other != name))
 
