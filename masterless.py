@@ -1,34 +1,113 @@
-"""The command `masterless`: its parser, and how it ends whatever happens.
+"""A masterless cluster: clients, rooms, local and simulated clusters, and inspection.
 
-What each command does is in `tui/cli/`, one module for a group of them; a new one goes there and into
-ADD. Nothing is imported before it is needed, so that `--help` and `--version` are immediate. Exit
-codes: 0 fine, 1 what was asked about is not fine, 2 the call was wrong, 3 nothing answered there. An
-error is one sentence on stderr that says what to do next.
+    with masterless.LocalCluster(5) as cluster:
+        client = cluster.client()
+        client.put("cat", b"meow")
+        cluster.kill("n3")
+        assert client.get("cat").value == b"meow"
+
+`__all__` lists the public API, and `masterless help python-api` describes it. Importing this module has
+no side effects, and each name is imported when it is first used.
+
+This module is also the `masterless` command. The commands are in `tui/cli/` and are listed in `ADD`.
+The exit status is 0 for success, 1 for an unhealthy result, 2 for a usage error and 3 if no node responds.
 """
 
 from __future__ import annotations
 
 import sys
 
-# First of all, and from C: imports take a moment, and a traceback from the middle of one helps nobody.
-# Until there is something to clean up, Ctrl-C just ends the program (`tui.cli.interrupts`). An interrupt that whoever
-# started us wanted ignored stays ignored.
-_SIGNALS = __import__("_signal")
-_STARTED = str(getattr(sys.modules["__main__"], "__file__", ""))
-if _STARTED.endswith(("masterless.py", "/masterless")) and (
-    _SIGNALS.getsignal(_SIGNALS.SIGINT) is _SIGNALS.default_int_handler
-):
-    _SIGNALS.signal(_SIGNALS.SIGINT, _SIGNALS.SIG_DFL)
-if sys.flags.no_site:  # so demo.sh starts us: held back until here, and packages not looked for
-    _SIGNALS.pthread_sigmask(_SIGNALS.SIG_UNBLOCK, (_SIGNALS.SIGINT,))
-    __import__("site").main()
 
-import argparse
-import gc
+def _exit_silently_on_interrupt() -> None:
+    """Make Ctrl-C terminate the command without a traceback until there is something to clean up.
+
+    `tui.cli.interrupts` takes over from there. If the parent process ignores SIGINT, it stays ignored.
+    """
+    signals = __import__("_signal")  # The C module is already loaded, unlike `signal`.
+    if signals.getsignal(signals.SIGINT) is signals.default_int_handler:
+        signals.signal(signals.SIGINT, signals.SIG_DFL)
+    if sys.flags.no_site:  # demo.sh starts Python with -S and with SIGINT blocked.
+        signals.pthread_sigmask(signals.SIG_UNBLOCK, (signals.SIGINT,))
+
+
+if __name__ == "__main__":
+    _exit_silently_on_interrupt()
+    if sys.flags.no_site:
+        __import__("site").main()
+
 import os
-from importlib import import_module
-from importlib.machinery import PathFinder
-from typing import Never
+
+TYPE_CHECKING = False  # Importing `typing` would delay the Ctrl-C setup of the installed command.
+if TYPE_CHECKING:
+    from typing import Never
+
+    from cluster.analysis.incident_stages import Incident
+    from cluster.client.async_client import AsyncClient
+    from cluster.client.errors import ClusterError, ConflictError, OutcomeUnknownError, RequestError
+    from cluster.client.results import ReadResult, WriteResult
+    from cluster.client.sync_client import Client
+    from cluster.config import Config
+    from cluster.facts import Fact
+    from cluster.findings import Finding
+    from cluster.lab.local_cluster import LocalCluster
+    from cluster.rooms.json_room import JsonRoom, RoomContext, UnknownMessageError
+    from cluster.version import VERSION
+    from tui.api.inspection import inspect
+    from tui.api.recording import Recording
+    from tui.api.simulation import Simulation
+    from tui.api.status import Status
+    from tui.cli.parser import Parser
+    from tui.view.model import ClusterView
+
+    __version__ = VERSION
+
+__all__ = [
+    "AsyncClient",
+    "Client",
+    "ClusterError",
+    "ClusterView",
+    "Config",
+    "ConflictError",
+    "Fact",
+    "Finding",
+    "Incident",
+    "JsonRoom",
+    "LocalCluster",
+    "OutcomeUnknownError",
+    "ReadResult",
+    "Recording",
+    "RequestError",
+    "RoomContext",
+    "Simulation",
+    "Status",
+    "UnknownMessageError",
+    "WriteResult",
+    "inspect",
+]
+_MODULE_OF = {
+    "Client": "cluster.client.sync_client",
+    "AsyncClient": "cluster.client.async_client",
+    "ReadResult": "cluster.client.results",
+    "WriteResult": "cluster.client.results",
+    "RequestError": "cluster.client.errors",
+    "OutcomeUnknownError": "cluster.client.errors",
+    "ConflictError": "cluster.client.errors",
+    "JsonRoom": "cluster.rooms.json_room",
+    "RoomContext": "cluster.rooms.json_room",
+    "UnknownMessageError": "cluster.rooms.json_room",
+    "LocalCluster": "cluster.lab.local_cluster",
+    "Simulation": "tui.api.simulation",
+    "Config": "cluster.config",
+    "ClusterError": "cluster.client.errors",
+    "inspect": "tui.api.inspection",
+    "Status": "tui.api.status",
+    "Finding": "cluster.findings",
+    "Recording": "tui.api.recording",
+    "ClusterView": "tui.view.model",
+    "Fact": "cluster.facts",
+    "Incident": "cluster.analysis.incident_stages",
+    "VERSION": "cluster.version",
+}
 
 ROOT = os.path.dirname(os.path.abspath(__file__))
 PACKAGES = ("cluster", "tui", "talk")
@@ -37,8 +116,54 @@ APART = (
 )
 
 
+def _import_name(name: str) -> object:
+    """Import a name of the public API."""
+    if name == "__version__":
+        return _import_name("VERSION")
+    if name not in _MODULE_OF:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    from importlib import import_module
+
+    module = _MODULE_OF[name]
+    _import_own_package("cluster")
+    _import_own_package(module.partition(".")[0])
+    value = globals()[name] = getattr(import_module(module), name)
+    return value
+
+
+def _import_own_package(name: str) -> None:
+    """Import a package from `ROOT`, even if the program's folder has a module of the same name."""
+    from importlib.machinery import PathFinder
+    from importlib.util import find_spec, module_from_spec
+
+    own = PathFinder.find_spec(name, [ROOT])
+    loaded = sys.modules.get(name)
+    found = find_spec(name) if loaded is None else loaded.__spec__
+    if own is None or own.loader is None or own.origin is None:
+        return
+    if found is not None and os.path.realpath(found.origin or "") == os.path.realpath(own.origin):
+        return
+    if loaded is not None:
+        raise ImportError(f"{loaded!r} hides the package {name} of masterless; rename that module")
+    sys.modules[name] = module_from_spec(own)
+    own.loader.exec_module(sys.modules[name])
+
+
+if not TYPE_CHECKING:  # A type checker would accept every misspelled name.
+    __getattr__ = _import_name
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *_MODULE_OF})
+
+
+# --- the command ---------------------------------------------------------------------------------
+
+
 def _find_own_packages() -> None:
-    """Something else may be called `cluster` on PYTHONPATH, or where Python was started: ours go first."""
+    """Put `ROOT` first on the path if another module would hide one of its packages."""
+    from importlib.machinery import PathFinder
+
     for name in PACKAGES:
         found = PathFinder.find_spec(name)
         places = (found and found.submodule_search_locations) or ()
@@ -69,20 +194,6 @@ def _cannot_import(error: ImportError) -> Never:
     raise SystemExit(1)
 
 
-_find_own_packages()
-gc.set_threshold(
-    50_000
-)  # what is imported stays: to look for garbage in it takes a tenth of the time
-try:
-    from tui.cli.errors import FINE, INTERRUPTED, NOT_FINE, CommandError
-    from tui.cli.interrupts import end_on_interrupt, raise_on_interrupt
-    from tui.cli.output import discard, warn
-    from tui.cli.parser import Commands, Parser
-    from tui.terminal import write_plainly
-except ImportError as error:
-    _cannot_import(error)
-
-VERSION = "0.1.0"
 ADD = (
     "tui.cli.run:add",
     "talk.cli:add",
@@ -116,7 +227,28 @@ Without a command it is the demo. %(prog)s help lists the pages of the manual.
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Run one command and return its exit code."""
+    """Run one command and return its exit status."""
+    program = str(getattr(sys.modules["__main__"], "__file__", ""))
+    if program.endswith("/masterless"):  # The script that an installer generates.
+        _exit_silently_on_interrupt()
+    import gc
+
+    _find_own_packages()
+    gc.set_threshold(
+        50_000
+    )  # Imports create little garbage, and collecting it takes 10% of the time.
+    try:
+        return _run_command(argv)
+    except ImportError as error:
+        _cannot_import(error)
+
+
+def _run_command(argv: list[str] | None) -> int:
+    from tui.cli.errors import FINE, INTERRUPTED, NOT_FINE, CommandError
+    from tui.cli.interrupts import end_on_interrupt, raise_on_interrupt
+    from tui.cli.output import discard, warn
+    from tui.terminal import write_plainly
+
     # Started with closed streams: there is nothing to read, what is said goes nowhere, and nothing breaks on it.
     # Standard input first, so that it gets its own number back and no other file does.
     sys.stdin = sys.stdin or open(os.devnull)  # noqa: SIM115
@@ -137,9 +269,6 @@ def main(argv: list[str] | None = None) -> int:
         return error.code
     except KeyboardInterrupt:
         return INTERRUPTED
-    except ImportError as error:
-        end_on_interrupt()
-        _cannot_import(error)
     except BrokenPipeError:
         # Whoever read us has gone (`| head`), and the exit code is no answer (see `even_unread`).
         discard(sys.stdout)
@@ -155,6 +284,12 @@ def main(argv: list[str] | None = None) -> int:
 
 def parser(called: list[str], prog: str) -> Parser:
     """Every word of the command. `called`: only the word that is used needs what it imports."""
+    import argparse
+    from importlib import import_module
+
+    from cluster.version import VERSION
+    from tui.cli.parser import Commands, Parser
+
     top = Parser(
         prog=prog,
         description=DESCRIPTION,

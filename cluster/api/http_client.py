@@ -1,23 +1,25 @@
-"""HTTP from this process to nodes: its credentials, and clients of a node's HTTP API.
+"""The operator's requests to one node, and the credentials that commands take from the environment.
 
-`HttpApiClient` is for dashboards, tools and tests. `LocalApiClient` is for the lab, which starts nodes while its own
-process has no time to import aiohttp. Finding is one error with one sentence and the status that came with it (0:
-nothing answered). A command that prints and ends has no event loop either and asks by itself (`tui.cli.asking`), with
-the credentials from here; for its sake nothing heavy is imported at the top.
+`HttpApiClient` is for dashboards, tools and tests, and uses the asynchronous transport of
+`cluster.client`. `LocalApiClient` is for the lab, and uses the synchronous transport in a thread,
+because importing aiohttp would delay the start of the nodes. One-shot commands import this module, so
+it imports nothing heavy at the top.
 
-A token comes from the environment or from a file that the environment names, never from an argument, which every user
-of a computer can read.
+A command reads its token from the environment or from a file, because every user of a machine can read
+its arguments. The clients of the public API don't read the environment.
 """
 
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
+from cluster.client.protocol import HttpReply, Request, TransportError
 from cluster.text_files import SecretError, SecretFile
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator
+    from ssl import SSLContext
     from types import TracebackType
 
     from cluster.facts import Fact, SnapshotTaken
@@ -42,10 +44,13 @@ def own_token() -> str:
 
         lines = SecretFile(Path(path)).lines()
         if not lines:
-            raise SecretError(f"{path} holds no token.")
+            raise SecretError(f"{path} holds no token.", kind="no-token")
         token, source = lines[-1].split()[-1].decode("utf-8", "replace"), path
     if not (token.isascii() and token.isprintable()):
-        raise SecretError(f"{source} holds no token: one is made of ASCII characters, on one line.")
+        raise SecretError(
+            f"{source} holds no token: one is made of ASCII characters, on one line.",
+            kind="bad-token",
+        )
     return token
 
 
@@ -84,17 +89,6 @@ class HttpApiError(Exception):
     def __init__(self, status: int, detail: str) -> None:
         super().__init__(detail)
         self.status = status
-
-
-class HttpReply(NamedTuple):
-    status: int
-    headers: dict[str, str]
-    body: bytes
-
-    def json(self) -> Any:
-        import msgspec
-
-        return msgspec.json.decode(self.body)
 
 
 class NodeRequests:
@@ -164,16 +158,25 @@ class NodeRequests:
 
 
 class HttpApiClient(NodeRequests):
-    """Sends with this process's credentials, over connections that it keeps."""
+    """Sends requests over connections that it reuses."""
 
-    def __init__(self, window: Address, *, timeout_s: float = TIMEOUT_S) -> None:
-        import aiohttp
+    def __init__(
+        self,
+        window: Address,
+        *,
+        timeout_s: float = TIMEOUT_S,
+        token: str | None = None,
+        tls: bool | SSLContext | None = None,
+    ) -> None:
+        """`token` and `tls` default to the settings in the environment."""
+        from cluster.client.async_transport import AsyncTransport
 
         super().__init__(window)
-        self._root = origin(window)
-        timeout = aiohttp.ClientTimeout(total=timeout_s)
-        self._session = aiohttp.ClientSession(timeout=timeout, headers=token_header())
-        self._trouble = (aiohttp.ClientError, TimeoutError, OSError)
+        self._transport = AsyncTransport(
+            timeout_s,
+            token=own_token() if token is None else token,
+            tls=speaks_tls() if tls is None else tls,
+        )
 
     async def __aenter__(self) -> HttpApiClient:
         return self
@@ -187,7 +190,7 @@ class HttpApiClient(NodeRequests):
         await self.close()
 
     async def close(self) -> None:
-        await self._session.close()
+        await self._transport.close()
 
     async def send(
         self,
@@ -197,33 +200,30 @@ class HttpApiClient(NodeRequests):
         body: bytes | None = None,
         headers: dict[str, str] | None = None,
     ) -> HttpReply:
-        from yarl import URL
-
-        url = URL(self._root + path, encoded=True)
+        request = Request(method, path, body or b"", headers)
         try:
-            async with self._session.request(method, url, data=body, headers=headers) as got:
-                return HttpReply(got.status, dict(got.headers), await got.read())
-        except self._trouble as error:
-            raise HttpApiError(0, f"Nothing answers at {self._window}: {error}.") from None
+            return await self._transport.send(self._window, request, once=False)
+        except TransportError as error:
+            raise _no_response(self._window, error.cause) from None
 
     async def facts(self, since: tuple[int, int] | None = None) -> AsyncGenerator[list[Fact]]:
         """Facts as they happen, after a snapshot, or after fact `since` (epoch, seq)."""
+        from cluster.client.async_transport import FAILURES
         from cluster.facts import read_facts
 
         query = "" if since is None else f"?since={since[0]}.{since[1]}"
         try:
-            async with self._session.ws_connect(
-                f"{self._root}/facts{query}", max_msg_size=0
+            async with self._transport.session.ws_connect(
+                self._transport.url(self._window, f"/facts{query}"), max_msg_size=0
             ) as socket:
                 async for message in socket:
                     if isinstance(message.data, bytes):
                         yield read_facts(message.data)
-        except self._trouble as error:
-            raise HttpApiError(0, f"Nothing answers at {self._window}: {error}.") from None
+        except FAILURES as error:
+            raise _no_response(self._window, error) from None
 
 
 LOCAL_TIMEOUT_S: Final = 3.0
-ANSWER_BYTES_MAX: Final = 8 * 1_048_576
 
 
 class LocalApiClient(NodeRequests):
@@ -239,33 +239,25 @@ class LocalApiClient(NodeRequests):
         headers: dict[str, str] | None = None,
     ) -> HttpReply:
         import asyncio
+        from concurrent.futures import ThreadPoolExecutor
 
-        given = {"Host": self._window, "Content-Length": len(body or b""), "Connection": "close"}
-        lines = [f"{name}: {value}" for name, value in {**given, **(headers or {})}.items()]
-        head = "\r\n".join((f"{method} {path} HTTP/1.1", *lines, "", ""))
-        host, _, port = self._window.rpartition(":")
-        answer = bytearray()
+        from cluster.client.transport import Transport
+
+        transport = Transport(LOCAL_TIMEOUT_S)
+        request = Request(method, path, body or b"", {"Connection": "close", **(headers or {})})
+        # In a shared pool, requests to paused nodes would delay the requests to other nodes.
+        thread = ThreadPoolExecutor(1)
         try:
-            async with asyncio.timeout(LOCAL_TIMEOUT_S):
-                reader, writer = await asyncio.open_connection(host, int(port))
-                try:
-                    writer.write(head.encode() + (body or b""))
-                    while len(answer) < ANSWER_BYTES_MAX and (more := await reader.read(65_536)):
-                        answer += more
-                finally:
-                    writer.close()
-        except OSError as error:
-            raise HttpApiError(0, f"Nothing answers at {self._window}: {error}.") from None
-        return _reply(bytes(answer))
+            return await asyncio.wrap_future(thread.submit(transport.send, self._window, request))
+        except TransportError as error:
+            raise _no_response(self._window, error.cause) from None
+        finally:
+            transport.close()
+            thread.shutdown(wait=False)
 
 
-def _reply(answer: bytes) -> HttpReply:
-    """An answer that was read to its end."""
-    top, _, body = answer.partition(b"\r\n\r\n")
-    first, *lines = top.decode("latin-1").split("\r\n")
-    status = first.split()[1:2]
-    headers = dict(line.split(": ", 1) for line in lines if ": " in line)
-    return HttpReply(int(status[0]) if status and status[0].isdecimal() else 0, headers, body)
+def _no_response(address: Address, cause: BaseException) -> HttpApiError:
+    return HttpApiError(0, f"Nothing answers at {address}: {cause}.")
 
 
 def key_path(key: str) -> str:

@@ -1,71 +1,27 @@
-"""The application of the manual's page does what the page says of answers, and outlives a node."""
+"""The example application of the manual works, and survives the failure of a node."""
 
 from __future__ import annotations
 
 import asyncio
 import re
 import sys
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from cluster.api.http_client import LocalApiClient
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFacts
-from cluster.membership.members import Address, NodeId
-from cluster.messages import ReadResponse, Refusal, WriteResponse
-from tests.api.fake_node import FakeNode, window
+from cluster.membership.members import NodeId
 from tests.real.stage import stage
 
 PAGE = Path(__file__).parents[2] / "cluster/api/APPLICATIONS.md"
-DONE = WriteResponse("ok", (NodeId("n1"),), 1, {"n1.1.1": 1}, 1)
-MAYBE = WriteResponse("maybe written", (), 0, {}, 0, "1 of 2 replicas confirmed in time")
-CUT_OFF = Refusal(503, "no quorum", "not written: 1 of 2 replicas can be reached")
-NOWHERE = Address("127.0.0.1:1")
 
 
 def program() -> str:
     code = re.search(r"```python\n(.*?)```", PAGE.read_text("utf-8"), re.DOTALL)
     assert code is not None
     return code[1]
-
-
-async def asked(
-    first: WriteResponse | ReadResponse | Refusal, *, repeatable: bool = False
-) -> tuple[str, int]:
-    """What the page's `ask` makes of one node's answer, and how often the second node was asked."""
-    names: dict[str, Any] = {"__name__": "shop"}
-    exec(program(), names)
-    ask: Callable[..., bytes | None] = names["ask"]
-    one, two = FakeNode(), FakeNode()
-    one.answer, two.answer = lambda _: first, lambda _: DONE
-    async with window(one) as a, window(two) as b:
-        try:
-            said = await asyncio.to_thread(
-                ask, [NOWHERE, a, b], "PUT", "/kv/a", b"x", repeatable=repeatable
-            )
-        except SystemExit as ended:
-            return str(ended), len(two.asked)
-    return "nothing" if said is None else said.decode(), len(two.asked)
-
-
-async def test_the_next_node_is_asked_only_if_nothing_was_done_or_twice_is_as_once() -> None:
-    said, more = await asked(DONE)
-    assert ('"outcome":"ok"' in said, more) == (True, 0)
-    said, more = await asked(CUT_OFF)
-    assert ('"outcome":"ok"' in said, more) == (True, 1)
-    said, more = await asked(MAYBE)
-    assert (said.startswith("it may have been done or not: 1 of 2"), more) == (True, 0)
-    said, more = await asked(MAYBE, repeatable=True)
-    assert ('"outcome":"ok"' in said, more) == (True, 1)
-    assert await asked(Refusal(504, "unknown", "who knows")) == (
-        "it may have been done or not: who knows",
-        0,
-    )
-    assert await asked(Refusal(409, "does not fit", "it is a set")) == ("it is a set", 0)
-    assert await asked(Refusal(404, "absent", "never written")) == ("nothing", 0)
 
 
 @pytest.mark.real

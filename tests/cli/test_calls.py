@@ -16,6 +16,7 @@ from typing import Any, cast
 import pytest
 
 import masterless
+from cluster.client import transport
 from tui.cli import asking
 from tui.cli.asking import ask
 from tui.cli.errors import CommandError
@@ -80,7 +81,7 @@ def test_ctrl_c_is_heard_while_a_type_is_looked_at() -> None:
 
 
 def test_the_version_is_the_packages() -> None:
-    assert f'version = "{masterless.VERSION}"' in (ROOT / "pyproject.toml").read_text()
+    assert 'version = {attr = "cluster.version.VERSION"}' in (ROOT / "pyproject.toml").read_text()
     assert run("--version").stdout == f"masterless {masterless.VERSION}\n"
 
 
@@ -243,8 +244,8 @@ def test_an_answer_is_read_for_as_long_as_it_comes_quickly(
             return size
 
     sock = SimpleNamespace(makefile=lambda *_, **__: Parts(), settimeout=lambda _: None)
-    monkeypatch.setattr(asking, "monotonic", lambda: clock[0])
-    answer = asking.AnswerInTime(cast("socket.socket", sock), 5.0)
+    monkeypatch.setattr(transport, "monotonic", lambda: clock[0])
+    answer = transport.AnswerInTime(cast("socket.socket", sock), 5.0)
     with suppress(TimeoutError):
         while answer.read(size):
             pass
@@ -256,7 +257,7 @@ def test_an_answer_is_read_for_as_long_as_it_comes_quickly(
 def test_an_answer_without_end_is_given_up_however_quickly_it_comes(
     monkeypatch: pytest.MonkeyPatch, limit: str, part: bytes
 ) -> None:
-    monkeypatch.setattr(asking, limit, 0.2 if limit == "ANSWER_WITHIN_S" else 500_000)
+    monkeypatch.setattr(transport, limit, 0.2 if limit == "ANSWER_WITHIN_S" else 500_000)
 
     def stream() -> None:
         with server.accept()[0] as client, suppress(OSError):

@@ -13,11 +13,14 @@ from pathlib import Path
 
 import pytest
 
+from masterless import __all__ as public_names
+from tests.client.support import examples
+
 pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.xdist_group("installed")]
 
 ROOT = Path(__file__).parents[2]
 PYTHONS = ("python3.11", "python3.12", "python3.13", "python3.14")
-SOURCES = ("cluster", "tui", "talk", "masterless.py", "pyproject.toml", "README.md")
+SOURCES = ("cluster", "tui", "talk", "docs", "masterless.py", "pyproject.toml", "README.md")
 
 
 def done(*words: str | Path, **options: object) -> subprocess.CompletedProcess[str]:
@@ -100,8 +103,10 @@ def does_what_the_readme_says(bin_: Path, empty: Path) -> None:
     def masterless(*words: str) -> str:
         return done(bin_ / "masterless", *words, cwd=empty, env=kept).stdout
 
-    assert "5 nodes are starting." in masterless("demo", "--plain", "--for", "5")
+    assert "n5" in masterless("demo", "--plain", "--for", "5")
     assert "named processes" in masterless("help", "rooms")
+    assert "masterless.LocalCluster(5)" in masterless("help", "python-api")
+    done(bin_ / "python", "-c", examples()[0], cwd=empty, env=kept)
     assert "complete" in masterless("completion", "bash")
     masterless("talk", "--check", "--slide", "2")
     up = [bin_ / "masterless", "up", "3", "--json", "--stdin-guard"]
@@ -131,6 +136,43 @@ def does_what_the_readme_says(bin_: Path, empty: Path) -> None:
         nodes.stdin.close()
         assert nodes.wait(60) == 0
     assert list(empty.iterdir()) == []
+
+
+TYPED_PROGRAM = """\
+from typing import assert_type
+
+import masterless
+from masterless import {names}
+
+with masterless.LocalCluster(5) as cluster:
+    client = cluster.client()
+    assert_type(client, masterless.Client)
+    assert_type(client.get("cat").value, bytes | None)
+    assert_type(masterless.inspect(cluster.addresses).findings, tuple[masterless.Finding, ...])
+    client.put("cat", 5)
+masterless.Clinet
+"""
+
+
+def test_a_type_checker_sees_the_types_of_an_installed_copy(wheel: Path, tmp_path: Path) -> None:
+    bin_ = install(sys.executable, wheel, tmp_path / "environment")
+    for package in ("cluster", "tui", "talk"):
+        assert list(bin_.parent.glob(f"lib/*/site-packages/{package}/py.typed"))
+    assert list(bin_.parent.glob("lib/*/site-packages/masterless-stubs/__init__.pyi"))
+    project = tmp_path / "project"
+    project.mkdir()
+    (project / "program.py").write_text(TYPED_PROGRAM.format(names=", ".join(public_names)))
+    (project / "pyrefly.toml").write_text(f'python-interpreter-path = "{bin_ / "python"}"\n')
+    checked = subprocess.run(
+        [sys.executable, "-m", "pyrefly", "check", "--output-format", "json", "program.py"],
+        cwd=project,
+        env=users_environment(),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    errors = [(error["line"], error["name"]) for error in json.loads(checked.stdout)["errors"]]
+    assert errors == [(11, "bad-argument-type"), (12, "missing-attribute")]
 
 
 @pytest.mark.timeout(1_500)

@@ -9,8 +9,10 @@ from contextlib import ExitStack
 import pytest
 
 import masterless
+from cluster.client.protocol import HttpReply
+from cluster.client.transport import Transport
 from tests.tui.story import DEAD, QUIET, view_at
-from tui.cli import kv, look, operate
+from tui.cli import look, operate
 from tui.cli.errors import NO_ANSWER, WRONG_CALL, CommandError
 
 
@@ -55,7 +57,7 @@ def test_an_unread_look_for_an_absent_key_exits_with_1(monkeypatch: pytest.Monke
         {"X-Masterless-Proof": "2 of 3"},
         b'{"error": "absent", "detail": "never written"}',
     )
-    monkeypatch.setattr(kv, "ask", lambda *_, **__: answer)
+    monkeypatch.setattr(Transport, "send", lambda *_: HttpReply(*answer))
     assert unread(monkeypatch, "kv", "get", "k", "--at", "7400") == 1
 
 

@@ -17,6 +17,7 @@ TOP_LEVEL = {
     "README.md",
     "cluster",
     "demo.sh",
+    "docs",
     "masterless.py",
     "pyproject.toml",
     "requirements.lock",

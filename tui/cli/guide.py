@@ -16,6 +16,8 @@ from tui.cli.parser import Commands, closest
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 PACKAGES: Final = ("cluster", "tui", "talk")
+INSTALLED_DOCS: Final = Path(__file__).with_name("manual")
+"""The folder into which the build copies docs/."""
 WIDTH_MAX: Final = 100
 SHELLS: Final = ("bash", "zsh", "fish")
 LINK: Final = r"\[([^\]]*)\]\((?![a-z]+://)([^)#]*)(?:#[^)]*)?\)"
@@ -70,9 +72,11 @@ def add(words: Commands) -> None:
 
 
 def pages() -> dict[str, Path]:
-    """The manual's pages by name: files in capitals beside the code that they are about."""
+    """The manual's pages by name: files in capitals beside the code, and the files in docs/."""
     found = (path for package in PACKAGES for path in (ROOT / package).rglob("[A-Z]*.md"))
-    return {path.stem.lower(): path for path in sorted(found) if path.stem.isupper()}
+    beside_code = [path for path in sorted(found) if path.stem.isupper()]
+    docs = INSTALLED_DOCS if INSTALLED_DOCS.is_dir() else ROOT / "docs"
+    return {path.stem.lower(): path for path in (*beside_code, *sorted(docs.glob("*.md")))}
 
 
 def show_help(args: argparse.Namespace) -> int:

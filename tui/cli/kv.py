@@ -10,13 +10,14 @@ import sys
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from tui.cli.argument_types import address, header_text, standard_input
-from tui.cli.asking import ask
-from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError, NotANodeError
+from tui.cli.asking import connect
+from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
 from tui.cli.output import even_unread, show, warn
 from tui.cli.parser import Commands, Parser
 from tui.terminal import harmless_bytes
 
 if TYPE_CHECKING:
+    from cluster.client.results import KeyResult
     from cluster.store.crdt import ChangeArgument
 
 VALUES: Final = """\
@@ -124,24 +125,29 @@ def _change_of(takes: ChangeArgument, called: str, args: argparse.Namespace) -> 
     raise CommandError(f"{called} is changed by {wanted}", WRONG_CALL)
 
 
-def kv(args: argparse.Namespace) -> int:
-    from urllib.parse import quote
-
-    path = "/kv/" + quote(os.fsencode(args.key), safe="")
-    headers = {"X-Masterless-Context": args.context} if getattr(args, "context", "") else {}
-    body = b""
+def _send(args: argparse.Namespace) -> KeyResult:
+    """Send the request. A write without --context has the empty context, and replaces nothing."""
+    key, body = os.fsencode(args.key), b""
     if args.verb == "put":
         body = standard_input() if args.value == "-" else os.fsencode(args.value)
-        headers["Content-Type"] = args.type
-    if args.verb == "update":
-        body, path = change(args), f"{path}?type={args.type}"
-    verb = {"get": "GET", "put": "PUT", "delete": "DELETE", "update": "POST"}[args.verb]
-    status, fields, answer = ask(args.at, verb, path, body, headers, fine=(200, 201, 300, 404))
-    headers = {name.lower(): value for name, value in fields.items()}
-    if "x-masterless-proof" not in headers:
-        raise NotANodeError(args.at)
-    proof, context = headers["x-masterless-proof"], headers.get("x-masterless-context", "")
-    said = KvAnswer(args.verb, status, proof, context, answer)
+    elif args.verb == "update":
+        body = change(args)
+    with connect(args.at) as client:
+        if args.verb == "put":
+            return client.put(key, body, context=args.context, content_type=args.type)
+        if args.verb == "delete":
+            return client.delete(key, context=args.context)
+        if args.verb == "update":
+            return client.update(key, args.type, json.loads(body))
+        return client.get(key)
+
+
+def kv(args: argparse.Namespace) -> int:
+    from cluster.client.results import PROOF_HEADER
+
+    result = _send(args)
+    status, _, answer = result.response
+    said = KvAnswer(args.verb, status, result.response.header(PROOF_HEADER), result.context, answer)
     if args.json:
         show(kv_json(said))
     else:

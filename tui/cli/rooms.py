@@ -5,15 +5,19 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from tui.cli.argument_types import address, room_name, standard_input
-from tui.cli.asking import ask
+from tui.cli.asking import ask, connect
 from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError, NotANodeError
 from tui.cli.options import add_address
 from tui.cli.output import even_unread, show, warn
 from tui.cli.parser import Commands
 from tui.terminal import harmless_bytes
+
+if TYPE_CHECKING:
+    from cluster.client.results import RoomResult
+    from cluster.client.sync_client import Client
 
 ROOMS_END: Final = """\
 Exits with 1 when a name runs twice, when a room was given up after too many crashes, when a node
@@ -91,7 +95,8 @@ def rooms(args: argparse.Namespace) -> int:
         doubled = [name for name in doubled if name in before]
     said = judged(roll, doubled=doubled, node=args.node)
     if args.node and (why := why_no_rooms(roll, args.node)):
-        raise CommandError(why, WRONG_CALL if "no member" in why else NOT_FINE)
+        is_member = args.node in (*roll.silent, *roll.unasked, *roll.removed)
+        raise CommandError(why, NOT_FINE if is_member else WRONG_CALL)
     show(to_json(said) if args.json else rooms_text(said))
     return FINE if said.fine else NOT_FINE
 
@@ -107,24 +112,25 @@ def _roll(at: str) -> Any:
 
 def room(args: argparse.Namespace) -> int:
     """The reply goes to stdout, who gave it to stderr."""
-    from urllib.parse import quote
-
+    from cluster.client.errors import RequestError
+    from cluster.client.results import ROOM_TOKEN_HEADER
     from tui.cli.rooms_text import RoomReply, reply_json, reply_note
 
     act, message = _meant(args)
-    given = {"act": act, "keep": args.keep, "behaviour": args.behaviour}
-    given["again"] = "1" if args.again else None
-    query = "&".join(f"{name}={quote(value)}" for name, value in given.items() if value)
-    path = f"/rooms/{args.name}?{query}"
-    status, fields, body = ask(
-        args.address, "POST", path, message, fine=(200, 201, 202, *CLOSED), patience_s=PATIENCE_S
-    )
-    node, token = (fields.get(f"X-Masterless-Room-{name}", "") for name in ("Node", "Token"))
-    said = RoomReply(args.name, act, status, node, token, body)
-    if status in CLOSED and not node:
-        return _closed(args, said)
-    if not node:
-        raise NotANodeError(args.address)
+    with connect(args.address, PATIENCE_S) as client:
+        try:
+            result = _send(client, args, act, message)
+        except RequestError as error:
+            if error.response is None or error.status not in CLOSED or error.kind == "protocol":
+                raise
+            if args.json:
+                show(
+                    reply_json(RoomReply(args.name, act, error.status, "", "", error.response.body))
+                )
+            raise CommandError(f"{error.code}: {error.detail}", NOT_FINE, "rejected") from None
+    status, _, body = result.response
+    token = result.response.header(ROOM_TOKEN_HEADER)
+    said = RoomReply(args.name, act, status, result.node, token, body)
     if args.json:
         return show(reply_json(said))
     if act == "call":
@@ -152,17 +158,10 @@ def _meant(args: argparse.Namespace) -> tuple[str, bytes]:
     return act, standard_input() if message == "-" else os.fsencode(message)
 
 
-def _closed(args: argparse.Namespace, said: Any) -> int:
-    """The window is no node's, or there is no such room, or it was given up."""
-    import json
-
-    from tui.cli.rooms_text import reply_json as spoken_json
-
-    try:
-        problem = json.loads(said.body)
-        sentence = f"{problem['error']}: {problem['detail']}"
-    except (ValueError, KeyError, TypeError):
-        raise NotANodeError(args.address) from None
-    if args.json:
-        show(spoken_json(said))
-    raise CommandError(sentence, NOT_FINE)
+def _send(client: Client, args: argparse.Namespace, act: str, message: bytes) -> RoomResult:
+    if act == "open":
+        return client.open_room(args.name, args.behaviour or None, message, keep=args.keep)
+    if act == "close":
+        return client.close_room(args.name)
+    send = client.cast_room if act == "cast" else client.call_room
+    return send(args.name, message, idempotent=args.again)

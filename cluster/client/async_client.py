@@ -1,0 +1,275 @@
+"""The asynchronous client."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from time import monotonic
+from typing import TYPE_CHECKING, Any, Self, TypeVar
+
+from cluster.client import operations
+from cluster.client.async_transport import AsyncLineStream, AsyncTransport
+from cluster.client.failover import (
+    FIRST_PAUSE_S,
+    RETRY_FOR_S,
+    TIMEOUT_S,
+    Attempt,
+    Failover,
+    Operation,
+    parse_addresses,
+)
+from cluster.client.operations import Element, Keep, Key, TopicReader, ValueType
+from cluster.client.protocol import HttpReply, Request, TransportError
+from cluster.client.results import Message, ReadResult, RoomResult, WriteResult
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
+
+T = TypeVar("T")
+
+
+class AsyncClient:
+    """The asyncio counterpart of `Client`, with the same arguments, methods and errors.
+
+    If you cancel a write, its outcome is unknown.
+    """
+
+    def __init__(
+        self,
+        addresses: str | Iterable[str],
+        *,
+        token: str = "",
+        tls: bool | SSLContext = False,
+        timeout: float = TIMEOUT_S,
+        retry_for: float = RETRY_FOR_S,
+    ) -> None:
+        self.addresses, self._tls = parse_addresses(addresses, tls)
+        self._token = token
+        self._timeout_s = timeout
+        self._transport: AsyncTransport | None = None
+        self._nodes = Failover(self.addresses, retry_for, monotonic)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_exception: object) -> None:
+        await self.close()
+
+    def __repr__(self) -> str:
+        return f"AsyncClient({list(self.addresses)})"
+
+    async def close(self) -> None:
+        """Close the client's connections. Close its subscriptions first."""
+        transport, self._transport = self._transport, None
+        if transport is not None:
+            await transport.close()
+
+    # --- keys ------------------------------------------------------------------------------------
+
+    async def get(self, key: Key, *, r: int | None = None) -> ReadResult:
+        """Read a key from `r` replicas (default: the cluster's read quorum)."""
+        return await self._run(operations.get(self._nodes, key, r))
+
+    async def put(
+        self,
+        key: Key,
+        value: bytes | str,
+        *,
+        context: str | None = None,
+        if_unchanged: bool = False,
+        if_absent: bool = False,
+        content_type: str | None = None,
+        w: int | None = None,
+    ) -> WriteResult:
+        """Write a value to `w` replicas (default: the cluster's write quorum). See `Client.put`."""
+        return await self._run(
+            operations.put(
+                self._nodes, key, value, context, if_unchanged, if_absent, content_type, w
+            )
+        )
+
+    async def delete(
+        self,
+        key: Key,
+        *,
+        context: str | None = None,
+        if_unchanged: bool = False,
+        w: int | None = None,
+    ) -> WriteResult:
+        """Delete a key. The arguments have the same meaning as for `put`."""
+        return await self._run(operations.delete(self._nodes, key, context, if_unchanged, w))
+
+    # --- typed values ----------------------------------------------------------------------------
+
+    async def increment(self, key: Key, amount: int = 1, *, w: int | None = None) -> WriteResult:
+        """Add `amount`, which can be negative, to a counter."""
+        return await self.update(key, "counter", {"add": amount}, w=w)
+
+    async def add_to_set(self, key: Key, *elements: Element, w: int | None = None) -> WriteResult:
+        """Add elements to a set."""
+        return await self.update(key, "set", {"add": elements}, w=w)
+
+    async def remove_from_set(
+        self, key: Key, *elements: Element, w: int | None = None
+    ) -> WriteResult:
+        """Remove elements from a set. A concurrent addition wins over the removal."""
+        return await self.update(key, "set", {"remove": elements}, w=w)
+
+    async def update(
+        self, key: Key, value_type: ValueType, change: Mapping[str, Any], *, w: int | None = None
+    ) -> WriteResult:
+        """Change a typed value. `change` is the JSON body of the HTTP API, such as {"set": "a"}."""
+        return await self._run(operations.update(self._nodes, key, value_type, change, w))
+
+    # --- rooms -----------------------------------------------------------------------------------
+
+    async def open_room(
+        self,
+        name: str,
+        behaviour: str | None = None,
+        argument: object = None,
+        *,
+        keep: Keep | None = None,
+    ) -> RoomResult:
+        """Open a room unless it is already open. See `Client.open_room`."""
+        return await self._run(operations.open_room(self._nodes, name, behaviour, argument, keep))
+
+    async def call_room(
+        self, name: str, message: object, *, idempotent: bool = False
+    ) -> RoomResult:
+        """Send a message to a room and wait for its reply. See `Client.call_room`."""
+        return await self._run(
+            operations.send_to_room(self._nodes, name, "call", message, idempotent)
+        )
+
+    async def cast_room(
+        self, name: str, message: object, *, idempotent: bool = False
+    ) -> RoomResult:
+        """Send a message to a room without waiting for the room to handle it."""
+        return await self._run(
+            operations.send_to_room(self._nodes, name, "cast", message, idempotent)
+        )
+
+    async def close_room(self, name: str) -> RoomResult:
+        """Stop a room and delete its state."""
+        return await self._run(operations.close_room(self._nodes, name))
+
+    # --- topics ----------------------------------------------------------------------------------
+
+    async def publish(self, topic: str, payload: bytes | str) -> None:
+        """Send a message to the subscribers of a topic on all nodes."""
+        await self._run(operations.publish(self._nodes, topic, payload))
+
+    def subscribe(
+        self, topic: str, *, history: bool = False, timeout: float | None = None
+    ) -> AsyncSubscription:
+        """Subscribe to a topic. A room publishes on the topic "room/NAME". See `Client.subscribe`."""
+        return AsyncSubscription(
+            self._get_transport, TopicReader(self._nodes, topic, history), timeout
+        )
+
+    # --- other endpoints -------------------------------------------------------------------------
+
+    async def request(
+        self,
+        method: str,
+        path: str,
+        body: bytes = b"",
+        headers: dict[str, str] | None = None,
+        *,
+        accept: Collection[int] = (200,),
+    ) -> HttpReply:
+        """Send any request of the HTTP API. See `Client.request`."""
+        return await self._run(
+            operations.request(self._nodes, Request(method, path, body, headers), accept)
+        )
+
+    async def _run(self, operation: Operation[T]) -> T:
+        return await _drive(operation, self._get_transport().send)
+
+    def _get_transport(self) -> AsyncTransport:
+        """Create the transport on first use, because it needs a running event loop."""
+        if self._transport is None:
+            self._transport = AsyncTransport(self._timeout_s, token=self._token, tls=self._tls)
+        return self._transport
+
+
+class AsyncSubscription:
+    """An asynchronous iterator over the messages of a topic. `async with` connects it."""
+
+    def __init__(
+        self,
+        get_transport: Callable[[], AsyncTransport],
+        reader: TopicReader,
+        timeout_s: float | None,
+    ) -> None:
+        self._get_transport = get_transport
+        self._reader = reader
+        self._timeout_s = timeout_s
+        self._stream: AsyncLineStream | None = None
+        self._closed = False
+
+    async def __aenter__(self) -> Self:
+        if self._stream is None:
+            await self._connect()
+        return self
+
+    async def __aexit__(self, *_exception: object) -> None:
+        await self.close()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Message:
+        while not self._closed:
+            line = b""
+            try:
+                line = await (self._stream or await self._connect()).read_line(self._timeout_s)
+            finally:
+                if not line:
+                    self._disconnect()
+            if not line:
+                await asyncio.sleep(FIRST_PAUSE_S)
+            elif (message := self._reader.decode(line)) is not None:
+                return message
+        raise StopAsyncIteration
+
+    async def close(self) -> None:
+        """End the subscription."""
+        self._closed = True
+        self._disconnect()
+
+    async def _connect(self) -> AsyncLineStream:
+        async def open_stream(address: str, request: Request) -> HttpReply:
+            reply, self._stream = await self._get_transport().open_stream(address, request)
+            return reply
+
+        await _drive(self._reader.connect(), open_stream)
+        assert self._stream is not None
+        return self._stream
+
+    def _disconnect(self) -> None:
+        stream, self._stream = self._stream, None
+        if stream is not None:
+            stream.close()
+            self._reader.disconnected()
+
+
+async def _drive(
+    operation: Operation[T], send: Callable[[str, Request], Awaitable[HttpReply]]
+) -> T:
+    """Perform the steps of an operation and return its result."""
+    result: HttpReply | TransportError | None = None
+    while True:
+        try:
+            step = operation.send(result)
+        except StopIteration as end:
+            return end.value
+        if isinstance(step, Attempt):
+            try:
+                result = await send(step.address, step.request)
+            except TransportError as error:
+                result = error
+        else:
+            await asyncio.sleep(step)
+            result = None

@@ -1,0 +1,134 @@
+"""The asynchronous HTTP transport. It has the same contract as `cluster.client.transport`."""
+
+from __future__ import annotations
+
+import asyncio
+from ssl import SSLContext
+from typing import Final
+
+import aiohttp
+from yarl import URL
+
+from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
+
+FAILURES: Final = (aiohttp.ClientError, TimeoutError, OSError)
+LINE_BYTES_MAX: Final = 1_048_576
+"""Larger than any message on a topic, even if JSON escapes each of its bytes."""
+CONNECT_SHARE: Final = 0.9
+"""The part of the timeout for connecting. It expires first, which proves that nothing was sent."""
+
+
+class AsyncLineStream:
+    """A response that consists of lines and has no end."""
+
+    def __init__(self, response: aiohttp.ClientResponse) -> None:
+        self._response = response
+
+    async def read_line(self, timeout_s: float | None) -> bytes:
+        """Return the next line, or b"" if the connection has ended. Raises TimeoutError."""
+        async with asyncio.timeout(timeout_s):
+            try:
+                line = await self._response.content.readline()
+            except FAILURES:
+                return b""
+        return line if line.endswith(b"\n") else b""
+
+    def close(self) -> None:
+        self._response.close()
+
+
+class AsyncTransport:
+    """Sends requests over connections that it reuses. Create it inside the event loop."""
+
+    def __init__(
+        self, timeout_s: float, *, token: str = "", tls: bool | SSLContext = False
+    ) -> None:
+        self._timeout_s = timeout_s
+        self._scheme = "https" if tls else "http"
+        self.session = aiohttp.ClientSession(
+            connector=aiohttp.TCPConnector(ssl=tls or True),
+            timeout=aiohttp.ClientTimeout(total=timeout_s, connect=timeout_s * CONNECT_SHARE),
+            headers={"Authorization": f"Bearer {token}"} if token else {},
+        )
+
+    def url(self, address: str, path: str) -> URL:
+        return URL(f"{self._scheme}://{address}{path}", encoded=True)
+
+    async def send(self, address: str, request: Request, *, once: bool = True) -> HttpReply:
+        """Send a request and read the whole response. Raises TransportError.
+
+        With `once=False`, aiohttp may repeat a GET, PUT or DELETE after a connection breaks, so
+        `TransportError.sent` describes only the last attempt.
+        """
+        if once:
+            # The event loop needs two iterations to notice that a node closed an idle connection.
+            await asyncio.sleep(0)
+            await asyncio.sleep(0)
+        try:
+            async with self.session.request(
+                request.method,
+                self.url(address, request.path),
+                data=request.body or None,
+                headers=request.headers,
+                allow_redirects=False,
+                middlewares=(_prevent_retry,) if once else None,
+            ) as response:
+                return HttpReply(response.status, dict(response.headers), await response.read())
+        except _NoRetryError as wrapper:
+            raise _classify(address, wrapper.error) from wrapper.error
+        except FAILURES as error:
+            raise _classify(address, error) from error
+
+    async def open_stream(
+        self, address: str, request: Request
+    ) -> tuple[HttpReply, AsyncLineStream | None]:
+        """Send a request for a stream, which exists if the status is 200. Raises TransportError."""
+        try:
+            async with asyncio.timeout(self._timeout_s):
+                response = await self.session.get(
+                    self.url(address, request.path),
+                    timeout=aiohttp.ClientTimeout(),
+                    allow_redirects=False,
+                    read_bufsize=LINE_BYTES_MAX,
+                )
+                if response.status == 200:
+                    return HttpReply(200, dict(response.headers), b""), AsyncLineStream(response)
+                async with response:
+                    body = await response.read()
+                return HttpReply(response.status, dict(response.headers), body), None
+        except FAILURES as error:
+            raise _classify(address, error) from error
+
+    async def close(self) -> None:
+        await self.session.close()
+
+
+class _NoRetryError(Exception):
+    """Carries an error past the retry logic of aiohttp, which assumes that PUT is idempotent."""
+
+    def __init__(self, error: Exception) -> None:
+        super().__init__(error)
+        self.error = error
+
+
+async def _prevent_retry(
+    request: aiohttp.ClientRequest, handler: aiohttp.ClientHandlerType
+) -> aiohttp.ClientResponse:
+    try:
+        return await handler(request)
+    except aiohttp.ClientError as error:
+        raise _NoRetryError(error) from error
+
+
+def _classify(address: str, error: Exception) -> TransportError:
+    sent = not isinstance(error, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
+    kind: TransportErrorKind = "closed"
+    if isinstance(error, aiohttp.ClientSSLError):
+        kind = "tls"
+    elif isinstance(error, aiohttp.ClientConnectorError):
+        kind = "refused" if isinstance(error.os_error, ConnectionRefusedError) else "unreachable"
+    elif isinstance(error, TimeoutError):
+        kind = "timeout"
+    elif isinstance(error, aiohttp.ClientResponseError):
+        kind = "protocol"
+    return TransportError(address, kind, error, sent=sent)

@@ -1,0 +1,182 @@
+"""Chooses the node for each attempt of a request, and decides whether to try again.
+
+A failed attempt has one of three outcomes:
+
+- The request is invalid. Every node would reject it, so the client raises `RequestError`.
+- The request was not applied, because the connection failed or the node is unavailable. The client
+  tries the next node.
+- The outcome is unknown. The client tries the next node only if the request is idempotent. Unless a
+  later attempt succeeds, it raises `OutcomeUnknownError`.
+
+This module does no I/O. An operation is a generator that yields attempts and pauses, and the client
+sends back the result of each.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Collection, Generator, Iterable
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeVar
+
+from cluster.client.errors import ClientError, ErrorKind, OutcomeUnknownError, RequestError
+from cluster.client.protocol import HttpReply, Request, TransportError
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
+
+TIMEOUT_S: Final = 6.0
+"""The default time for one attempt. It exceeds the longest deadline of a node, which is 5 seconds."""
+RETRY_FOR_S: Final = 5.0
+FIRST_PAUSE_S: Final = 0.05
+PAUSE_MAX_S: Final = 1.0
+
+_ADDRESS: Final = r"(?:(https?)://)?((?:\[[\w:.%]+\]|[\w.-]+):(\d{1,5}))/?"
+_KIND_OF_STATUS: Final[dict[int, ErrorKind]] = {
+    401: "auth",
+    403: "auth",
+    404: "not-found",
+    412: "condition-failed",
+    503: "unavailable",
+    504: "unavailable",
+}
+_ROOM_FAILURES: Final = ("crashed", "damaged")
+"""Error codes with status 500 that guarantee that nothing was applied."""
+_FENCED: Final = "fenced"
+"""The error code of a write that one replica rejected after others might have stored it."""
+
+Effect = Literal["read", "idempotent", "non-idempotent"]
+T = TypeVar("T")
+
+
+class Attempt(NamedTuple):
+    """An instruction to send a request to one node."""
+
+    address: str
+    request: Request
+
+
+Operation = Generator[Attempt | float, HttpReply | TransportError | None, T]
+"""Yields an attempt and receives its result, or yields a pause in seconds and receives None."""
+
+
+def parse_addresses(
+    addresses: str | Iterable[str], tls: bool | SSLContext
+) -> tuple[tuple[str, ...], bool | SSLContext]:
+    """Return the addresses as HOST:PORT, and the TLS setting that applies to all of them."""
+    parsed: list[str] = []
+    schemes: set[str | None] = set()
+    for address in addresses.split(",") if isinstance(addresses, str) else addresses:
+        match = re.fullmatch(_ADDRESS, address.strip())
+        if match is None or not 0 < int(match[3]) < 65_536:
+            without_password = address.rpartition("@")[2]
+            raise ValueError(f"invalid address {without_password!r}: use HOST:PORT")
+        schemes.add(match[1])
+        parsed.append(match[2])
+    if not parsed:
+        raise ValueError("at least one address is required")
+    tls = tls or "https" in schemes
+    if tls and "http" in schemes:
+        raise ValueError("an http:// address can't be combined with TLS")
+    return tuple(parsed), tls
+
+
+class Failover:
+    """The nodes of one client. A request goes first to the node that responded last."""
+
+    def __init__(
+        self, addresses: tuple[str, ...], retry_for_s: float, clock: Callable[[], float]
+    ) -> None:
+        self.addresses = addresses
+        self._retry_for_s = retry_for_s
+        self._clock = clock
+        self._first = 0
+
+    def send(
+        self,
+        request: Request,
+        effect: Effect,
+        accept: Collection[int] = (200,),
+        required_header: str = "",
+        *,
+        retry: bool = True,
+    ) -> Operation[HttpReply]:
+        """Try each node until one responds with a status in `accept` and with `required_header`.
+
+        If a node was available but could not serve the request, and `retry` is true, further rounds
+        follow until the retry period ends.
+        """
+        deadline = self._clock() + (self._retry_for_s if retry else 0.0)
+        pause_s = FIRST_PAUSE_S
+        unknown: ClientError | None = None
+        while True:
+            failures: list[ClientError] = []
+            first, count = self._first, len(self.addresses)
+            for index in (*range(first, count), *range(first)):
+                address = self.addresses[index]
+                result = yield Attempt(address, request)
+                assert result is not None
+                self._first = index
+                if _is_accepted(result, accept, required_header):
+                    assert isinstance(result, HttpReply)
+                    return result
+                failure = _describe(address, result, accept, changes=effect != "read")
+                if isinstance(failure, OutcomeUnknownError):
+                    unknown = failure
+                elif failure.kind not in ("unreachable", "tls", "protocol", "unavailable"):
+                    raise unknown or failure
+                self._first = (index + 1) % count
+                if unknown is not None and effect == "non-idempotent":
+                    raise unknown
+                failures.append(failure)
+            unavailable = next((each for each in failures if each.kind == "unavailable"), None)
+            if unavailable is None or self._clock() + pause_s > deadline:
+                # Any other failure says more than a connection error does.
+                raise unknown or unavailable or min(failures, key=lambda e: e.kind == "unreachable")
+            yield pause_s
+            pause_s = min(2 * pause_s, PAUSE_MAX_S)
+
+
+def _is_accepted(result: HttpReply | TransportError, accept: Collection[int], header: str) -> bool:
+    if isinstance(result, TransportError):
+        return False
+    return result.status in accept and bool(not header or result.header(header))
+
+
+def _describe(
+    address: str, result: HttpReply | TransportError, accept: Collection[int], *, changes: bool
+) -> ClientError:
+    """Return the error for a failed attempt. `changes` is whether the request can change data."""
+    code = detail = ""
+    kind: ErrorKind
+    if isinstance(result, TransportError):
+        kind = result.kind if result.kind == "tls" or result.kind == "protocol" else "unreachable"
+        message, uncertain, response = str(result), result.sent, None
+    else:
+        status, response = result.status, result
+        try:
+            problem = {} if status in accept else json.loads(result.body)
+            code, detail = str(problem["error"]), str(problem["detail"])
+        except (ValueError, KeyError, TypeError, RecursionError):
+            kind, uncertain = "protocol", not 400 <= status < 500
+            message = f"{address} is not a masterless node (HTTP status {status})"
+        else:
+            kind = (
+                "room-crashed"
+                if code in _ROOM_FAILURES
+                else _KIND_OF_STATUS.get(status, "rejected")
+            )
+            message = f"{address} returned {status} {code}: {detail}"
+            uncertain = (
+                bool(problem.get("may_still_land"))
+                or code == _FENCED
+                or (status >= 500 and status not in (501, 503) and kind != "room-crashed")
+            )
+    if changes and uncertain:
+        message = f"the request might have been applied: {message}"
+        error: ClientError = OutcomeUnknownError(message, kind, code, detail, response)
+    else:
+        error = RequestError(message, kind, code, detail, response)
+    if isinstance(result, TransportError):
+        error.__cause__ = result
+    return error

@@ -1,0 +1,191 @@
+"""The requests behind each client method, and which of them are safe to repeat."""
+
+from __future__ import annotations
+
+import json
+from binascii import a2b_base64
+from collections.abc import Collection, Mapping
+from typing import Any, Final, Literal
+from urllib.parse import quote, urlencode
+
+from cluster.client.errors import RequestError
+from cluster.client.failover import Effect, Failover, Operation
+from cluster.client.protocol import HttpReply, Request
+from cluster.client.results import (
+    CONTEXT_HEADER,
+    PROOF_HEADER,
+    ROOM_NODE_HEADER,
+    Message,
+    ReadResult,
+    RoomResult,
+    WriteResult,
+)
+
+Key = str | bytes
+Element = str | int
+ValueType = Literal["counter", "set", "map", "register", "lww"]
+Keep = Literal["memory", "heir", "checkpoint"]
+
+SEEN_MAX: Final = 20_000
+"""Message identifiers that a subscription remembers to drop duplicates after a failover."""
+
+
+def _path(collection: str, name: Key, **query: object) -> str:
+    given = {parameter: value for parameter, value in query.items() if value is not None}
+    path = f"/{collection}/{quote(name, safe='')}"
+    return f"{path}?{urlencode(given)}" if given else path
+
+
+def _to_bytes(value: object) -> bytes:
+    if isinstance(value, str):
+        return value.encode()
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value)
+    raise TypeError(f"expected bytes or str, not {type(value).__name__}")
+
+
+def _to_json(message: object) -> bytes:
+    return message if isinstance(message, bytes) else json.dumps(message, allow_nan=False).encode()
+
+
+def get(nodes: Failover, key: Key, r: int | None, *, retry: bool = True) -> Operation[ReadResult]:
+    request = Request("GET", _path("kv", key, r=r))
+    reply = yield from nodes.send(request, "read", (200, 300, 404), PROOF_HEADER, retry=retry)
+    return ReadResult(key, reply)
+
+
+def put(
+    nodes: Failover,
+    key: Key,
+    value: bytes | str,
+    context: str | None,
+    if_unchanged: bool,
+    if_absent: bool,
+    content_type: str | None,
+    w: int | None,
+) -> Operation[WriteResult]:
+    body = _to_bytes(value)
+    if if_absent and (if_unchanged or context is not None):
+        raise ValueError("if_absent can't be combined with context or if_unchanged")
+    if context is None and not (if_absent or if_unchanged):
+        try:
+            context = (yield from get(nodes, key, None, retry=False)).context
+        except RequestError as error:
+            if error.kind != "unavailable":
+                raise
+            # A write can succeed where a read can't. Without a context, it replaces nothing.
+            context = ""
+    headers = _conditions("" if if_absent else context, if_unchanged or if_absent)
+    default_type = "text/plain" if isinstance(value, str) else "application/octet-stream"
+    headers["Content-Type"] = content_type if content_type is not None else default_type
+    request = Request("PUT", _path("kv", key, w=w), body, headers)
+    # A repeated conditional write would fail its condition if the first attempt was applied.
+    return (yield from _write(nodes, key, request, idempotent=not (if_unchanged or if_absent)))
+
+
+def delete(
+    nodes: Failover, key: Key, context: str | None, if_unchanged: bool, w: int | None
+) -> Operation[WriteResult]:
+    if context is None and not if_unchanged:
+        context = (yield from get(nodes, key, None)).context
+    request = Request("DELETE", _path("kv", key, w=w), b"", _conditions(context, if_unchanged))
+    return (yield from _write(nodes, key, request, idempotent=not if_unchanged))
+
+
+def _conditions(context: str | None, conditional: bool) -> dict[str, str]:
+    if context is None:
+        raise ValueError("if_unchanged requires the context of an earlier read")
+    if conditional:
+        return {"If-Match": f'"{context}"'} if context else {"If-None-Match": "*"}
+    return {CONTEXT_HEADER: context} if context else {}
+
+
+def update(
+    nodes: Failover, key: Key, value_type: ValueType, change: Mapping[str, Any], w: int | None
+) -> Operation[WriteResult]:
+    request = Request("POST", _path("kv", key, type=value_type, w=w), _to_json(dict(change)))
+    return _write(nodes, key, request, idempotent=value_type == "set")
+
+
+def _write(
+    nodes: Failover, key: Key, request: Request, *, idempotent: bool
+) -> Operation[WriteResult]:
+    reply = yield from nodes.send(request, _effect(idempotent), (200, 201), PROOF_HEADER)
+    return WriteResult(key, reply)
+
+
+def _effect(idempotent: bool) -> Effect:
+    return "idempotent" if idempotent else "non-idempotent"
+
+
+def open_room(
+    nodes: Failover, name: str, behaviour: str | None, argument: object, keep: Keep | None
+) -> Operation[RoomResult]:
+    path = _path("rooms", name, act="open", keep=keep, behaviour=behaviour)
+    return _room(nodes, path, b"" if argument is None else _to_json(argument), idempotent=True)
+
+
+def send_to_room(
+    nodes: Failover, name: str, act: Literal["call", "cast"], message: object, idempotent: bool
+) -> Operation[RoomResult]:
+    path = _path("rooms", name, act=act, again=1 if idempotent else None)
+    return _room(nodes, path, _to_json(message), idempotent=idempotent)
+
+
+def close_room(nodes: Failover, name: str) -> Operation[RoomResult]:
+    return _room(nodes, _path("rooms", name, act="close"), b"", idempotent=False)
+
+
+def _room(nodes: Failover, path: str, body: bytes, *, idempotent: bool) -> Operation[RoomResult]:
+    request = Request("POST", path, body)
+    reply = yield from nodes.send(request, _effect(idempotent), (200, 201, 202), ROOM_NODE_HEADER)
+    return RoomResult(reply)
+
+
+def publish(nodes: Failover, topic: str, payload: bytes | str) -> Operation[HttpReply]:
+    return nodes.send(Request("POST", _path("topics", topic), _to_bytes(payload)), "non-idempotent")
+
+
+def request(nodes: Failover, raw: Request, accept: Collection[int]) -> Operation[HttpReply]:
+    return nodes.send(raw, "read" if raw.method in ("GET", "HEAD") else "non-idempotent", accept)
+
+
+class TopicReader:
+    """The state of a subscription that outlives its connections."""
+
+    def __init__(self, nodes: Failover, topic: str, history: bool) -> None:
+        self._nodes = nodes
+        self._request = Request("GET", _path("topics", topic, kept=1 if history else None))
+        self._seen: dict[tuple[str, int, int], None] = {}
+        self._gap = False
+
+    def connect(self) -> Operation[HttpReply]:
+        return self._nodes.send(self._request, "read")
+
+    def disconnected(self) -> None:
+        self._gap = True
+
+    def decode(self, line: bytes) -> Message | None:
+        """Return the message in a line, or None for a notice or a duplicate."""
+        try:
+            frame = json.loads(line)
+            if "error" in frame:
+                code, detail = frame["error"], frame["detail"]
+                raise RequestError(f"{code}: {detail}", "unavailable", code, detail)
+            if "missed" in frame:
+                self._gap = True
+                return None
+            identity = frame["origin"], frame.get("epoch", 0), frame["number"]
+            text = frame["payload"]
+            payload = a2b_base64(text) if frame["encoding"] == "base64" else text.encode()
+            message = Message(frame["topic"], payload, frame["origin"], self._gap)
+        except (ValueError, KeyError, TypeError):
+            raise RequestError("the server is not a masterless node", "protocol") from None
+        if frame["number"]:  # Messages that a node doesn't retain all have the number 0.
+            if identity in self._seen:
+                return None
+            self._seen[identity] = None
+            if len(self._seen) > SEEN_MAX:
+                del self._seen[next(iter(self._seen))]
+        self._gap = False
+        return message

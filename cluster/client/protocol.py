@@ -1,0 +1,53 @@
+"""The values that clients exchange with their transports."""
+
+from __future__ import annotations
+
+from typing import Any, Literal, NamedTuple
+
+
+class Request(NamedTuple):
+    """An HTTP request that any node can handle."""
+
+    method: str
+    path: str
+    """The percent-encoded path and query."""
+    body: bytes = b""
+    headers: dict[str, str] | None = None
+
+
+class HttpReply(NamedTuple):
+    """A complete HTTP response."""
+
+    status: int
+    headers: dict[str, str]
+    body: bytes
+
+    def header(self, name: str) -> str:
+        """Return the value of a header, or "" if it is absent. The name is case-insensitive."""
+        name = name.lower()
+        return next((value for key, value in self.headers.items() if key.lower() == name), "")
+
+    def json(self) -> Any:
+        import msgspec
+
+        return msgspec.json.decode(self.body)
+
+
+TransportErrorKind = Literal["refused", "unreachable", "timeout", "closed", "tls", "protocol"]
+
+
+class TransportError(Exception):
+    """One request to one node got no response."""
+
+    def __init__(
+        self, address: str, kind: TransportErrorKind, cause: BaseException, *, sent: bool
+    ) -> None:
+        reason = (cause.strerror if isinstance(cause, OSError) else "") or str(cause) or kind
+        self.reason = " ".join(reason.split())
+        """The description of `cause`, on one line."""
+        super().__init__(f"no response from {address} ({self.reason})")
+        self.address = address
+        self.kind: TransportErrorKind = kind
+        self.cause = cause
+        self.sent = sent
+        """Whether the node might have received the request."""

@@ -1,0 +1,138 @@
+"""The results that clients return."""
+
+from __future__ import annotations
+
+import json
+from binascii import a2b_base64
+from typing import Any, Final, NamedTuple
+
+from cluster.client.errors import ConflictError
+from cluster.client.protocol import HttpReply
+
+CONTEXT_HEADER: Final = "X-Masterless-Context"
+PROOF_HEADER: Final = "X-Masterless-Proof"
+TYPE_HEADER: Final = "X-Masterless-Type"
+ROOM_NODE_HEADER: Final = "X-Masterless-Room-Node"
+ROOM_TOKEN_HEADER: Final = "X-Masterless-Room-Token"
+
+
+class KeyResult:
+    """The fields that reads and writes share."""
+
+    def __init__(self, key: str | bytes, response: HttpReply) -> None:
+        self.key = key
+        self.response = response
+        """The node's HTTP response."""
+        self.context = response.header(CONTEXT_HEADER)
+        """An opaque version. A write with this context replaces exactly the values that it covers."""
+
+    @property
+    def replicas(self) -> tuple[str, ...]:
+        """The nodes that answered the read or stored the write."""
+        return tuple(json.loads(self.response.header(PROOF_HEADER))["replicas"])
+
+
+class ReadResult(KeyResult):
+    """The values of a key. The result is true if the key exists."""
+
+    @property
+    def type(self) -> str | None:
+        """The type of a typed value, such as "counter". None for other values."""
+        return self.response.header(TYPE_HEADER) or None
+
+    @property
+    def values(self) -> tuple[bytes, ...]:
+        """All values: none if the key is absent, and several after concurrent writes."""
+        status, _, body = self.response
+        if status == 404:
+            return ()
+        if status == 300:
+            siblings = json.loads(body)["siblings"]
+            return tuple(a2b_base64(each["value"]) for each in siblings if not each["deleted"])
+        if self.type is not None:
+            return (json.dumps(json.loads(body)["value"], ensure_ascii=False).encode(),)
+        return (body,)
+
+    @property
+    def value(self) -> bytes | None:
+        """The only value, or None if the key is absent. A typed value is encoded as JSON.
+
+        Raises ConflictError if the key has several values, because choosing one would hide the others.
+        """
+        values = self.values
+        if len(values) > 1:
+            raise ConflictError(self.key, values, self.context)
+        return values[0] if values else None
+
+    @property
+    def text(self) -> str | None:
+        """`value`, decoded as UTF-8."""
+        value = self.value
+        return None if value is None else value.decode()
+
+    def json(self, default: Any = None) -> Any:
+        """Return `value` decoded as JSON, or `default` if the key is absent."""
+        value = self.value
+        return default if value is None else json.loads(value)
+
+    def __bool__(self) -> bool:
+        return self.response.status != 404
+
+    def __repr__(self) -> str:
+        return f"ReadResult(key={self.key!r}, values={self.values!r})"
+
+
+class WriteResult(KeyResult):
+    """The acknowledgement of a write that is stored on a quorum of replicas."""
+
+    @property
+    def siblings(self) -> int:
+        """The number of values that the coordinating replica now has, including this one."""
+        return int(json.loads(self.response.body)["siblings"])
+
+    def __repr__(self) -> str:
+        return f"WriteResult(key={self.key!r}, replicas={self.replicas}, siblings={self.siblings})"
+
+
+class RoomResult:
+    """A room's response."""
+
+    def __init__(self, response: HttpReply) -> None:
+        self.response = response
+        """The node's HTTP response."""
+        self.node = response.header(ROOM_NODE_HEADER)
+        """The node that runs the room."""
+
+    @property
+    def value(self) -> Any:
+        """The reply to a call, decoded as JSON."""
+        return json.loads(self.response.body)
+
+    @property
+    def token(self) -> tuple[int, str, int]:
+        """The fencing token of the room's process. A later process has a greater token."""
+        token = json.loads(self.response.header(ROOM_TOKEN_HEADER))
+        return token["number"], token["node"], token["epoch"]
+
+    def __repr__(self) -> str:
+        return f"RoomResult(node={self.node!r}, body={self.response.body!r})"
+
+
+class Message(NamedTuple):
+    """A message on a topic."""
+
+    topic: str
+    payload: bytes
+    origin: str
+    """The node at which the message was published."""
+    gap: bool = False
+    """Whether the subscription might have missed messages before this one."""
+
+    @property
+    def text(self) -> str:
+        """`payload`, decoded as UTF-8."""
+        return self.payload.decode()
+
+    def json(self) -> Any:
+        """Return `payload` decoded as JSON."""
+        return json.loads(self.payload)

@@ -1,0 +1,280 @@
+"""The synchronous client."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import TYPE_CHECKING, Any, Self, TypeVar
+
+from cluster.client import operations
+from cluster.client.failover import (
+    FIRST_PAUSE_S,
+    RETRY_FOR_S,
+    TIMEOUT_S,
+    Attempt,
+    Failover,
+    Operation,
+    parse_addresses,
+)
+from cluster.client.operations import Element, Keep, Key, TopicReader, ValueType
+from cluster.client.protocol import HttpReply, Request, TransportError
+from cluster.client.results import Message, ReadResult, RoomResult, WriteResult
+from cluster.client.transport import LineStream, Transport
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
+
+T = TypeVar("T")
+
+
+class Client:
+    """A client that fails over between the nodes of a cluster. Several threads can share one client.
+
+    A method raises `RequestError` if the request changed nothing, and `OutcomeUnknownError` if it
+    might have been applied. The client never repeats a non-idempotent request whose outcome is unknown.
+    """
+
+    def __init__(
+        self,
+        addresses: str | Iterable[str],
+        *,
+        token: str = "",
+        tls: bool | SSLContext = False,
+        timeout: float = TIMEOUT_S,
+        retry_for: float = RETRY_FOR_S,
+        transport: Transport | None = None,
+    ) -> None:
+        """Create a client. It connects when it sends its first request.
+
+        `addresses` are the HTTP addresses of one or more nodes, as HOST:PORT. An https:// address or
+        `tls` enables TLS for all of them. `timeout` limits each attempt, in seconds. While nodes
+        report that they are unavailable, the client retries for `retry_for` seconds. `transport` is
+        internal.
+        """
+        self.addresses, tls = parse_addresses(addresses, tls)
+        self._transport = transport or Transport(timeout, token=token, tls=tls)
+        self._nodes = Failover(self.addresses, retry_for, self._transport.now)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_exception: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"Client({list(self.addresses)})"
+
+    def close(self) -> None:
+        """Close the client's connections. Subscriptions have their own `close` method."""
+        self._transport.close()
+
+    # --- keys ------------------------------------------------------------------------------------
+
+    def get(self, key: Key, *, r: int | None = None) -> ReadResult:
+        """Read a key from `r` replicas (default: the cluster's read quorum)."""
+        return self._run(operations.get(self._nodes, key, r))
+
+    def put(
+        self,
+        key: Key,
+        value: bytes | str,
+        *,
+        context: str | None = None,
+        if_unchanged: bool = False,
+        if_absent: bool = False,
+        content_type: str | None = None,
+        w: int | None = None,
+    ) -> WriteResult:
+        """Write a value to `w` replicas (default: the cluster's write quorum).
+
+        Without `context`, the client reads the key first and replaces the values that it finds. With
+        the `context` of an earlier result, the write replaces only the values of that result, and
+        values written since then remain as siblings.
+
+        `if_unchanged` (with `context`) and `if_absent` make the write conditional. They require a
+        cluster with the majority architecture.
+        """
+        return self._run(
+            operations.put(
+                self._nodes, key, value, context, if_unchanged, if_absent, content_type, w
+            )
+        )
+
+    def delete(
+        self,
+        key: Key,
+        *,
+        context: str | None = None,
+        if_unchanged: bool = False,
+        w: int | None = None,
+    ) -> WriteResult:
+        """Delete a key. The arguments have the same meaning as for `put`."""
+        return self._run(operations.delete(self._nodes, key, context, if_unchanged, w))
+
+    # --- typed values ----------------------------------------------------------------------------
+
+    def increment(self, key: Key, amount: int = 1, *, w: int | None = None) -> WriteResult:
+        """Add `amount`, which can be negative, to a counter."""
+        return self.update(key, "counter", {"add": amount}, w=w)
+
+    def add_to_set(self, key: Key, *elements: Element, w: int | None = None) -> WriteResult:
+        """Add elements to a set."""
+        return self.update(key, "set", {"add": elements}, w=w)
+
+    def remove_from_set(self, key: Key, *elements: Element, w: int | None = None) -> WriteResult:
+        """Remove elements from a set. A concurrent addition wins over the removal."""
+        return self.update(key, "set", {"remove": elements}, w=w)
+
+    def update(
+        self, key: Key, value_type: ValueType, change: Mapping[str, Any], *, w: int | None = None
+    ) -> WriteResult:
+        """Change a typed value. `change` is the JSON body of the HTTP API, such as {"set": "a"}."""
+        return self._run(operations.update(self._nodes, key, value_type, change, w))
+
+    # --- rooms -----------------------------------------------------------------------------------
+
+    def open_room(
+        self,
+        name: str,
+        behaviour: str | None = None,
+        argument: object = None,
+        *,
+        keep: Keep | None = None,
+    ) -> RoomResult:
+        """Open a room unless it is already open.
+
+        `behaviour` is the `name` of a `JsonRoom` class (default: "quiz"), and its `init` method
+        receives `argument`. `keep` selects where the state is stored (default: "checkpoint").
+        """
+        return self._run(operations.open_room(self._nodes, name, behaviour, argument, keep))
+
+    def call_room(self, name: str, message: object, *, idempotent: bool = False) -> RoomResult:
+        """Send a message to a room and wait for its reply.
+
+        The message is encoded as JSON unless it is `bytes`. Set `idempotent` if the room can safely
+        receive it twice.
+        """
+        return self._run(operations.send_to_room(self._nodes, name, "call", message, idempotent))
+
+    def cast_room(self, name: str, message: object, *, idempotent: bool = False) -> RoomResult:
+        """Send a message to a room without waiting for the room to handle it."""
+        return self._run(operations.send_to_room(self._nodes, name, "cast", message, idempotent))
+
+    def close_room(self, name: str) -> RoomResult:
+        """Stop a room and delete its state."""
+        return self._run(operations.close_room(self._nodes, name))
+
+    # --- topics ----------------------------------------------------------------------------------
+
+    def publish(self, topic: str, payload: bytes | str) -> None:
+        """Send a message to the subscribers of a topic on all nodes."""
+        self._run(operations.publish(self._nodes, topic, payload))
+
+    def subscribe(
+        self, topic: str, *, history: bool = False, timeout: float | None = None
+    ) -> Subscription:
+        """Subscribe to a topic. A room publishes on the topic "room/NAME".
+
+        With `history`, the subscription starts with the messages that the node still retains, and
+        catches up in the same way after a failover. Waiting for a message raises TimeoutError after
+        `timeout` seconds.
+        """
+        return Subscription(self._transport, TopicReader(self._nodes, topic, history), timeout)
+
+    # --- other endpoints -------------------------------------------------------------------------
+
+    def request(
+        self,
+        method: str,
+        path: str,
+        body: bytes = b"",
+        headers: dict[str, str] | None = None,
+        *,
+        accept: Collection[int] = (200,),
+    ) -> HttpReply:
+        """Send any request of the HTTP API. A status that is not in `accept` is an error.
+
+        `path` must be percent-encoded. Only GET and HEAD are treated as idempotent.
+        """
+        return self._run(
+            operations.request(self._nodes, Request(method, path, body, headers), accept)
+        )
+
+    def _run(self, operation: Operation[T]) -> T:
+        return _drive(operation, self._transport.send, self._transport.sleep)
+
+
+class Subscription:
+    """An iterator over the messages of a topic. It reconnects to another node if its node stops."""
+
+    def __init__(self, transport: Transport, reader: TopicReader, timeout_s: float | None) -> None:
+        self._transport = transport
+        self._reader = reader
+        self._timeout_s = timeout_s
+        self._stream: LineStream | None = None
+        self._closed = False
+        self._connect()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_exception: object) -> None:
+        self.close()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Message:
+        while not self._closed:
+            line = b""
+            try:
+                line = (self._stream or self._connect()).read_line(self._timeout_s)
+            finally:
+                if not line:
+                    self._disconnect()
+            if not line:
+                self._transport.sleep(FIRST_PAUSE_S)
+            elif (message := self._reader.decode(line)) is not None:
+                return message
+        raise StopIteration
+
+    def close(self) -> None:
+        """End the subscription."""
+        self._closed = True
+        self._disconnect()
+
+    def _connect(self) -> LineStream:
+        def open_stream(address: str, request: Request) -> HttpReply:
+            reply, self._stream = self._transport.open_stream(address, request)
+            return reply
+
+        _drive(self._reader.connect(), open_stream, self._transport.sleep)
+        assert self._stream is not None
+        return self._stream
+
+    def _disconnect(self) -> None:
+        stream, self._stream = self._stream, None
+        if stream is not None:
+            stream.close()
+            self._reader.disconnected()
+
+
+def _drive(
+    operation: Operation[T],
+    send: Callable[[str, Request], HttpReply],
+    sleep: Callable[[float], None],
+) -> T:
+    """Perform the steps of an operation and return its result."""
+    result: HttpReply | TransportError | None = None
+    while True:
+        try:
+            step = operation.send(result)
+        except StopIteration as end:
+            return end.value
+        if isinstance(step, Attempt):
+            try:
+                result = send(step.address, step.request)
+            except TransportError as error:
+                result = error
+        else:
+            sleep(step)
+            result = None

@@ -1,0 +1,224 @@
+"""The synchronous HTTP transport.
+
+A transport sends one request to one node, exactly once. If no response arrives, it reports whether
+the node could have received the request. Failover depends on that distinction.
+"""
+
+from __future__ import annotations
+
+import select
+import socket
+import ssl
+from contextlib import suppress
+from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
+from io import BufferedReader, RawIOBase
+from time import monotonic, sleep
+from typing import Any, Final
+
+from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
+
+SLOWEST_BYTES_PER_S: Final = 10_000
+"""A response that arrives more slowly than this times out."""
+ANSWER_WITHIN_S: Final = 30.0
+ANSWER_BYTES_MAX: Final = 64 * 1_048_576
+"""A server that sends more than this, or for longer than `ANSWER_WITHIN_S`, is not a node."""
+IDLE_CONNECTIONS_MAX: Final = 8
+"""Connections per node that stay open for reuse."""
+
+
+class EndlessAnswerError(OSError):
+    """The response is longer than any that a node sends."""
+
+
+class AnswerInTime(RawIOBase):
+    """Reads a response within a deadline, because a socket's own timeout restarts with every byte.
+
+    Each byte extends the deadline a little, but never beyond `patience_s` from now. Reading raises
+    TimeoutError or EndlessAnswerError.
+    """
+
+    def __init__(self, sock: socket.socket, patience_s: float) -> None:
+        super().__init__()
+        self._socket = sock
+        self._received = sock.makefile("rb", buffering=0)
+        self._timeout_s = patience_s
+        self._deadline = monotonic() + patience_s
+        self._final_deadline = monotonic() + ANSWER_WITHIN_S
+        self._bytes_left = ANSWER_BYTES_MAX
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int | None:
+        left_s = self._deadline - monotonic()
+        if left_s <= 0:
+            raise TimeoutError("timed out")
+        self._socket.settimeout(left_s)
+        count = self._received.readinto(buffer)
+        self._bytes_left -= count or 0
+        if self._bytes_left < 0 or (count and monotonic() > self._final_deadline):
+            raise EndlessAnswerError("no end")
+        extended = self._deadline + (count or 0) / SLOWEST_BYTES_PER_S
+        self._deadline = min(extended, monotonic() + self._timeout_s)
+        return count
+
+    def close(self) -> None:
+        self._received.close()
+        super().close()
+
+
+class LineStream:
+    """A response that consists of lines and has no end."""
+
+    def __init__(self, connection: HTTPConnection, response: HTTPResponse) -> None:
+        self._connection = connection
+        self._response = response
+
+    def read_line(self, timeout_s: float | None) -> bytes:
+        """Return the next line, or b"" if the connection has ended. Raises TimeoutError."""
+        try:
+            if self._connection.sock is not None:
+                self._connection.sock.settimeout(timeout_s)
+            line = self._response.readline(ANSWER_BYTES_MAX)
+        except TimeoutError:
+            raise
+        except (OSError, HTTPException):
+            return b""
+        return line if line.endswith(b"\n") else b""
+
+    def close(self) -> None:
+        self._response.close()
+        self._connection.close()
+
+
+class Transport:
+    """Sends requests over connections that it reuses. Several threads can share one transport."""
+
+    def __init__(
+        self, timeout_s: float, *, token: str = "", tls: bool | ssl.SSLContext = False
+    ) -> None:
+        self._idle: dict[str, list[HTTPConnection]] = {}
+        self._busy: set[HTTPConnection] = set()
+        self._closed = False
+        self._timeout_s = timeout_s
+        self._headers = {"Authorization": f"Bearer {token}"} if token else {}
+        self._tls = ssl.create_default_context() if tls is True else tls or None
+
+        class TimedResponse(HTTPResponse):
+            def __init__(self, sock: socket.socket, *args: Any, **kwargs: Any) -> None:
+                super().__init__(sock, *args, **kwargs)
+                self.fp.close()
+                self.fp = BufferedReader(AnswerInTime(sock, timeout_s))
+
+        self._response_class = TimedResponse
+
+    def now(self) -> float:
+        """Return the time in seconds on the clock that `sleep` uses."""
+        return monotonic()
+
+    def sleep(self, seconds: float) -> None:
+        sleep(seconds)
+
+    def send(self, address: str, request: Request) -> HttpReply:
+        """Send a request and read the whole response. Raises TransportError."""
+        if self._closed:
+            raise RuntimeError("the client is closed")
+        connection = self._take_idle(address) or self._connect(address)
+        connection.response_class = self._response_class
+        self._busy.add(connection)
+        reusable = False
+        try:
+            if self._closed:  # Another thread closed the transport while this one connected.
+                raise TransportError(address, "closed", ConnectionAbortedError(), sent=False)
+            with self._exchange(connection, request) as response:
+                reply = HttpReply(response.status, dict(response.getheaders()), response.read())
+            reusable = connection.sock is not None
+        except (OSError, HTTPException) as error:
+            raise _classify(address, error, sent=True) from error
+        finally:
+            self._busy.discard(connection)
+            idle = self._idle.setdefault(address, [])
+            if reusable and not self._closed and len(idle) < IDLE_CONNECTIONS_MAX:
+                idle.append(connection)
+            else:
+                connection.close()
+        return reply
+
+    def open_stream(self, address: str, request: Request) -> tuple[HttpReply, LineStream | None]:
+        """Send a request for a stream, which exists if the status is 200. Raises TransportError."""
+        connection = self._connect(address)
+        stream = None
+        try:
+            response = self._exchange(connection, request)
+            headers = dict(response.getheaders())
+            if response.status == 200:
+                stream = LineStream(connection, response)
+                return HttpReply(200, headers, b""), stream
+            with response:
+                return HttpReply(response.status, headers, response.read(ANSWER_BYTES_MAX)), None
+        except (OSError, HTTPException) as error:
+            raise _classify(address, error, sent=True) from error
+        finally:
+            if stream is None:
+                connection.close()
+
+    def close(self) -> None:
+        """Close idle connections, and make the requests of other threads fail."""
+        self._closed = True
+        for connection in list(self._busy):
+            if (sock := connection.sock) is not None:
+                with suppress(OSError):
+                    sock.shutdown(socket.SHUT_RDWR)
+        while self._idle:
+            for connection in self._idle.popitem()[1]:
+                connection.close()
+
+    def __del__(self) -> None:
+        self.close()
+
+    def _exchange(self, connection: HTTPConnection, request: Request) -> HTTPResponse:
+        connection.sock.settimeout(self._timeout_s)
+        headers = {**self._headers, **(request.headers or {})}
+        connection.request(request.method, request.path, request.body or None, headers)
+        return connection.getresponse()
+
+    def _connect(self, address: str) -> HTTPConnection:
+        if self._tls is None:
+            connection = HTTPConnection(address, timeout=self._timeout_s)
+        else:
+            connection = HTTPSConnection(address, timeout=self._timeout_s, context=self._tls)
+        try:
+            connection.connect()
+        except OSError as error:
+            connection.close()
+            raise _classify(address, error, sent=False) from error
+        return connection
+
+    def _take_idle(self, address: str) -> HTTPConnection | None:
+        """Return an idle connection that the node has not closed.
+
+        A request on a closed connection would have an unknown outcome although no node received it.
+        """
+        while True:
+            try:
+                connection = self._idle[address].pop()
+            except LookupError:
+                return None
+            poller = select.poll()
+            poller.register(connection.sock, select.POLLIN)
+            if not poller.poll(0):
+                return connection
+            connection.close()
+
+
+def _classify(address: str, error: Exception, *, sent: bool) -> TransportError:
+    kind: TransportErrorKind = "closed" if sent else "unreachable"
+    if isinstance(error, ConnectionRefusedError):
+        kind = "refused"
+    elif isinstance(error, TimeoutError):
+        kind = "timeout"
+    elif isinstance(error, ssl.SSLError) and not sent:
+        kind = "tls"
+    elif isinstance(error, EndlessAnswerError | HTTPException):
+        kind = "closed" if isinstance(error, ConnectionError) else "protocol"
+    return TransportError(address, kind, error, sent=sent)

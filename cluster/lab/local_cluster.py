@@ -1,0 +1,215 @@
+"""`LocalCluster`: a synchronous interface to real nodes on this machine.
+
+The lab runs on an event loop in a thread of its own. The caller therefore needs no event loop, and may
+already be inside one. The class installs no signal handlers. If the program is killed, the lab's
+cleanup process stops the nodes and removes the temporary directory.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import os
+from collections.abc import Awaitable, Callable
+from itertools import count
+from threading import Thread
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+
+from cluster.client.errors import ClusterError
+from cluster.client.failover import RETRY_FOR_S, TIMEOUT_S
+from cluster.client.sync_client import Client
+from cluster.config import ArchitectureName
+from cluster.lab.cluster import Lab, LabOptions
+from cluster.lab.lab_facts import LabError, LabFacts
+from cluster.membership.members import NodeId
+
+if TYPE_CHECKING:
+    from cluster.client.async_client import AsyncClient
+
+T = TypeVar("T")
+_cluster_numbers: Final = count(1)
+
+
+class LocalCluster:
+    """A cluster of node processes named n1, n2 and so on, which listen on loopback.
+
+    The constructor returns when every node serves requests. Use the cluster in a `with` statement, or
+    call `close`. Methods raise `ClusterError` if an action is impossible, such as killing a node twice.
+    """
+
+    def __init__(
+        self,
+        nodes: int = 3,
+        *,
+        architecture: ArchitectureName = "masterless",
+        rooms: str | os.PathLike[str] | None = None,
+        data: str | os.PathLike[str] | None = None,
+        log: str | os.PathLike[str] | None = None,
+    ) -> None:
+        """Start the nodes.
+
+        `rooms` is a Python file that defines `JsonRoom` classes. `data` is a directory that outlives
+        the cluster (default: a temporary directory). `log` is a file to which all nodes log.
+        """
+        options = LabOptions(
+            nodes=nodes,
+            architecture=architecture,
+            cluster=f"local-{os.getpid()}-{next(_cluster_numbers)}",
+            rooms=os.path.abspath(rooms) if rooms else "",
+            data=os.path.abspath(data) if data else "",
+            log=os.path.abspath(log) if log else "",
+        )
+        try:
+            self._lab = Lab(options, LabFacts(lambda _fact: None))
+        except LabError as error:
+            raise ClusterError(str(error), error.kind) from None
+        self._clients: list[Client] = []
+        self._actions: set[asyncio.Task[Any]] = set()
+        self._closed = False
+        self._closing = asyncio.Event()
+        self._loop = asyncio.new_event_loop()
+        self._thread = Thread(target=self._run_loop, name="masterless-local-cluster", daemon=True)
+        self._thread.start()
+        try:
+            atexit.register(self.close)
+            self._call(self._lab.start)
+            self.wait_until_ready()
+        except BaseException:  # Includes Ctrl-C. The caller has no object to close yet.
+            self.close()
+            raise
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_exception: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"<LocalCluster {'closed' if self._closed else ' '.join(self.nodes)}>"
+
+    def close(self) -> None:
+        """Kill all nodes, close the clients from `client` and remove temporary data. Idempotent."""
+        if not self._closed:
+            self._closed = True
+            self._loop.call_soon_threadsafe(self._closing.set)
+        for client in self._clients:
+            client.close()
+        self._thread.join()
+        atexit.unregister(self.close)
+
+    # --- addresses and clients -------------------------------------------------------------------
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """The names of the nodes, including killed and paused nodes."""
+        return self._lab.nodes.names()
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """The HTTP addresses of `nodes`, in the same order."""
+        return tuple(node.window for node in self._lab.addresses())
+
+    def address(self, node: str) -> str:
+        """Return the HTTP address of a node."""
+        try:
+            return self._lab.nodes.get(NodeId(node)).window
+        except LabError as error:
+            raise ClusterError(str(error), error.kind) from None
+
+    def client(
+        self, *nodes: str, timeout: float = TIMEOUT_S, retry_for: float = RETRY_FOR_S
+    ) -> Client:
+        """Return a client that connects to the given nodes (default: all nodes)."""
+        addresses = [self.address(node) for node in nodes or self.nodes]
+        client = Client(addresses, timeout=timeout, retry_for=retry_for)
+        self._clients.append(client)
+        return client
+
+    def async_client(
+        self, *nodes: str, timeout: float = TIMEOUT_S, retry_for: float = RETRY_FOR_S
+    ) -> AsyncClient:
+        """Return an asynchronous client like `client`. The caller must close it."""
+        from cluster.client.async_client import AsyncClient  # Only this client needs aiohttp.
+
+        addresses = [self.address(node) for node in nodes or self.nodes]
+        return AsyncClient(addresses, timeout=timeout, retry_for=retry_for)
+
+    # --- faults and membership -------------------------------------------------------------------
+
+    def kill(self, node: str) -> None:
+        """Kill a node with SIGKILL. Its data directory remains."""
+        self._call(lambda: self._lab.kill(NodeId(node)))
+
+    def wipe(self, node: str) -> None:
+        """Kill a node and delete its data directory."""
+        self._call(lambda: self._lab.wipe(NodeId(node)))
+
+    def start(self, node: str) -> None:
+        """Restart a node that was killed or has left."""
+        self._call(lambda: self._lab.restart(NodeId(node)))
+
+    def pause(self, node: str) -> None:
+        """Suspend a node with SIGSTOP. It accepts connections but doesn't respond."""
+        self._call(lambda: self._lab.pause(NodeId(node)))
+
+    def resume(self, node: str) -> None:
+        """Resume a paused node."""
+        self._call(lambda: self._lab.resume(NodeId(node)))
+
+    def split(self, *nodes: str) -> None:
+        """Partition the network between the given nodes and the rest. Clients reach both sides."""
+        self._call(lambda: self._lab.links.partition(tuple(map(NodeId, nodes))))
+
+    def heal(self) -> None:
+        """End all network partitions."""
+        self._call(self._lab.links.heal)
+
+    def add(self) -> str:
+        """Start an additional node, and return its name."""
+        self._call(self._lab.add)
+        return self.nodes[-1]
+
+    def leave(self, node: str) -> None:
+        """Move a node's partitions to other nodes, and stop the node."""
+        self._call(lambda: self._lab.leave(NodeId(node)))
+
+    def wait_until_ready(self) -> None:
+        """Wait until the nodes agree on the ring, and have transferred all partitions and hints."""
+        if not (self._call(self._lab.serving) and self._call(self._lab.hints_home)):
+            raise ClusterError(
+                "the cluster did not become ready in time. "
+                "Check that no node is killed, paused or partitioned.",
+                "not-ready",
+            )
+
+    # --- the event loop --------------------------------------------------------------------------
+
+    def _call(self, action: Callable[[], Awaitable[T]]) -> T:
+        """Run an action on the lab's event loop, and wait for its result."""
+
+        async def run_tracked() -> T:
+            task = asyncio.current_task()
+            assert task is not None
+            self._actions.add(task)
+            try:
+                return await action()
+            finally:
+                self._actions.discard(task)
+
+        if self._closed:
+            raise ClusterError("the cluster is closed", "lab-stopped")
+        try:
+            return asyncio.run_coroutine_threadsafe(run_tracked(), self._loop).result()
+        except LabError as error:
+            raise ClusterError(str(error), error.kind) from None
+
+    def _run_loop(self) -> None:
+        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+            runner.run(self._stop_when_closed())
+
+    async def _stop_when_closed(self) -> None:
+        await self._closing.wait()
+        for task in self._actions:
+            task.cancel()
+        await asyncio.gather(*self._actions, return_exceptions=True)
+        await self._lab.stop()

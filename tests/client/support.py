@@ -1,0 +1,74 @@
+"""Shared helpers for the tests of the public API."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import socket
+import subprocess
+import sys
+from collections.abc import AsyncGenerator, Generator
+from contextlib import asynccontextmanager, contextmanager
+from pathlib import Path
+from typing import Any
+
+import masterless
+
+ROOT = Path(__file__).parents[2]
+ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT)}
+
+
+def examples() -> list[str]:
+    """Return the code blocks of the API reference."""
+    page = (ROOT / "docs/python-api.md").read_text("utf-8")
+    return re.findall(r"```python\n(.*?)```", page, re.DOTALL)
+
+
+def run_python(*arguments: str | Path, stdin: str = "") -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-W", "error", *arguments]
+    return subprocess.run(
+        command, input=stdin, capture_output=True, text=True, env=ENVIRONMENT, check=False
+    )
+
+
+@contextmanager
+def refusing_address() -> Generator[str]:
+    """Provide a loopback address that is reserved but refuses connections."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{reserved.getsockname()[1]}"
+
+
+@asynccontextmanager
+async def raw_server(response: bytes = b"") -> AsyncGenerator[tuple[str, list[bytes]]]:
+    """Provide the address and the requests of a server that sends `response` and disconnects."""
+    requests: list[bytes] = []
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        requests.append(head := await reader.readuntil(b"\r\n\r\n"))
+        if length := re.search(rb"(?i)content-length: (\d+)", head):
+            await reader.readexactly(int(length[1]))
+        writer.write(response)
+        writer.close()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        yield f"127.0.0.1:{server.sockets[0].getsockname()[1]}", requests
+
+
+class ThreadedClient:
+    """Gives `Client` the interface of `AsyncClient`, so that one test covers both."""
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        self.client = masterless.Client(*args, **kwargs)
+
+    async def __aenter__(self) -> ThreadedClient:
+        return self
+
+    async def __aexit__(self, *_exception: object) -> None:
+        self.client.close()
+
+    def __getattr__(self, name: str) -> Any:
+        return lambda *args, **kwargs: asyncio.to_thread(
+            getattr(self.client, name), *args, **kwargs
+        )

@@ -1,0 +1,118 @@
+"""`LocalCluster` and the examples of the API reference, with real processes."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+import masterless
+from tests.client.support import ENVIRONMENT, examples, run_python
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+
+
+def test_examples_of_the_reference_run(tmp_path: Path) -> None:
+    (tmp_path / "examples.py").write_text("\n".join(examples()))
+    result = run_python(tmp_path / "examples.py")
+    assert (result.returncode, result.stderr) == (0, "")
+
+
+def test_first_example_runs_in_the_repl() -> None:
+    result = run_python("-i", "-q", stdin=examples()[0] + "\nprint(cluster)\n")
+    assert result.stderr.replace(">>>", "").replace("...", "").strip() == ""
+    assert "closed" in result.stdout
+
+
+async def test_first_example_runs_inside_an_event_loop() -> None:
+    exec(examples()[0], {})
+
+
+async def test_subscriptions_and_rooms_survive_a_node(tmp_path: Path) -> None:
+    rooms = tmp_path / "echo.py"
+    rooms.write_text(
+        "import masterless\n"
+        "class Echo(masterless.JsonRoom):\n"
+        "    name = 'echo'\n"
+        "    def handle_call(self, state, message, room):\n"
+        "        room.publish(message)\n"
+        "        return message\n"
+    )
+    with masterless.LocalCluster(3, rooms=rooms) as cluster:
+        async with (
+            cluster.async_client() as client,
+            client.subscribe("room/a", history=True, timeout=20) as events,
+        ):
+            await client.open_room("a", "echo")
+            assert (await client.call_room("a", 1)).value == 1
+            assert (await anext(events)).json() == 1
+            cluster.kill("n1")
+            await client.increment("k")  # The connection to n1 closed while the loop was blocked.
+            await client.call_room("a", 2, idempotent=True)
+            event = await anext(events)
+            assert (event.json(), event.gap) == (2, True)
+        async with asyncio.timeout(20):
+            while (status := masterless.inspect(cluster.addresses)).healthy:  # noqa: ASYNC110
+                await asyncio.sleep(0.1)
+        assert any("n1" in finding.nodes for finding in status.findings)
+
+
+def test_faults_can_be_injected_and_healed() -> None:
+    with masterless.LocalCluster(3) as cluster:
+        client = cluster.client("n1", retry_for=0, timeout=1)
+        cluster.pause("n1")
+        with pytest.raises(masterless.OutcomeUnknownError):
+            client.increment("k")
+        cluster.resume("n1")
+        cluster.split("n1")
+        with pytest.raises(masterless.RequestError):
+            client.get("k")
+        cluster.heal()
+        assert cluster.add() == "n4"
+        cluster.wait_until_ready()
+        with client.subscribe("t", timeout=0.1) as messages, pytest.raises(TimeoutError):
+            next(messages)
+        with pytest.raises(masterless.ClusterError) as raised:
+            cluster.kill("n9")
+        assert raised.value.kind == "unknown-node"
+
+
+def processes_using(directory: Path) -> list[str]:
+    listing = subprocess.run(
+        ["ps", "-Aww", "-o", "args="], capture_output=True, text=True, check=True
+    )
+    return [line for line in listing.stdout.splitlines() if str(directory) in line]
+
+
+@pytest.mark.parametrize("moment", ["starting", "running"])
+def test_ctrl_c_leaves_nothing_behind(moment: str, tmp_path: Path) -> None:
+    program = (
+        "import masterless, time\n"
+        "try:\n"
+        "    with masterless.LocalCluster(3):\n"
+        "        print(flush=True)\n"
+        "        time.sleep(60)\n"
+        "except KeyboardInterrupt:\n"
+        "    raise SystemExit(130)\n"
+    )
+    with subprocess.Popen(
+        [sys.executable, "-W", "error", "-c", program],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        env={**ENVIRONMENT, "TMPDIR": str(tmp_path)},
+    ) as process:
+        assert process.stdout is not None
+        if moment == "running":
+            process.stdout.readline()
+            assert len(processes_using(tmp_path)) == 3
+        while not list(tmp_path.iterdir()) and process.poll() is None:
+            time.sleep(0.01)
+        os.kill(process.pid, signal.SIGINT)
+        assert (process.communicate()[1], process.returncode) == (b"", 130)
+    assert (list(tmp_path.iterdir()), processes_using(tmp_path)) == ([], [])

@@ -1,0 +1,59 @@
+"""The module `masterless` declares its API, and importing it has no side effects."""
+
+from __future__ import annotations
+
+import ast
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+
+import masterless
+from tests.client.support import ROOT, run_python
+
+COMPARE_STATE = """\
+import gc, os, signal, sys, threading
+
+def state():
+    return (
+        [signal.getsignal(number) for number in signal.valid_signals()],
+        signal.pthread_sigmask(signal.SIG_BLOCK, ()),
+        gc.get_threshold(), gc.isenabled(), list(sys.path), dict(os.environ), threading.enumerate(),
+    )
+
+before, finders = state(), list(sys.meta_path)
+import masterless
+assert (state(), sys.meta_path) == (before, finders)
+assert not {"cluster", "tui", "talk"} & set(sys.modules)
+masterless.Client
+assert state() == before
+assert not {"asyncio", "aiohttp", "msgspec"} & set(sys.modules)
+"""
+
+
+@pytest.mark.parametrize("script", ["program.py", "test_masterless.py", "cluster.py"])
+def test_import_has_no_side_effects(script: str, tmp_path: Path) -> None:
+    (tmp_path / script).write_text(COMPARE_STATE)
+    result = run_python(tmp_path / script)
+    assert (result.returncode, result.stdout, result.stderr) == (0, "", "")
+
+
+def test_each_public_name_is_importable_typed_and_documented() -> None:
+    (typed,) = (
+        node.body
+        for node in ast.parse((ROOT / "masterless.py").read_text()).body
+        if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING"
+    )
+    modules = {
+        alias.name: node.module
+        for node in typed
+        if isinstance(node, ast.ImportFrom)
+        for alias in node.names
+    }
+    page = (ROOT / "docs/python-api.md").read_text()
+    for name in masterless.__all__:
+        assert getattr(masterless, name) is getattr(import_module(str(modules[name])), name)
+        assert name in dir(masterless)
+        assert f"`{name}`" in page
+    assert not hasattr(masterless, "Clinet")
+    assert masterless.__version__ == masterless.VERSION

@@ -1,0 +1,1 @@
+"""The parts of the public API that need the cluster view: inspection, recordings and simulation."""

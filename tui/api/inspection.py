@@ -1,0 +1,101 @@
+"""`inspect`: reads a running cluster once."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from ssl import SSLContext, create_default_context
+from typing import Final
+
+from cluster.client.errors import ErrorKind, RequestError
+from cluster.client.failover import parse_addresses
+from cluster.client.sync_client import Client
+from tui.api.status import Status
+from tui.cli.asking import AGAIN_PATIENCE_S, MOMENT_S, PATIENCE_S, command_error
+from tui.cli.errors import CommandError
+from tui.cli.windows import look_around
+from tui.engines.errors import PollErrorKind
+from tui.engines.registry import ForeignError, without_secrets
+from tui.sources.polled import read_cluster
+
+_KIND_OF_POLL_ERROR: Final[dict[PollErrorKind, ErrorKind]] = {
+    "auth": "auth",
+    "tls": "tls",
+    "wrong-protocol": "protocol",
+    "not-ready": "unavailable",
+    "other-cluster": "rejected",
+    "would-harm": "rejected",
+}
+
+
+def inspect(
+    addresses: str | Iterable[str], *, token: str = "", tls: bool | SSLContext = False
+) -> Status:
+    """Query every node of a cluster, and return the cluster's health. Nothing is changed.
+
+    `addresses` are one or more masterless nodes, with `token` and `tls` as for `Client`, or the URL of
+    an external system, such as "redis://127.0.0.1:7000". If a problem might be transient, the function
+    keeps polling for a few seconds.
+
+    Raises RequestError if no node can be read, and ValueError if an address is invalid.
+    """
+    text = addresses if isinstance(addresses, str) else ",".join(addresses)
+    scheme, separator, _ = text.partition("://")
+    if separator and scheme.rpartition(",")[2] not in ("http", "https"):
+        if token or tls:
+            raise ValueError(
+                "specify the credentials and TLS options of an external system in its URL"
+            )
+        return _inspect_external(text)
+    seeds, tls = parse_addresses(text, tls)
+    context = create_default_context() if tls is True else tls
+    errors: list[RequestError] = []
+    for seed in seeds:
+        try:
+            return _inspect_from(seed, token, context)
+        except RequestError as error:
+            errors.append(error)
+    raise min(errors, key=lambda error: error.kind == "unreachable")
+
+
+def _inspect_from(seed: str, token: str, tls: bool | SSLContext) -> Status:
+    def send(
+        peer_timeout_s: float,
+        address: str,
+        method: str,
+        path: str,
+        body: bytes,
+        headers: dict[str, str],
+    ) -> tuple[int, dict[str, str], bytes]:
+        timeout_s = PATIENCE_S if address == seed else peer_timeout_s
+        try:
+            with Client(address, token=token, tls=tls, timeout=timeout_s, retry_for=0) as client:
+                return client.request(method, path, body, headers)
+        except RequestError as error:
+            raise command_error(address, error) from error
+
+    try:
+        view, at = look_around(
+            partial(send, MOMENT_S), seed, CommandError, partial(send, AGAIN_PATIENCE_S)
+        )
+    except CommandError as error:
+        raise error.__cause__ or error from None  # The cause is the RequestError from `send`.
+    if not view.nodes:
+        raise RequestError(f"{seed} is not a masterless node", "protocol")
+    return Status(view, at)
+
+
+def _inspect_external(url: str) -> Status:
+    try:
+        # The caller's thread might already run an event loop.
+        with ThreadPoolExecutor(1) as thread:
+            result = thread.submit(asyncio.run, read_cluster(url)).result()
+    except ForeignError as error:
+        raise ValueError(str(error)) from None
+    if result.view.nodes:
+        return Status(result.view, result.at)
+    if result.failure is None:
+        raise RequestError(f"no response from {without_secrets(url)}", "unreachable")
+    raise RequestError(result.trouble, _KIND_OF_POLL_ERROR.get(result.failure.kind, "unreachable"))

@@ -1,0 +1,60 @@
+"""`Recording`: reads a .rec file."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Self
+
+from cluster.facts import Fact
+from tui.api.status import Status
+from tui.recording import reader
+
+
+class Recording:
+    """A file that the `record` command or the dashboard wrote. Times are seconds from its start."""
+
+    def __init__(self, path: str | os.PathLike[str]) -> None:
+        """Open the file. Raises OSError, or ValueError if the file is not a recording."""
+        self.path = Path(path)
+        try:
+            self._file = reader.Recording(self.path)
+        except reader.NotARecordingError as error:
+            raise ValueError(str(error)) from None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_exception: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"Recording({str(self.path)!r})"
+
+    def close(self) -> None:
+        self._file.close()
+
+    @property
+    def duration(self) -> float:
+        """The time from the start to the last fact, in seconds."""
+        return (self._file.end_us - self._file.begin_us) / 1e6
+
+    @property
+    def damage(self) -> str:
+        """A description of the parts found unreadable so far. Empty if there are none."""
+        return self._file.trouble
+
+    def facts(self) -> Iterator[Fact]:
+        """Yield the facts in the order in which they were recorded."""
+        for position in range(self._file.first + 1, self._file.count + 1):
+            yield self._file.fact(position)[0]
+
+    def status(self, at: float | None = None) -> Status:
+        """Return the health of the cluster at a time (default: the end)."""
+        at_us = self._file.end_us
+        if at is not None:
+            if not 0 <= at <= self.duration:
+                raise ValueError(f"{at} is outside the recording, which lasts {self.duration} s")
+            at_us = self._file.begin_us + round(at * 1e6)
+        return Status(self._file.view_at(at_us), at_us)

@@ -1,0 +1,99 @@
+"""Connects a `Client` to simulated nodes.
+
+Requests go through the same route handlers as on a real node. A handler awaits only the node's
+response, and the simulated node produces it by advancing virtual time, so no event loop is needed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, cast
+
+from cluster.api import routes_kv, routes_rooms
+from cluster.api.http import ApiContext, HttpError, HttpRequest, HttpResponse, ServedNode
+from cluster.client.protocol import HttpReply, Request, TransportError
+from cluster.client.transport import Transport
+from cluster.config import SECOND
+from cluster.effects import Response
+from cluster.inputs import Request as NodeRequest
+from cluster.sim.world import World
+
+ROUTES: Final = tuple(
+    route
+    for route in (*routes_kv.ROUTES, *routes_rooms.ROUTES)
+    if route.path in ("/kv/KEY", "/rooms/NAME", "/rooms")
+)
+
+RunUntil = Callable[[Callable[[], bool], float], bool]
+"""Advances virtual time until a condition holds, for at most so many seconds."""
+
+
+class SimulatedTransport(Transport):
+    """A transport whose clock and nodes are those of a simulation. Node NAME has the address NAME:1."""
+
+    def __init__(self, world: World, run_until: RunUntil, timeout_s: float) -> None:
+        super().__init__(timeout_s)
+        self._world = world
+        self._run_until = run_until
+
+    def now(self) -> float:
+        return self._world.now / SECOND
+
+    def sleep(self, seconds: float) -> None:
+        self._run_until(lambda: False, seconds)
+
+    def send(self, address: str, request: Request) -> HttpReply:
+        name = address.rpartition(":")[0]
+        if not self._world.takes(name):
+            raise TransportError(name, "refused", ConnectionRefusedError(), sent=False)
+        node = _SimulatedNode(self._world, name, self._run_until, self._timeout_s)
+        path, _, query = request.path.partition("?")
+        headers = {key.lower(): value for key, value in (request.headers or {}).items()}
+        handling = _handle(
+            cast("ServedNode", node),
+            HttpRequest(request.method, path, query, headers, request.body),
+        )
+        try:
+            handling.send(None)
+        except StopIteration as end:
+            response: HttpResponse = end.value
+            return HttpReply(response.status, response.headers, response.body)
+        raise AssertionError("a handler awaited something other than its node")
+
+    def open_stream(self, address: str, request: Request) -> tuple[HttpReply, None]:
+        return self.send(address, request), None
+
+
+class _SimulatedNode:
+    """The part of `ServedNode` that the handlers in `ROUTES` use."""
+
+    def __init__(self, world: World, name: str, run_until: RunUntil, timeout_s: float) -> None:
+        self.name = name
+        self.config = world.config
+        self._world = world
+        self._run_until = run_until
+        self._timeout_s = timeout_s
+
+    async def request(self, request: NodeRequest, /) -> Response:
+        responses: list[Response] = []
+        self._world.after(0, lambda: self._world.ask(self.name, request, responses.append))
+        if not self._run_until(lambda: bool(responses), self._timeout_s):
+            raise TransportError(self.name, "timeout", TimeoutError(), sent=True)
+        if responses[0] is None:
+            raise TransportError(self.name, "closed", ConnectionResetError(), sent=True)
+        return responses[0]
+
+
+async def _handle(node: ServedNode, request: HttpRequest) -> HttpResponse:
+    try:
+        if len(request.body) > node.config.data.value_bytes_max:
+            limit = f"a body has at most {node.config.data.value_bytes_max} bytes"
+            raise HttpError(413, "body too long", limit)
+        for route in ROUTES:
+            around = route.around()
+            if request.path.startswith(around[0]) if around else request.path == route.path:
+                argument = route.argument(node, request.path[len(around[0]) :] if around else "")
+                return await route.handler(request.method)(ApiContext(node), argument, request)
+        raise HttpError(501, "no such path", "a simulated node serves only keys and rooms")
+    except HttpError as error:
+        return error.response()

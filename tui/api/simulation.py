@@ -1,0 +1,205 @@
+"""`Simulation`: a deterministic cluster in virtual time, with the interface of `LocalCluster`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import ClassVar, Self
+
+from msgspec.structs import replace
+
+from cluster.client.errors import ClusterError
+from cluster.client.failover import RETRY_FOR_S, TIMEOUT_S
+from cluster.client.sync_client import Client
+from cluster.config import DEMO, SECOND, ArchitectureConfig, ArchitectureName, Config
+from cluster.effects import Response
+from cluster.facts import Fact
+from cluster.inputs import SnapshotQuery
+from cluster.membership.members import NodeId
+from cluster.rooms.json_room import JsonBehaviour, JsonRoom
+from cluster.rooms.quiz import BEHAVIOURS
+from cluster.sim.cluster import SimulatedCluster
+from cluster.sim.world import START, Host, World
+from tui.api.simulated_transport import SimulatedTransport
+from tui.api.status import Status
+from tui.fold.fold import fold
+from tui.view.model import ClusterView
+
+READY_WITHIN_S = 120.0
+READY_CHECK_S = 0.05
+SNAPSHOT_WITHIN_S = 1.0
+
+
+class Simulation:
+    """Nodes n1, n2 and so on, with a simulated network, simulated disks and a virtual clock.
+
+    The nodes run the same code as real nodes, in the caller's thread. Time passes only inside `run`,
+    `wait_until_ready` and client requests. The same arguments and calls always give the same results.
+    """
+
+    DEFAULT_CONFIG: ClassVar[Config] = DEMO
+
+    def __init__(
+        self,
+        nodes: int = 3,
+        *,
+        seed: int = 0,
+        architecture: ArchitectureName | None = None,
+        rooms: Iterable[type[JsonRoom]] = (),
+        config: Config = DEMO,
+        on_fact: Callable[[Fact], None] | None = None,
+    ) -> None:
+        """Start the nodes, and run until they are ready.
+
+        `architecture` overrides the one in `config`. `rooms` are the room classes that the nodes can
+        run. `on_fact` receives every fact that a node reports.
+        """
+        if nodes < 1:
+            raise ClusterError(f"a cluster needs at least one node, not {nodes}", "bad-node-count")
+        kind = architecture or config.architecture.kind
+        if kind != config.architecture.kind or kind != "masterless":
+            founders = tuple(NodeId(f"n{number}") for number in range(1, nodes + 1))
+            config = replace(config, architecture=ArchitectureConfig(kind=kind, founders=founders))
+        if nodes < config.data.write_quorum:
+            data = replace(config.data, read_quorum=nodes, write_quorum=nodes)
+            config = replace(config, ring=replace(config.ring, replicas=nodes), data=data)
+        self.config = config
+        self._behaviours = {room.name: JsonBehaviour(room()) for room in rooms}
+        self._world = World(seed, config)
+        if on_fact is not None:
+            self._world.watchers.append(on_fact)
+        self._cluster = SimulatedCluster(self._world)
+        self._cluster.found(nodes)
+        self.wait_until_ready()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_exception: object) -> None:
+        """Do nothing, because a simulation holds no resources."""
+
+    def __repr__(self) -> str:
+        return f"<Simulation of {len(self.nodes)} nodes at {self.now:.3f} s>"
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """The names of the nodes, including killed and paused nodes."""
+        return tuple(self._cluster.expected)
+
+    @property
+    def now(self) -> float:
+        """The virtual time since the start, in seconds."""
+        return (self._world.now - START) / SECOND
+
+    def client(
+        self, *nodes: str, timeout: float = TIMEOUT_S, retry_for: float = RETRY_FOR_S
+    ) -> Client:
+        """Return a client of the given nodes (default: all). It supports keys and rooms, not topics."""
+        addresses = [f"{self._host(node).name}:1" for node in nodes or self.nodes]
+        transport = SimulatedTransport(self._world, self._run_until, timeout)
+        return Client(addresses, retry_for=retry_for, transport=transport)
+
+    def status(self) -> Status:
+        """Query every running node, and return the cluster's health."""
+        running = [node for node in self.nodes if self._host(node).running]
+        responses: list[Response] = []
+        for node in running:
+            self._world.ask(node, SnapshotQuery(), responses.append)
+        self._run_until(lambda: len(responses) == len(running), SNAPSHOT_WITHIN_S)
+        snapshots = [response for response in responses if isinstance(response, Fact)]
+        return Status(fold(ClusterView(), snapshots), self._world.now)
+
+    def digest(self) -> str:
+        """Return a hash of all events so far and of all disks. Equal runs have equal digests."""
+        return self._world.digest()
+
+    # --- time ------------------------------------------------------------------------------------
+
+    def run(self, seconds: float) -> None:
+        """Advance virtual time."""
+        self._run_until(lambda: False, seconds)
+
+    def wait_until_ready(self) -> None:
+        """Run until the nodes agree on the ring, and have transferred all partitions and hints."""
+        cluster, deadline = self._cluster, self.now + READY_WITHIN_S
+        while not (cluster.settled() and cluster.one_master() and cluster.hints_delivered()):
+            if self.now >= deadline:
+                raise ClusterError(
+                    f"the cluster did not become ready in {READY_WITHIN_S:g} simulated seconds. "
+                    "Check that no node is killed, paused or partitioned.",
+                    "not-ready",
+                )
+            self.run(READY_CHECK_S)
+
+    def _run_until(self, condition: Callable[[], bool], seconds: float) -> bool:
+        # Nodes find room classes in a process-wide table, which simulations must not share.
+        before = dict(BEHAVIOURS)
+        BEHAVIOURS.update(self._behaviours)
+        try:
+            return condition() or self._world.until(condition, round(seconds * SECOND))
+        finally:
+            BEHAVIOURS.clear()
+            BEHAVIOURS.update(before)
+
+    # --- faults and membership -------------------------------------------------------------------
+
+    def kill(self, node: str) -> None:
+        """Kill a node. Its disk remains."""
+        self._world.kill(self._live_host(node).name)
+
+    def wipe(self, node: str) -> None:
+        """Kill a node and erase its disk."""
+        self.kill(node)
+        self._world.wipe(node)
+
+    def start(self, node: str) -> None:
+        """Restart a node that was killed."""
+        if self._host(node).node is not None:
+            raise ClusterError(f"{node} is already running", "already-running")
+        self._world.start(node, self._seeds())
+
+    def pause(self, node: str) -> None:
+        """Suspend a node. It accepts requests but doesn't respond."""
+        if self._live_host(node).paused:
+            raise ClusterError(f"{node} is already paused", "already-paused")
+        self._world.pause(node)
+
+    def resume(self, node: str) -> None:
+        """Resume a paused node."""
+        if not self._live_host(node).paused:
+            raise ClusterError(f"{node} is not paused", "not-paused")
+        self._world.after(0, lambda: self._world.resume(node))
+        self._run_until(lambda: not self._host(node).paused, READY_CHECK_S)
+
+    def split(self, *nodes: str) -> None:
+        """Partition the network between the given nodes and the rest. Clients reach both sides."""
+        side = tuple(self._host(node).name for node in nodes)
+        rest = tuple(NodeId(node) for node in self.nodes if node not in side)
+        if not side or not rest:
+            raise ClusterError("a partition needs nodes on both sides", "one-sided-partition")
+        self._world.network.partition(side, rest)
+
+    def heal(self) -> None:
+        """End all network partitions."""
+        self._world.network.heal()
+
+    def add(self) -> str:
+        """Start an additional node, and return its name."""
+        name = f"n{len(self.nodes) + 1}"
+        self._cluster.start(name, self._seeds())
+        return name
+
+    def _seeds(self) -> tuple[str, ...]:
+        return tuple(node for node in self.nodes if self._host(node).running)[:3]
+
+    def _host(self, node: str) -> Host:
+        if node not in self._cluster.expected:
+            raise ClusterError(
+                f"there is no node {node}; the nodes are {', '.join(self.nodes)}", "unknown-node"
+            )
+        return self._world.host(node)
+
+    def _live_host(self, node: str) -> Host:
+        host = self._host(node)
+        if host.node is None:
+            raise ClusterError(f"{node} is not running", "not-running")
+        return host

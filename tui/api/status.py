@@ -1,0 +1,53 @@
+"""`Status`: the health of a cluster at one moment."""
+
+from __future__ import annotations
+
+from cluster.analysis.incident_stages import Incident
+from cluster.findings import Finding
+from tui.cli.status_text import status, status_text, to_json
+from tui.status.findings import findings
+from tui.view.model import ClusterView
+
+
+class Status:
+    """The health of a cluster. `str()` returns the text that the `status` command prints."""
+
+    def __init__(self, view: ClusterView, at: int) -> None:
+        self._report = status(view, at)
+        self.view = view
+        """Everything that is known about the cluster."""
+        self.at = at
+        """The time of the observation, in microseconds since 1970."""
+        self.findings: tuple[Finding, ...] = tuple(findings(view, at))
+        """The conclusions about the cluster, most important first."""
+
+    @property
+    def healthy(self) -> bool:
+        """Whether no finding is an alarm. The `status` command exits with 0 in this case."""
+        return self._report.fine
+
+    @property
+    def verdict(self) -> str:
+        """A summary for people. Programs should read `findings` instead."""
+        return self._report.verdict
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """The names of the known nodes, including those that are down."""
+        return tuple(self.view.nodes)
+
+    @property
+    def incidents(self) -> tuple[Incident, ...]:
+        """The node failures that the view contains, with their stages."""
+        return tuple(self._report.incidents)
+
+    def to_json(self) -> str:
+        """Return the document that `status --json` prints."""
+        return to_json(self._report)
+
+    def __str__(self) -> str:
+        return "\n".join(status_text(self._report))
+
+    def __repr__(self) -> str:
+        codes = [finding.code for finding in self.findings]
+        return f"Status(healthy={self.healthy}, nodes={len(self.nodes)}, findings={codes})"
