@@ -106,11 +106,11 @@ class TransportFaults:
     def in_force(self) -> tuple[str, ...]:
         """Describe every active fault, in a stable order.
 
-        The descriptions are sent in facts, and `status` parses those of loss and delay.
+        The descriptions are sent in facts, and `status` parses those of delays.
         """
         arrows = {"both": "", "in": " (incoming)", "out": " (outgoing)"}
         words = [f"cut from {_who(p)}{arrows[d]}" for p, d in sorted(self._cut.items())]
-        words += [f"{f:.0%} loss with {_who(p)}" for p, f in sorted(self._loss.items())]  # verbatim
+        words += [f"{f:.0%} loss with {_who(p)}" for p, f in sorted(self._loss.items())]
         words += [
             f"{d // 1_000} ms delay to {_who(p)}" for p, d in sorted(self._delay_us.items())
         ]  # verbatim

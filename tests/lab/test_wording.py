@@ -53,6 +53,7 @@ async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(lab, "_kill", AsyncMock())
     await lab.kill(N2)
     messages.append(lab.can_undo())
+    messages.append(await lab.wipe(N2))
     await lab.stop()
     messages.append(await rejection(lab.start()))
     assert_wording(Path(__file__).with_name("wording.txt"), messages, tmp_path)

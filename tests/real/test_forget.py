@@ -20,7 +20,10 @@ async def test_a_forgotten_node_leaves_the_screen_and_returns_only_as_new() -> N
             await n1.forget(N4)
         assert rejected.value.status == 409
         await play.lab.kill(N4)
-        await play.until(lambda: play.state(N4) is MemberState.DEAD, "n4 to be dead")
+        await play.until(
+            lambda: play.view.nodes[N1].beliefs[N4].state is MemberState.DEAD,
+            "n1 to mark n4 as dead",
+        )
         await n1.forget(N4)
         await play.until(lambda: N4 not in play.view.nodes, "n4 to leave the screen")
         await play.answers(20)

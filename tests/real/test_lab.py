@@ -195,7 +195,7 @@ async def test_a_show_reads_every_answer_back_after_something_was_mended() -> No
 async def test_a_wiped_node_starts_again_with_its_name_and_an_empty_disk(rig: Rig) -> None:
     slot = rig.lab.nodes.get(N2)
     said = await rig.lab.wipe(N2)
-    assert "wiped" in said
+    assert N2 in said
     assert not slot.data.exists()
     assert N2 in rig.lab.can_undo()
     await rig.lab.undo()

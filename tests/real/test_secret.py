@@ -93,7 +93,7 @@ def test_a_secret_is_changed_while_a_node_sleeps_and_strangers_stay_out(tmp_path
         stranger = RunningNode(tmp_path, "n4", OTHER, (n1.ready["gossip"],))
         nodes.append(stranger)
         until(lambda: "masterless: n4: 127.0.0.1 " in stranger.said.read_text())
-        until(lambda: b'"other-secret"' in stranger.ask("/record")[1])
+        until(lambda: bool(json.loads(stranger.ask("/snapshot")[1])["payload"]["other_secrets"]))
         until(lambda: all(node.alive() == names for node in (n1, n2, n3)))
         assert stranger.alive() == {"n4"}
         until(lambda: n3.ask("/kv/before") == (200, b"1"))

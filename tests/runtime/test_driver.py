@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -48,7 +49,7 @@ from cluster.runtime import addresses, clock, transport
 from cluster.runtime.disk import Store
 from cluster.runtime.driver import Driver
 from cluster.store.crdt import CounterAdd
-from cluster.wire import Deframer, decode, encode_frame
+from cluster.wire import DATAGRAM_MARK, Deframer, decode, encode_frame
 from tests.runtime.soon import soon
 
 N1 = NodeId("n1")
@@ -373,3 +374,17 @@ async def test_a_node_that_greets_is_a_peer_and_its_packets_are_received(tmp_pat
         assert isinstance(received, Received)
         assert (received.packet, received.source) == (ping, there)
         writer.close()
+
+
+async def test_the_code_of_a_seal_error_reaches_the_node(tmp_path: Path) -> None:
+    async with stage(tmp_path, lambda _event, _now: []) as driver:
+        host, _, port = driver.gossip.rpartition(":")
+        with socket.socket(type=socket.SOCK_DGRAM) as peer:
+            peer.sendto(DATAGRAM_MARK + bytes(64), (host, int(port)))
+        await soon(lambda: driver.puppet.of(Rejected))
+        (rejected,) = driver.puppet.of(Rejected)
+        assert (rejected.reason, rejected.code, type(rejected.detail)) == (
+            "secret",
+            "no-secret",
+            str,
+        )
