@@ -31,8 +31,30 @@ NoticeCode = Literal[
     "out-of-reach", "began-empty",
 ]  # fmt: skip
 """Codes of informational findings that adapters report. Scripts depend on them."""
+StatementCode = Literal[
+    # Membership
+    "nodes-starting", "nodes-not-back", "nodes-agree", "nodes-answering", "lone-node", "node-silent",
+    "views-agreeing", "news-spreading", "accusations", "links-cut", "split-sides", "split-service",
+    "no-arbiter", "secrets-differ", "node-draining", "clock-skew",
+    # Failures
+    "node-failed", "node-dead", "several-failed", "failure-detection", "node-replaced",
+    "node-removed", "node-returning", "node-back", "node-recovered", "node-gone-again",
+    "still-gone", "false-alarm", "recovery-progress",
+    # Data
+    "replicas-available", "replicas-reduced", "replica-layout", "no-failure-margin", "hints-waiting",
+    "partitions-copying", "tables-differ", "disk-refuses-writes", "audit-early",
+    # Masters
+    "master-agreed", "master-leads", "master-missing", "master-changed", "master-queue",
+    "several-masters", "followers", "writes-discarded",
+    # Rooms
+    "rooms-well", "rooms-given-up", "rooms-run-twice", "rooms-recovering", "rooms-recovered",
+    "rooms-waiting",
+    # Clients and operators
+    "client-rates", "client-answers", "few-answered", "facts-missed", "remedy",
+]  # fmt: skip
+"""Codes of informational findings that describe the state of any cluster. Scripts depend on them."""
 if TYPE_CHECKING:
-    FindingCode = AlarmCode | NoticeCode
+    FindingCode = AlarmCode | NoticeCode | StatementCode
 else:
     FindingCode = str  # A recording of a later release can contain other codes, and still opens.
 
@@ -74,6 +96,10 @@ class Finding(Struct, frozen=True, array_like=True):
     """Identifies the diagnosis among those that share `code`, such as "replica-link-down"."""
     ongoing: bool = False
     """Whether `impact` is a lasting state whose age reads "for 12 s" instead of "(12 s)"."""
+    summary: str = ""
+    """The finding as the verdict words it. Empty if the verdict shows `impact` and `detail`."""
+    first_step: str = ""
+    """The first action in `next_step`, if it has several. Longer than `short_step`."""
 
     @property
     def severity(self) -> Severity:

@@ -38,10 +38,11 @@ def describe(finding: Finding, age: str = "") -> str:
 
 def describe_within(
     finding: Finding, width: int, nodes: Container[str], age: str = "", *, brief: bool = False
-) -> str:
-    """Return the longest description that fits `width` columns, or else the bare impact.
+) -> tuple[str, bool]:
+    """Return the longest description that fits `width` columns, and whether its detail is complete.
 
     The age is dropped first, then the names in `nodes` are abbreviated, and only then is the detail shortened.
+    If nothing fits, the result is the bare impact.
     """
     names = [name for name in dict.fromkeys(NAME.findall(describe(finding))) if name in nodes]
     abbreviations = [cut for room in (64, 24, 16, 10, 6) if (cut := short_names(names, room))]
@@ -52,8 +53,9 @@ def describe_within(
                 text = _with_detail(head, detail)
                 text = NAME.sub(lambda word, cut=cut: cut.get(word[0], word[0]), text)
                 if len(text) <= width:
-                    return text
-    return heads[-1]
+                    intact = all(cut.get(name, name) == name for name in NAME.findall(detail))
+                    return text, intact and detail == finding.detail
+    return heads[-1], False
 
 
 def _with_detail(head: str, detail: str) -> str:
@@ -66,9 +68,9 @@ def _details(finding: Finding) -> Iterator[str]:
         yield from legacy_details(finding)
         return
     yield finding.detail
-    if finding.must_start:
+    if finding.must_start or not finding.cause:
         cause = finding.short_cause or finding.cause
-        for step in filter(None, (finding.next_step, finding.short_step)):
+        for step in filter(None, (finding.next_step, finding.first_step, finding.short_step)):
             yield f"{cause}; {step}" if cause else step
             yield step
     yield from filter(None, (finding.cause, finding.short_cause))

@@ -1,26 +1,248 @@
-"""Collects all findings about a cluster into one list."""
+"""Collects all findings about a cluster into one list.
+
+The list holds the alarms of `checks` and of the adapter, and the statements that describe the
+situation. The exit status, `--json`, the verdict and its click targets all derive from it. This
+module also decides which findings the verdict starts with, and `verdict` lays them out.
+"""
 
 from __future__ import annotations
 
-from typing import Final, cast
+from typing import Final, NamedTuple
 
-from cluster.findings import Finding, FindingCode
-from tui.status.alarms import alarms
+from msgspec import Struct
+
+from cluster.analysis.node_clocks import wrong_by
+from cluster.findings import OUT_OF_REACH, Finding
+from cluster.membership.members import MemberState, NodeId
+from tui.status.agreement import Agreement, agreement
+from tui.status.checks import MEMBER_STATES, run_checks, tables_apart
+from tui.status.coverage import gone, served
+from tui.status.event_log import clock_text
+from tui.status.foreign import JOIN_DATA, engine_info
+from tui.status.incident_text import accusations, audit_was_early
+from tui.status.masters import architecture_of
+from tui.status.refusals import add_refusals
+from tui.status.rooms import with_rooms
+from tui.status.situation import (
+    Case,
+    describe_absent,
+    describe_situation,
+    describe_startup,
+    lacking_replicas,
+)
+from tui.status.statements import REPLICA_CODES, capitalized, identity, present, statement
+from tui.view.format import Tone, counted, duration, joined
 from tui.view.model import ClusterView, Memo
 
-_FINDINGS: Final = Memo[tuple[Finding, ...]](8)
+LOST_US: Final = 10_000_000
+"""Time for which the verdict mentions facts that the dashboard missed."""
+
+
+class Assessment(Struct, frozen=True):
+    """The findings about a cluster, and their order in the verdict."""
+
+    findings: tuple[Finding, ...]
+    """All findings: the alarms, the worst first, and then the informational ones."""
+    tone: Tone
+    line: tuple[Finding, ...]
+    """The findings that compete for the status line, in reading order."""
+    lead: int
+    """The number of findings in `line` that precede a reminder of absent nodes."""
+    extra: tuple[Finding, ...]
+    """Findings that follow the line unless it already covers them."""
+    unexplained: tuple[Finding, ...]
+    """Findings in `line` that can name an absent node without saying that it is absent."""
+    gone: tuple[NodeId, ...]
+    """The absent nodes, which every verdict must name."""
+
+
+class _Draft(NamedTuple):
+    tone: Tone
+    line: list[Finding]
+    lead: int
+
+    def preceded_by(self, alarm: Finding, lead: int) -> _Draft:
+        """Put a worse finding first. It supersedes the count of available replicas."""
+        return _Draft("bad", [alarm, *_without_replicas(self.line)], lead)
+
+
+_ASSESSMENTS: Final = Memo[Assessment](8)
 
 
 def findings(view: ClusterView, now: int) -> tuple[Finding, ...]:
     """Return all findings about the cluster at time `now`, most important first."""
-    return _FINDINGS.get(view, now, lambda: _collect(view, now))
+    return assess(view, now).findings
 
 
-def _collect(view: ClusterView, now: int) -> tuple[Finding, ...]:
-    reported = {(each.code, each.nodes): each for each in view.troubles if each.alarm}
-    urgent = [
-        reported.get((code := cast("FindingCode", alarm.word), alarm.nodes))
-        or Finding(code, alarm.text, nodes=alarm.nodes)
-        for alarm in alarms(view, now)
+def assess(view: ClusterView, now: int) -> Assessment:
+    """Return the findings about the cluster at time `now`, with their order in the verdict."""
+    return _ASSESSMENTS.get(view, now, lambda: _assess(view, now))
+
+
+def _assess(view: ClusterView, now: int) -> Assessment:
+    judged = agreement(view, now)
+    alarms = run_checks(view, judged, now)
+    case = Case(view, now, judged, served(view.nodes, judged, now), gone(view, judged), alarms)
+    situation = _add_reported(case, *describe_situation(case))
+    draft = _add_service(case, situation) if judged.observers else situation
+    tone, line, lead = _add_losses(case, draft)
+    if view.lost and now - view.lost_at < LOST_US:
+        many = counted(view.lost, "fact")
+        line = [
+            *line,
+            statement("facts-missed", f"{many} never reached this screen", f"{many} missed"),
+        ]
+    if tone == "good" and (case.gone or alarms):
+        tone = "warn"
+    restated = {identity(each): each for each in line if each.alarm}
+    case = case._replace(alarms=[restated.get(identity(each), each) for each in alarms])
+    extra = _extra(case)
+    notices = (each for each in (*line, *extra, *view.troubles) if not each.alarm)
+    return Assessment(
+        findings=(*case.alarms, *dict.fromkeys(notices)),
+        tone=tone,
+        line=tuple(line),
+        lead=lead,
+        extra=tuple(extra),
+        unexplained=tuple(each for each in line if each not in situation.line),
+        gone=case.gone,
+    )
+
+
+def _without_replicas(line: list[Finding]) -> list[Finding]:
+    return [each for each in line if each.code not in REPLICA_CODES]
+
+
+def _add_reported(case: Case, tone: Tone, line: list[Finding]) -> _Draft:
+    """Put the adapter's alarms first, and its notices after the main statement."""
+    reported = case.view.troubles
+    # The statement about silent nodes already covers nodes that are out of reach.
+    notices = [t for t in reported if not t.alarm and (t.code != OUT_OF_REACH or not t.nodes)]
+    line = [*line[:1], *notices, *line[1:]]
+    alarms = [each for each in reported if each.alarm]
+    if not alarms:
+        return _Draft(tone, line, int(architecture_of(case.view) != "masterless"))
+    if lacking_replicas(case) is None:
+        line = _without_replicas(line)
+    return _Draft("bad", [*alarms, *line], len(alarms))
+
+
+def _add_service(case: Case, draft: _Draft) -> _Draft:
+    """Add rooms that don't serve and requests that are rejected."""
+    view, now = case.view, case.now
+    own = [each for each in case.alarms if each not in view.troubles]
+    tone, before = with_rooms(view, now, draft.tone, draft.line)
+    tone, line = add_refusals(view, now, tone, before, own)
+    draft = _Draft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
+    if engine_info(view) is not None or case.judged.parted or len(own) < len(case.alarms):
+        return draft
+    refused = next((each for each in own if each.code == "too-few-owners"), None)
+    if refused is None or (describe_startup(case) and not describe_absent(case)):
+        return draft
+    return draft.preceded_by(refused, draft.lead + 1)
+
+
+def _add_losses(case: Case, draft: _Draft) -> _Draft:
+    """Put acknowledged data that is lost, or might be, before everything else."""
+    view, load, lead = case.view, case.view.load, max(draft.lead, 1)
+    if lost := case.alarm("audit-failed"):
+        draft = _Draft("bad", [lost, *draft.line], lead)
+    elif load is not None and load.unreadable > 0 and audit_was_early(view):
+        share, age = (
+            f"{load.unreadable:,} of {load.audited:,}",
+            duration(case.now - view.audited_at),
+        )
+        early = statement(
+            "audit-early",
+            f"{share} acknowledged answers could not be read {age} ago",
+            f"{share} answers unreadable {age} ago",
+            detail="before all hints were back",
+        )
+        draft = _Draft("bad" if draft.tone == "bad" else "warn", [early, *draft.line], lead)
+    if disks := case.alarm("new-disks"):
+        draft = draft.preceded_by(disks, lead)
+    return draft
+
+
+def _extra(case: Case) -> list[Finding]:
+    """Return the findings that the full verdict must cover, so that it agrees with the exit status."""
+    view, judged = case.view, case.judged
+    extra = [each for each in view.troubles if each.alarm]
+    if not judged.observers or view.sample is not None:
+        return extra
+    own = [each for each in case.alarms if each not in view.troubles]
+    if judged.all:
+        extra += present(_other_tables(view, judged), case.alarm("rings-differ"))
+    extra += [*_remedies(view, judged), *_draining(view, judged), *_wrong_clocks(view, judged)]
+    if judged.all:
+        extra += [each for each in own if each.code == "too-few-owners"]
+    extra += _by_first_node(view, [each for each in own if each.subcode in MEMBER_STATES])
+    accused = [name for name, accusers in judged.doubts.items() if accusers]
+    extra += present(case.alarm("http-fails"))
+    if accused and not judged.parted:  # the statement about a split names its sides
+        extra.append(statement("accusations", accusations(view, judged), nodes=accused))
+    return extra
+
+
+def _by_first_node(view: ClusterView, alarms: list[Finding]) -> list[Finding]:
+    return sorted(alarms, key=lambda each: list(view.nodes).index(each.nodes[0]))
+
+
+def _other_tables(view: ClusterView, judged: Agreement) -> Finding | None:
+    late = tables_apart(view, judged)
+    if not late or view.troubles:
+        return None
+    text = f"{joined(late)} {'has' if len(late) == 1 else 'have'} another table of who leads which slots"
+    return statement("tables-differ", text, nodes=late)
+
+
+def _remedies(view: ClusterView, judged: Agreement) -> list[Finding]:
+    """Return the steps that rejoin a split cluster or diverged databases."""
+    engine = engine_info(view)
+    joins = engine.mends if judged.sides and engine is not None else ()
+    steps = [
+        statement("remedy", f"{capitalized(when)}: {what}", subcode="join-nodes")
+        for when, what in joins
     ]
-    return (*urgent, *(each for each in view.troubles if not each.alarm))
+    for each in view.troubles:
+        if each.code == "data-diverges" and each.detail:
+            text = f"{capitalized(JOIN_DATA)}: {each.detail}"
+            steps.append(statement("remedy", text, subcode="join-data", nodes=each.nodes))
+    return steps
+
+
+def _draining(view: ClusterView, judged: Agreement) -> list[Finding]:
+    """Return a statement for each node that is transferring its partitions to other nodes."""
+    statements: list[Finding] = []
+    for name in judged.observers:
+        drain = view.nodes[name].drain
+        if drain is None or drain.done or judged.state(name) is not MemberState.ALIVE:
+            continue
+        text = f"{name} {'is leaving' if drain.leaving else 'gives up its places'}"
+        subcode = "leaving" if drain.leaving else "staying"
+        detail = drain.waiting_on and f"and waits for {drain.waiting_on}"
+        statements.append(
+            statement("node-draining", text, subcode=subcode, nodes=[name], detail=detail)
+        )
+    return statements
+
+
+def _wrong_clocks(view: ClusterView, judged: Agreement) -> list[Finding]:
+    """Return a statement for each wrong clock. If most nodes seem wrong, the local clock is."""
+    ahead = [view.nodes[name].clock_ahead_us for name in judged.observers]
+    median = sorted(ahead)[len(ahead) // 2] if ahead else 0
+    wrong = [
+        statement(
+            "clock-skew",
+            clock_text(f"{name}'s", offset - median).text,
+            subcode="node",
+            nodes=[name],
+        )
+        for name, offset in zip(judged.observers, ahead, strict=True)
+        if wrong_by(offset, median)
+    ]
+    if median:
+        wrong.insert(
+            0, statement("clock-skew", clock_text("This computer's", -median).text, subcode="local")
+        )
+    return wrong

@@ -8,6 +8,7 @@ from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
+from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from cluster.snapshot import RingTable
 from tui.view.model import OBSERVER
@@ -22,6 +23,14 @@ class Phrase(NamedTuple):
     tone: Tone = "plain"
 
 
+class Span(NamedTuple):
+    """The characters of a status line that show one finding."""
+
+    start: int
+    end: int
+    finding: Finding
+
+
 class StatusLine(Struct, frozen=True):
     """A sentence in two lengths, and its tone."""
 
@@ -31,6 +40,10 @@ class StatusLine(Struct, frozen=True):
     """The same for 80 columns."""
     rest: str = ""
     """Sentences that found no room in `text`, for output without a width."""
+    spans: tuple[Span, ...] = ()
+    """The findings in `whole`. Empty if the line is not made of findings."""
+    short_spans: tuple[Span, ...] = ()
+    """The findings in `short`."""
 
     @property
     def whole(self) -> str:
@@ -43,6 +56,10 @@ class StatusLine(Struct, frozen=True):
                 return said
         said = self.short or self.text
         return said[: max(0, width - 1)].rstrip() + "…"
+
+    def spans_within(self, width: int) -> tuple[Span, ...]:
+        """The findings in the variant that `within` chooses. The last ones can lie past its end."""
+        return self.spans if len(self.text) <= width or not self.short else self.short_spans
 
 
 # --- durations: from microseconds, but `elapsed` --------------------------------------------------------------

@@ -1,0 +1,601 @@
+"""Describes the main situation of a cluster as statements, in the order in which the verdict reads.
+
+The effect on clients comes first wherever they feel it. Nothing is claimed that was not reported:
+"no answer lost" needs an audit, and "killed" needs the lab's report. Without one, a node is only silent.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.analysis.incident_stages import Incident
+from cluster.findings import Finding
+from cluster.membership.members import MemberState, NodeId
+from tui.status.agreement import Agreement, is_live, sides, watched
+from tui.status.checks import rings, tables_apart, windowless
+from tui.status.coverage import (
+    Shortfall,
+    common_ring,
+    serves,
+    shortfall,
+    without_replica,
+)
+from tui.status.event_log import belief_text, fault_text
+from tui.status.foreign import begun, engine_info, without_copies
+from tui.status.incident_text import (
+    filling_clause,
+    found_silent,
+    incident_clauses,
+    is_gone_again,
+    rates_clause,
+    refuses,
+    split_clauses,
+    word_of,
+)
+from tui.status.masters import agreed, architecture_of, copies, master_clauses
+from tui.status.secrets import lone_secret
+from tui.status.silent_nodes import lone_node_clause, silent_clause
+from tui.status.statements import capitalized, present, restate, statement
+from tui.view.format import (
+    Tone,
+    counted,
+    duration,
+    joined,
+    listed,
+    share_of_keys,
+)
+from tui.view.model import LAB, ClusterView, NodeView
+
+FRESH_US: Final = 20_000_000
+"""How long a newcomer or a farewell is still the news."""
+RECOVERED_US: Final = 10_000_000
+"""How long a closed incident is, unless something newer happens."""
+COMING_US: Final = 5_000_000
+"""A node that was started with the others is here by then."""
+JOINING_US: Final = 3_000_000
+"""Nodes that start within this are one beginning: nobody of them joins the others."""
+LINKS_MISSING: Final = "links-missing"
+
+
+class Case(NamedTuple):
+    """The inputs of the statements, computed once."""
+
+    view: ClusterView
+    now: int
+    judged: Agreement
+    counts: tuple[int, ...]
+    """The number of partitions for each number of serving owners."""
+    gone: tuple[NodeId, ...]
+    """Nodes that their peers have marked as dead or removed, or whose process has exited."""
+    alarms: list[Finding]
+
+    def alarm(self, subcode: str) -> Finding | None:
+        """Return the alarm with this subcode, if one of the common health checks raised it."""
+        own = (each for each in self.alarms if each not in self.view.troubles)
+        return next((each for each in own if each.subcode == subcode), None)
+
+
+def describe_situation(case: Case) -> tuple[Tone, list[Finding]]:
+    """Return the tone of the verdict and its main statements."""
+    view, now = case.view, case.now
+    if nobody := case.alarm("no-reports"):
+        return _nobody(case, nobody)
+    if unconnected := case.alarm("no-peers"):
+        return "warn", [unconnected]
+    if secret := case.alarm("secrets-differ") or lone_secret(view, now):
+        return "bad" if len(view.nodes) > 1 else "warn", [secret]
+    unlinked = {name for t in view.troubles if t.code == LINKS_MISSING for name in t.nodes}
+    if not unlinked and (forming := describe_startup(case)):
+        late = describe_absent(case)
+        return ("warn", present(late, describe_replicas(case))) if late else ("plain", [forming])
+    ruled = master_clauses(view, now, case.judged)
+    if ruled is not None:
+        tone, clauses = ruled
+        return tone, present(*clauses, describe_replicas(case), rates_clause(view, now))
+    split = sides(view, now) or _given_up(case.judged)
+    if split:
+        return "bad", split_clauses(view, now, split)
+    open_ = [i for i in view.incidents if not i.ended]
+    # Who was never heard of is away: that is a trouble's to say, and nobody declared it dead.
+    absent = {
+        name
+        for trouble in view.troubles
+        if trouble.code == "member-away"
+        for name in trouble.nodes
+        if name in view.nodes and not view.nodes[name].reported_at
+    }
+    if (unlinked or absent) and all(
+        i.subject in absent or (i.subject in unlinked and is_live(view.nodes[i.subject], now))
+        for i in open_
+    ):
+        said = f"{counted(len(case.judged.observers), 'node')} answer us"
+        return "warn", [statement("nodes-answering", said)]
+    if len(open_) > 1:
+        return _several(case, open_)
+    if open_:
+        tone, clauses = incident_clauses(view, now, case.judged, open_[0], case.gone)
+        if _harmed(case):
+            tone = "bad"
+        return tone, _meaning_first(case, clauses)
+    return _standing(case)
+
+
+def _given_up(judged: Agreement) -> tuple[tuple[NodeId, ...], ...]:
+    """The sides where the rest hold a node dead that runs, and it has yet to give up the rest."""
+    alone = [side[0] for side in judged.parted if len(side) == 1]
+    dead = any(judged.state(name) is MemberState.DEAD for name in alone if name in judged.doubts)
+    return judged.parted if dead else ()
+
+
+# --- nothing is wrong, or nobody can say ---------------------------------------------------------
+
+
+def _nobody(case: Case, alarm: Finding) -> tuple[Tone, list[Finding]]:
+    """No node reports: the cluster is starting, or gone."""
+    nodes = case.view.nodes.values()
+    if not nodes:
+        text = "Nothing has been heard yet"
+        return "plain", [restate(alarm, text, text)]
+    newest = max((n.reported_at for n in nodes), default=0)
+    starting = sum(1 for n in nodes if n.process == "starting" or n.process == "running")
+    if not newest:
+        count = f"{len(nodes)} nodes are" if len(nodes) != 1 else "1 node is"
+        word = "starting" if starting else "known, none reports"
+        return "plain", [restate(alarm, f"{count} {word}", f"{count} {word}")]
+    age = duration(case.now - newest)
+    return "bad", [
+        restate(
+            alarm,
+            f"No node reports any more: the last word is {age} old",
+            f"No node reports, {age}",
+        )
+    ]
+
+
+def describe_startup(case: Case) -> Finding | None:
+    """Before the first common view: who has come so far.
+
+    Of another maker's cluster those who answer us: who does not need not be new.
+    """
+    known = case.view.nodes.values()
+    left = {s for n in known for s, b in n.beliefs.items() if b.state is MemberState.LEFT}
+    nodes = [
+        n for n in known
+        if not n.departed and n.process != "gone" and n.name not in left
+        and watched(case.view, n.name)
+        and (is_live(n, case.now) or engine_info(case.view) is None)
+    ]  # fmt: skip
+    if any(m.kind in ("suspect", "dead", "fault") for m in case.view.marks):
+        return None
+    first = min((n.started_at for n in nodes if n.started_at), default=case.now)
+    if windowless(case.view, case.judged):
+        return None
+    met = [
+        n for n in nodes
+        if is_live(n, case.now) and (len(nodes) == 1 or any(
+            b.state is MemberState.ALIVE for b in n.beliefs.values()))
+    ]  # fmt: skip
+    one = len(rings(case.view, case.judged)) <= 1 or tables_apart(case.view, case.judged)
+    complete = len(met) == len(nodes) and case.judged.all and one
+    if complete or case.now - first > FRESH_US:
+        return None
+    return _come_so_far(case, nodes, met)
+
+
+def _come_so_far(case: Case, nodes: list[NodeView], met: list[NodeView]) -> Finding | None:
+    """The progress of nodes that start together; `met`: those of them that know another."""
+    if not met:
+        said = f"{len(nodes)} nodes are up and look for each other"
+        said = said if len(nodes) > 1 else "1 node is up"
+        return statement("nodes-starting", said, subcode="searching")
+    if len(met) < len(nodes):
+        missing = [n.name for n in nodes if n not in met]
+        verb = "is" if len(missing) == 1 else "are"
+        return statement(
+            "nodes-starting",
+            f"{len(met)} of {len(nodes)} nodes have joined, {listed(missing)} {verb} still coming",
+            f"{len(met)} of {len(nodes)} nodes have joined",
+            subcode="joining",
+            nodes=missing,
+        )
+    strangers = any(
+        other.name != n.name and other.name not in n.beliefs for n in met for other in nodes
+    )
+    if not case.judged.all and not strangers:
+        return None
+    if strangers:
+        return statement(
+            "nodes-starting",
+            f"{len(nodes)} nodes have met, {case.judged.agreeing} of them know everybody",
+            f"{len(nodes)} nodes have met",
+            subcode="meeting",
+        )
+    if len(nodes) == 1:
+        return statement(
+            "nodes-starting",
+            "1 node makes a ring of its own",
+            "1 node makes its ring",
+            subcode="settling",
+        )
+    return statement(
+        "nodes-starting",
+        f"{len(nodes)} nodes know each other, and settle on one ring",
+        f"{len(nodes)} nodes settle on one ring",
+        subcode="settling",
+    )
+
+
+def describe_absent(case: Case) -> Finding | None:
+    """Of a cluster that was started again: who is held dead still, after the others have met."""
+    known = case.view.nodes.values()
+    first = min((n.started_at for n in known if n.started_at), default=case.now)
+    missing = [
+        n.name for n in known
+        if not is_live(n, case.now) and n.process not in ("starting", "running")
+        and case.judged.state(n.name) in (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
+    ]  # fmt: skip
+    if not missing or case.now - first < COMING_US:
+        return None
+    count = len(case.judged.observers)
+    who = f"{joined(missing)} {'has' if len(missing) == 1 else 'have'} not come back"
+    return statement(
+        "nodes-not-back",
+        f"{who}; {count} of {count + len(missing)} nodes {'is' if count == 1 else 'are'} here",
+        who,
+        nodes=missing,
+    )
+
+
+def _standing(case: Case) -> tuple[Tone, list[Finding]]:
+    """No incident is open: agreement, transfers, silent nodes, or the incident that just ended."""
+    view, judged, now = case.view, case.judged, case.now
+    last = view.incidents[-1] if view.incidents else None
+    filling = [node for node in view.nodes.values() if node.filling and is_live(node, now)]
+    silent = [
+        n.name for n in view.nodes.values()
+        if not is_live(n, now) and judged.state(n.name) is MemberState.ALIVE
+        and watched(view, n.name)
+    ]  # fmt: skip
+    owners, rates = describe_replicas(case), rates_clause(case.view, case.now)
+    filling = [node for node in filling if node.name not in without_copies(view)]
+    if not judged.all:
+        return "warn", present(*_disagreement(case), owners, rates)
+    if failing := case.alarm("http-fails"):
+        return "bad", present(_failing(case, failing), owners, rates)
+    agree = _agree(case)
+    cut = _cut(case)
+    if cut:
+        return "warn", present(cut, agree, owners, rates)
+    if filling and not any(refuses(view, name) for name in silent):
+        clause = filling_clause(filling)
+        whole = all(serves(view.nodes[name], judged) for name in _members(case))
+        return "warn", present(agree, clause, rates) if whole else present(
+            agree, clause, owners, rates
+        )
+    if silent:
+        tone, clause = silent_clause(view, now, judged, silent)
+        return tone, present(clause, owners, rates)
+    if last is not None and _is_news(case, last):
+        _, clauses = incident_clauses(view, now, judged, _main_news(view, last), case.gone)
+        return "good", present(*clauses, owners, rates)
+    lacking = lacking_replicas(case)
+    short = lacking.wanted - lacking.have if lacking is not None else 0
+    tone: Tone = "good" if short <= 0 else "warn" if short == 1 else "bad"
+    return tone, present(agree, owners, _no_spare(case), rates)
+
+
+def _no_spare(case: Case) -> Finding | None:
+    """A warning where all nodes are needed for every answer. A cluster of two is made so: it is no alarm."""
+    nodes = [case.view.nodes[name] for name in case.judged.observers]
+    needed = max(max(node.read_quorum, node.write_quorum) for node in nodes)
+    if len(nodes) != needed or needed < 2 or architecture_of(case.view) != "masterless":
+        return None
+    return statement(
+        "no-failure-margin", "One failure would refuse every key", "one failure would refuse all"
+    )
+
+
+def _is_news(case: Case, last: Incident) -> bool:
+    """Whether the end of a failure is still the latest thing that happened."""
+    if not last.ended or not 0 <= case.now - last.ended < RECOVERED_US:
+        return False
+    live = [case.view.nodes[name] for name in case.judged.observers]
+    return all(b.since <= last.ended for n in live for b in n.beliefs.values())
+
+
+def _main_news(view: ClusterView, last: Incident) -> Incident:
+    """Of failures that went on at once, the last that somebody caused, else the one that cost most: a node that
+    was cut off accuses others, and they are back when it is.
+    """
+    at_once = [
+        i for i in view.incidents if i.returned and i.began <= last.ended and i.ended >= last.began
+    ]
+    return max(
+        [last, *at_once],
+        key=lambda i: (
+            i.began if i.fault else 0,
+            i.stage("returned").count + i.stage("hints").count,
+        ),
+    )
+
+
+def _failing(case: Case, alarm: Finding) -> Finding:
+    """Return the alarm about failing HTTP APIs, with the nodes that clients can use instead."""
+    rest = [name for name in case.judged.observers if name not in alarm.nodes]
+    if not rest:
+        return alarm
+    others = f"{joined(rest)} {'answers' if len(rest) == 1 else 'answer'}"
+    return restate(alarm, f"{alarm.summary}; {others}", f"{alarm.short}, {others}")
+
+
+def _started_lately(case: Case) -> list[NodeId]:
+    """Nodes that joined a running cluster, or were restarted before anybody missed them."""
+    live = [case.view.nodes[name] for name in case.judged.observers]
+    first = min((n.started_at for n in live if n.started_at), default=0)
+    failed = {incident.subject for incident in case.view.incidents}
+    return [
+        n.name for n in live
+        if n.name not in failed
+        and n.started_at > max(case.now - FRESH_US, first + JOINING_US)
+    ]  # fmt: skip
+
+
+def _agree(case: Case) -> Finding:
+    live = len(case.judged.observers)
+    away = [
+        (n.name, case.judged.state(n.name)) for n in case.view.nodes.values()
+        if not is_live(n, case.now)
+    ]  # fmt: skip
+    off = [name for name, state in away if state is MemberState.REMOVED]
+    left = [name for name, state in away if state is MemberState.LEFT and _lately(case, name)]
+    if live == 1 and len(case.view.nodes) == 1:
+        return lone_node_clause(case.view, case.judged.observers[0])
+    nodes = f"{live} node agrees" if live == 1 else f"{live} nodes agree"
+    sample = case.view.sample
+    if sample is not None:
+        nodes = f"{sample.agreeing:,} of {sample.nodes:,} nodes hold one view"
+        nodes = nodes if sample.agreeing else f"{sample.nodes:,} nodes, not yet compared"
+    if left:
+        who = f"{listed(left)} {'has' if len(left) == 1 else 'have'} left"
+        return statement(
+            "nodes-agree", who, detail=nodes, short_detail=nodes, subcode="node-left", nodes=left
+        )
+    new = _started_lately(case)
+    if new and not off:
+        who = f"{listed(new)} {'has' if len(new) == 1 else 'have'} just started"
+        who = begun(case.view, new, case.now) if engine_info(case.view) else who
+        return statement(
+            "nodes-agree", who, detail=nodes, short_detail=nodes, subcode="node-started", nodes=new
+        )
+    if off:
+        who = f"{joined(off)} {'is' if len(off) == 1 else 'are'} dead and off the ring"
+        return statement(
+            "nodes-agree", who, detail=nodes, short_detail=nodes, subcode="node-removed", nodes=off
+        )
+    if architecture_of(case.view) != "masterless":
+        ruled = agreed(case.view, case.now, case.judged)
+        return ruled or statement("nodes-agree", nodes)
+    return statement("nodes-agree", nodes)
+
+
+def _lately(case: Case, name: NodeId) -> bool:
+    """Whether the belief about a node changed a short time ago."""
+    beliefs = [n.beliefs[name] for n in case.view.nodes.values() if name in n.beliefs]
+    return case.now - max((b.since for b in beliefs), default=0) < FRESH_US
+
+
+def _members(case: Case) -> list[NodeId]:
+    """Members of the ring that the view knows."""
+    ring = common_ring(case.view.nodes, case.now)
+    return [name for name in ring.members if name in case.view.nodes] if ring else []
+
+
+def _cut(case: Case) -> Finding | None:
+    """Links are cut, and nobody has accused anybody for it (yet)."""
+    faults = [f for f in case.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
+    if not faults:
+        return None
+    fault = min(faults, key=lambda f: (f.id.node != LAB, f.at))
+    age = duration(case.now - fault.at)
+    if fault.kind == "partition":
+        side = [name for name in case.view.nodes if name not in fault.peers]
+        what = f"{listed(side)} and {listed(fault.peers)} are cut off from each other"
+    elif {f.subject for f in faults if f.kind == "loss"} >= case.view.nodes.keys():
+        what = "Packets get lost between all nodes"
+    else:
+        what = fault_text(fault.kind, fault.subject, fault.peers)
+    return statement(
+        "links-cut",
+        f"{what} ({age}), nobody is accused",
+        f"{what}, nobody is accused",
+        subcode=fault.kind,
+    )
+
+
+def _disagreement(case: Case) -> list[Finding]:
+    """The views differ though nothing has failed: news is on its way."""
+    judged = case.judged
+    subject = max(
+        (s for s in judged.subjects.values() if s.since),
+        key=lambda s: (len(s.late), s.since),
+        default=None,
+    )
+    live = len(judged.observers)
+    agreeing = statement("views-agreeing", f"{judged.agreeing} of {live} views agree")
+    if subject is None or subject.newest is None:
+        return [agreeing]
+    who, age = listed(subject.late), duration(case.now - subject.since)
+    verb = "has" if len(subject.late) == 1 else "have"
+    what = belief_text(subject.name, subject.newest.state)
+    late = f"{who} {verb} not heard that {what} ({age})"
+    return [agreeing, statement("news-spreading", late, nodes=[*subject.late, subject.name])]
+
+
+# --- what it means for the data ------------------------------------------------------------------
+
+
+def lacking_replicas(case: Case) -> Shortfall | None:
+    return shortfall(case.view.nodes, case.judged, case.now)
+
+
+def _least(case: Case) -> int:
+    """The fewest serving owners of any partition that lacks one; else how many each has."""
+    lacking = lacking_replicas(case)
+    return lacking.have if lacking is not None else len(case.counts) - 1
+
+
+def _harmed(case: Case) -> bool:
+    """Whether some keys have their last copy left, or none."""
+    lacking = lacking_replicas(case)
+    return lacking is not None and lacking.have <= 1 < lacking.wanted
+
+
+def _meaning_first(case: Case, statements: list[Finding]) -> list[Finding]:
+    """Add the available replicas: first if keys are at risk, otherwise before the waiting hints."""
+    if _harmed(case):
+        return present(describe_replicas(case), *statements)
+    hints = [each for each in statements if each.code == "hints-waiting"]
+    return present(
+        *(each for each in statements if each not in hints), describe_replicas(case), *hints
+    )
+
+
+def describe_replicas(case: Case) -> Finding | None:
+    """Return how many replicas of the keys are available."""
+    if architecture_of(case.view) != "masterless":
+        return copies(case.view, case.now, case.judged)
+    ring = common_ring(case.view.nodes, case.now)
+    if not case.counts or ring is None:
+        return None
+    lacking = lacking_replicas(case)
+    if lacking is None:
+        each = sorted({len(owners) for owners in ring.owners}) if ring.led else [ring.replicas]
+        if each == [1]:
+            return statement(
+                "replicas-available",
+                "Every key has its one owner",
+                "every key has its owner",
+                subcode="one-owner",
+            )
+        if alone := without_replica(ring):
+            said = f"{joined(alone)} {'has' if len(alone) == 1 else 'have'} no replica"
+            return statement(
+                "replicas-available",
+                f"Every key has its owner; {said}",
+                said,
+                subcode="no-replica",
+                nodes=alone,
+            )
+        n = f"{each[-1]} of {each[-1]}" if len(each) == 1 else f"all its {each[0]} to {each[-1]}"
+        return statement(
+            "replicas-available", f"Every key has {n} owners", f"every key has {n} owners"
+        )
+    count, least, n = lacking
+    if least == n - 1 and n > 1 and count == ring.partitions:
+        return statement(
+            "replicas-reduced",
+            f"Every key still has {least} of {n} owners",
+            f"every key has {least} of {n} owners",
+            subcode="one-missing",
+        )
+    share = share_of_keys(ring, count)
+    have = "has" if count == 1 and not ring.slots else "have"
+    if least == 0:
+        text = f"{share} {have} no owner that answers"
+        return statement(
+            "replicas-reduced", capitalized(text), f"{share} without owner", subcode="none-left"
+        )
+    left = "" if least == n - 1 else " left"
+    text = f"{share} {have} {least} of {n} owners{left}"
+    what, lack = counted(count, "partition"), "lacks" if count == 1 else "lack"
+    return statement(
+        "replicas-reduced",
+        text,
+        f"{what} {lack} {counted(n - least, 'copy', 'copies')}",
+        subcode="one-missing" if least == n - 1 else "several-missing",
+    )
+
+
+# --- more than one thing is wrong ----------------------------------------------------------------
+
+
+def _several(case: Case, incidents: list[Incident]) -> tuple[Tone, list[Finding]]:
+    now = case.now
+    again = [i.subject for i in incidents if is_gone_again(case.view, i, case.gone)]
+    # Only old news calls these dead.
+    heard = {
+        i.subject for i in incidents
+        if (by := case.judged.doubts.get(i.subject)) is not None
+        and (not by or (i.stage("dead").began and not case.judged.parted))
+    }  # fmt: skip
+    away = [
+        i for i in incidents
+        if i.subject in again or (not i.stage("back").ended and i.subject not in heard)
+    ]  # fmt: skip
+    names = [f"{i.subject} {'gone again' if i.subject in again else word_of(i)}" for i in incidents]
+    unseen = [i.subject for i in away if found_silent(case.view, i)]
+    returned = _returned(now, [i for i in incidents if i not in away])
+    text = f"{_away(now, away, again, unseen)}{returned and f'; {returned}'}"
+    core, subcode = (f"{len(away)} nodes are away" if len(away) > 1 else text), "away"
+    if not away:
+        core = text = f"{'All' if not case.gone else len(incidents)} are {returned}"
+        subcode = "all-back"
+    if {i.fault for i in away} == {"partition"}:
+        since = duration(now - min(i.began for i in away))
+        core = text = (
+            f"{listed([i.subject for i in away])} have been cut off from the rest for {since}"
+        )
+        names, subcode = [f"{listed([i.subject for i in away])} cut off {since}"], "cut-off"
+    elif away and case.judged.parted and all(i.subject in case.judged.observers for i in away):
+        since = duration(now - min(i.began for i in away))
+        sides = " and ".join(listed(list(side), 8) for side in case.judged.parted)
+        core = text = f"{sides} have not reached each other for {since}"
+        names, subcode = [f"{sides} cut off from each other"], "split"
+    tone: Tone = "bad" if _least(case) <= 1 or len(away) > 1 else "warn"
+    subjects = [i.subject for i in incidents]
+    first = statement(
+        "several-failed",
+        core,
+        names[0],
+        subcode=subcode,
+        nodes=subjects,
+        short_detail=", ".join(names[1:]),
+    )
+    clauses = present(replace(first, summary=text), _hints(case))
+    return tone, _meaning_first(case, clauses)
+
+
+def _away(now: int, away: list[Incident], again: list[NodeId], unseen: list[NodeId]) -> str:
+    """Since when each has been away, except those that were so before we came."""
+    if len(away) == 1:
+        (one,) = away
+        if one.subject in again:
+            return f"{one.subject} is gone again"
+        if unseen:
+            return f"{one.subject} is away"
+        return f"{one.subject} has been away for {duration(now - one.began)}"
+    ages = [
+        f"{i.subject} again"
+        if i.subject in again
+        else i.subject
+        if i.subject in unseen
+        else f"{i.subject} for {duration(now - i.began)}"
+        for i in away
+    ]
+    return f"{len(away)} nodes are away: {', '.join(ages)}" if away else ""
+
+
+def _returned(now: int, back: list[Incident]) -> str:
+    """The time since each came back."""
+    ended = {i.subject: i.stage("back").ended for i in back}
+    ages = [f"{n} {duration(now - at)} ago" if at else f"{n} just now" for n, at in ended.items()]
+    return f"back: {', '.join(ages)}" if back else ""
+
+
+def _hints(case: Case) -> Finding | None:
+    nodes = case.view.nodes
+    total = sum(d.count for name in case.judged.observers for d in nodes[name].hints)
+    said = f"{counted(total, 'write')} {'waits' if total == 1 else 'wait'}"
+    return statement("hints-waiting", said) if total else None

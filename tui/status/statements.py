@@ -1,0 +1,74 @@
+"""Builds the informational findings that describe a cluster's state in the verdict."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.findings import Finding, StatementCode
+from cluster.membership.members import NodeId
+
+REPLICA_CODES: Final = ("replicas-available", "replicas-reduced", "replica-layout")
+"""Codes of the statement about how many replicas are available."""
+
+
+def statement(
+    code: StatementCode,
+    text: str,
+    short: str = "",
+    *,
+    subcode: str = "",
+    nodes: Iterable[NodeId] = (),
+    detail: str = "",
+    short_detail: str = "",
+) -> Finding:
+    """Return a finding that needs no action.
+
+    `detail` follows `text` after a comma, and `short_detail` follows `short`. The verdict can drop both.
+    """
+    return Finding(
+        code,
+        text,
+        detail,
+        tuple(dict.fromkeys(nodes)),
+        alarm=False,
+        short=short or text,
+        short_cause=short_detail,
+        subcode=subcode,
+    )
+
+
+def restate(alarm: Finding, summary: str, short: str) -> Finding:
+    """Return the alarm with the wording that the verdict uses for it."""
+    return replace(alarm, summary=summary, short=short)
+
+
+def identity(finding: Finding) -> tuple[object, ...]:
+    """Return a key that is equal for a finding and its restated form."""
+    return finding.code, finding.subcode, finding.nodes, finding.impact, finding.cause
+
+
+def present(*candidates: Finding | None) -> list[Finding]:
+    """Return the candidates that are not None."""
+    return [each for each in candidates if each is not None]
+
+
+def long_text(finding: Finding) -> str:
+    """Return a statement or a restated alarm as it appears in a wide verdict, without a period."""
+    if finding.summary:
+        return finding.summary
+    if finding.alarm:
+        return ": ".join(filter(None, (finding.impact, finding.detail)))
+    return ", ".join(filter(None, (finding.impact, finding.cause)))
+
+
+def short_text(finding: Finding) -> str:
+    """Return a statement or a restated alarm as it appears in a narrow verdict."""
+    return ", ".join(filter(None, (finding.short or finding.impact, finding.short_cause)))
+
+
+def capitalized(text: str) -> str:
+    """Return `text` with an uppercase first letter."""
+    return text[:1].upper() + text[1:]
