@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from aiohttp import web
 
-from cluster.api.http_client import TOKEN_FILE
+from cluster.api.http_client import REFUSES, TOKEN_FILE
 from cluster.facts import (
     Fact,
     FactsLost,
@@ -218,7 +218,7 @@ async def test_what_does_not_speak_in_facts_is_refused_with_a_reason() -> None:
         window.junk = b"\xc1 nonsense"
         async with following(window.address) as source:
             await soon(lambda: bool(source.lines()[0].refused))
-            assert "does not speak in facts" in source.lines()[0].refused
+            assert source.lines()[0].failure_kind == "wrong-protocol"
             assert source.drain() == []
 
 
@@ -230,7 +230,7 @@ async def test_a_token_that_is_missing_for_a_moment_is_looked_for_again(
     monkeypatch.setenv(TOKEN_FILE, str(token))
     async with windows(N1) as (one,), following(one.address) as source:
         (line,) = source.lines()
-        await soon(lambda: "cannot be read" in line.refused)
+        await soon(lambda: line.failure_kind == "auth")
         token.write_text("a-token-of-somebody")
         await soon(lambda: line.open)
 
@@ -246,7 +246,7 @@ async def test_a_window_that_fails_new_connections_is_told_and_also_when_it_work
         source.start()
         try:
             facts = await until(source, from_node(OBSERVER, WindowTried))
-            assert WindowTried(N2, "refuses connections") in [fact.payload for fact in facts]
+            assert WindowTried(N2, REFUSES) in [fact.payload for fact in facts]
             await one.say(MemberChanged(two.claim(), None, "gossip", N2))
             facts = await until(source, from_node(OBSERVER, WindowTried))
             assert WindowTried(N2) in [fact.payload for fact in facts]
@@ -331,3 +331,12 @@ async def test_a_look_may_wait_for_the_first_pulse() -> None:
         await window.say(NodeStarted("demo", 1, 0), PULSE)
         look = await looking
         assert look.view.nodes[N1].view_digest == "v"
+
+
+@pytest.mark.wording
+async def test_message_for_a_server_that_sends_no_facts() -> None:
+    async with windows(N1) as (window,):
+        window.junk = b"\xc1 nonsense"
+        async with following(window.address) as source:
+            await soon(lambda: bool(source.lines()[0].refused))
+            assert source.lines()[0].refused.startswith("it does not speak in facts: ")

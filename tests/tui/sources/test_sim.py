@@ -46,12 +46,12 @@ async def test_a_world_is_hurt_stopped_stepped_and_taken_back() -> None:
     async with watching(Setup(7, 5), 20.0) as (pilot, source):
         app = pilot.app
         assert isinstance(app, MasterlessApp)
-        await see_text(pilot, "answers/s")
+        await see(pilot, lambda: app.view.load is not None)
         assert "SIMULATED" in shown(app)
         await pilot.press("down", "down", "k")
         await see(pilot, lambda: any(incident.removed for incident in app.view.incidents))
         await pilot.press("space")
-        await see_text(pilot, "SIMULATED, paused")
+        await see(pilot, lambda: source.paused and "FROZEN" not in shown(app))
         await see(pilot, lambda: not app.facts)
         stood, facts = source.now, app.view.facts
         await pilot.press("full_stop")
@@ -62,7 +62,7 @@ async def test_a_world_is_hurt_stopped_stepped_and_taken_back() -> None:
         await pilot.press("comma")
         await see_text(pilot, "FROZEN")
         await pilot.press("L")
-        await see_text(pilot, "SIMULATED, paused")
+        await see(pilot, lambda: source.paused and "FROZEN" not in shown(app))
 
         source.rewind(killed - SECOND)
         await see(pilot, lambda: not source.rewinding_to and not app.facts)
@@ -78,7 +78,8 @@ async def test_while_it_goes_back_no_key_lets_it_go_on_or_hurts_it() -> None:
         app = pilot.app
         assert isinstance(app, MasterlessApp)
         await see(pilot, lambda: source.now > START + 8 * SECOND)
-        assert "back" in (source.press("rewind", source.now) or "")
+        source.press("rewind", source.now)
+        assert source.rewinding_to
         back = app.scene(source.now)
         assert back.simulated is not None
         assert back.simulated.back == 0, "nothing is played again yet"
@@ -89,7 +90,8 @@ async def test_while_it_goes_back_no_key_lets_it_go_on_or_hurts_it() -> None:
         assert source.paused, "and it stands still when it is there"
         await see(pilot, lambda: not source.rewinding_to)
         there = source.now
-        assert source.press("freeze", there) == "the world goes on"
+        source.press("freeze", there)
+        assert not source.paused
         await see(pilot, lambda: source.now > there)
 
 

@@ -6,9 +6,10 @@ import pytest
 
 from cluster.membership.members import NodeId
 from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, plain
-from tests.tui.engines.erlang.test_asking import NAME, OTHER, kinds, until, watched
+from tests.tui.engines.erlang.polling import NAME, OTHER, kinds, until, watched
 from tui.engines.erlang import client as erlang_node
 from tui.engines.erlang.dist.terms import Atom, Opaque, Term
+from tui.engines.erlang.node_details import ErlangAnswers, extras
 from tui.engines.poll import Poll
 
 LATER = Opaque(b"\xfe\x01\x02")
@@ -26,12 +27,12 @@ async def test_an_answer_that_cannot_be_read_costs_that_answer_and_not_the_link(
         return [LATER] if call[1] in odd else calm(call)
 
     async with Fake(NAME, answers).up() as fake, watched(fake) as adapter:
-        look = await until(adapter, lambda look: "pg groups" in told(look))
-        assert told(look)["not understood"] == "global:registered_names"
-        assert "global names" not in told(look)
+        look = await until(adapter, lambda look: line_for(look, groups_all=1) is not None)
+        assert shows(look, unread={"global:registered_names"})
+        assert line_for(look, names_all=1) is None
         odd.clear()
-        look = await until(adapter, lambda look: "global names" in told(look))
-        assert "not understood" not in told(look)
+        look = await until(adapter, lambda look: line_for(look, names_all=1) is not None)
+        assert line_for(look, unread={"any"}) is None
         assert (len(fake.callers), fake.hung_up) == (1, 0)
 
 
@@ -43,9 +44,9 @@ async def test_of_very_many_names_and_groups_no_list_is_asked_for() -> None:
         return counts.get(str(call[2][0]), 0) if call[:2] == ("ets", "info") else calm(call)
 
     async with Fake(NAME, answers).up() as fake, watched(fake) as adapter:
-        look = await until(adapter, lambda look: "pg groups" in told(look))
-        assert told(look)["pg groups"] == "100,001: so many are only counted"
-        assert told(look)["global names"].startswith("2, ")
+        look = await until(adapter, lambda look: line_for(look, groups_all=1) is not None)
+        assert shows(look, groups=(), groups_all=100_001)
+        assert (line_for(look, names_all=1) or "").startswith("2, ")
         assert {("global", "registered_names", 0)} == kinds(fake) & {
             ("global", "registered_names", 0),
             ("pg", "which_groups", 0),
@@ -53,9 +54,17 @@ async def test_of_very_many_names_and_groups_no_list_is_asked_for() -> None:
         }
 
 
-def told(look: Poll) -> dict[str, str]:
-    """What the node said of itself."""
-    return dict(look.rows[NodeId(NAME)].extras) if NodeId(NAME) in look.rows else {}
+def shows(poll: Poll, **answers) -> bool:
+    """Return whether the node's details include the lines for these fields of `ErlangAnswers`."""
+    expected = set(extras(ErlangAnswers(**answers)))
+    assert expected
+    return NodeId(NAME) in poll.rows and expected <= set(poll.rows[NodeId(NAME)].extras)
+
+
+def line_for(poll: Poll, **answers) -> str | None:
+    """Return the node's text for the label that these fields of `ErlangAnswers` produce."""
+    ((label, _),) = extras(ErlangAnswers(**answers))
+    return dict(poll.rows[NodeId(NAME)].extras).get(label) if NodeId(NAME) in poll.rows else None
 
 
 @pytest.mark.parametrize("answer", [LATER, REFUSED, Atom("undefined")])
@@ -68,4 +77,4 @@ async def test_who_does_not_say_whom_it_lists_is_silent_and_not_alone(answer: Te
     async with Fake(NAME, answers).up() as fake, watched(fake) as adapter:
         look = await until(adapter, lambda look: bool(look.silent))
         assert not look.rows
-        assert adapter.trouble == f"{NAME} does not say whom it is connected with"
+        assert look.failures == {NAME: "other"}

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import AsyncGenerator, Callable
-from contextlib import asynccontextmanager
 from pathlib import Path
 from random import Random
 from struct import pack
@@ -14,50 +12,32 @@ from time import monotonic
 import pytest
 
 from cluster.membership.members import MemberState, NodeId
+from tests.tui.engines.erlang.failures import FAULTS, TLS_ALERT, poll_with_fault
 from tests.tui.engines.erlang.fake import COOKIE, REFUSED, Call, Fake, plain
+from tests.tui.engines.erlang.polling import MYSELF, NAME, OTHER, kinds, until, watched
 from tests.tui.engines.erlang.test_terms import ZOO
 from tui.engines.erlang import calls as asking
-from tui.engines.erlang.adapter import ErlangAdapter, caller_names
+from tui.engines.erlang.adapter import caller_names
 from tui.engines.erlang.calls import ALLOWED, ForbiddenError, RemoteCall, call_bytes, is_allowed
+from tui.engines.erlang.client import CallOptions, ErlangNode
 from tui.engines.erlang.dist import connection as erlang_link
 from tui.engines.erlang.dist import handshake as erlang_handshake
-from tui.engines.erlang.dist.handshake import PUBLISHED
-from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid, Term, encoded
-from tui.engines.poll import Poll
+from tui.engines.erlang.dist.handshake import (
+    PUBLISHED,
+    CallerIdentity,
+    EndedError,
+    NoResponseError,
+    StuckError,
+)
+from tui.engines.erlang.dist.terms import Atom, ErlangRef, Term, encoded
 from tui.sources.polled import ForeignError, ForeignSource, open_adapter
 
-NAME = "n1@127.0.0.1"
-OTHER = "n2@127.0.0.1"
-MYSELF = Pid(Atom("me@here"), 1, 0, 4)
 CHANGING = {
     "halt", "apply", "spawn", "send", "disconnect_node", "connect_node", "set_cookie", "exit", "put",
     "set_env", "register", "register_name", "unregister", "start", "stop", "load_file", "purge", "delete",
     "system_flag", "process_flag", "trace", "garbage_collect", "eval", "call", "cast", "cmd", "open",
     "suspend_process", "join", "leave", "sync", "ping", "monitor_nodes", "get_state", "get_status",
 }  # fmt: skip
-
-
-@asynccontextmanager
-async def watched(fake: Fake, *names: str, cookie: str = COOKIE) -> AsyncGenerator[ErlangAdapter]:
-    """The adapter on a fake node, or on several by name."""
-    adapter = ErlangAdapter(
-        [NodeId(n) for n in names or (fake.name,)], fake.epmd, cookie, Random(1)
-    )
-    try:
-        yield adapter
-    finally:
-        await adapter.close()
-
-
-async def until(adapter: ErlangAdapter, condition: Callable[[Poll], bool]) -> Poll:
-    """Look until it is so."""
-    deadline = monotonic() + 45
-    while True:
-        look = await adapter.look(250_000)
-        if condition(look):
-            return look
-        assert monotonic() < deadline, look
-        await asyncio.sleep(0.01)
 
 
 # --- what is said --------------------------------------------------------------------------------
@@ -98,7 +78,7 @@ async def test_all_that_a_node_ever_receives_is_on_the_list() -> None:
         assert all(is_allowed(RemoteCall(*call)) for call in fake.calls)
         assert kinds(fake) >= {("mnesia", "system_info", 1), ("global", "whereis_name", 1)}
         assert not fake.flags[0] & PUBLISHED, "hidden"
-        assert "n2@127.0.0.1 is not up" in look.silent[NodeId(OTHER)]
+        assert look.failures == {OTHER: "unreachable"}
     assert COOKIE not in str(fake.calls)
 
 
@@ -127,12 +107,8 @@ async def test_who_was_gone_before_we_came_is_dead_if_mnesia_or_the_address_name
             NodeId(str(stored)): MemberState.DEAD,
         }
         (notice,) = [each for each in look.troubles if not each.alarm]
-        assert notice.impact == f"{shell} was connected with {NAME} lately"
-
-
-def kinds(fake: Fake) -> set[tuple[str, str, int]]:
-    """What was asked of it."""
-    return {(module, function, len(arguments)) for module, function, arguments in fake.calls}
+        assert notice.code == "was-connected"
+        assert shell in notice.impact
 
 
 def test_we_call_by_few_names() -> None:
@@ -148,86 +124,62 @@ async def test_another_cookie_is_one_sentence_and_is_not_tried_again_at_once() -
     async with Fake(NAME, plain(NAME)).up() as fake, watched(fake, cookie="hunter2") as adapter:
         for _ in range(3):
             assert not (await adapter.look(0)).rows
-        assert adapter.trouble.startswith(f"{NAME} has another cookie: name the file")
+        assert adapter.failure is not None
+        assert adapter.failure.kind == "auth"
         assert "hunter2" not in adapter.trouble
         assert len(fake.callers) == 1
 
 
-def unproved(fake: Fake) -> None:
-    fake.proves = False
+FAILURES = {
+    "no proof of the cookie": ("auth", NAME),
+    "protocol too old": ("wrong-protocol", " 5 "),
+    "protocol too new": ("wrong-protocol", " 7 "),
+    "handshake too old": ("wrong-protocol", "OTP 23"),
+    "not allowed": ("auth", "net_kernel:allow"),
+    "busy": ("not-ready", NAME),
+    "unknown status": ("wrong-protocol", NAME),
+    "no response": ("timeout", NAME),
+    "process limit": ("closed", "+P"),
+    "oversized frame": ("wrong-protocol", NAME),
+    "invalid term": ("wrong-protocol", NAME),
+    "distribution header": ("wrong-protocol", NAME),
+    "HTTP server": ("wrong-protocol", NAME),
+    "TLS": ("tls", "inet_tls"),
+    "no node list": ("other", NAME),
+    "other cookie": ("auth", "--cookie"),
+    "other name": ("other", f"erlang://{NAME}"),
+    "not registered": ("unreachable", "n9@127.0.0.1"),
+    "no epmd": ("refused", "127.0.0.1:"),
+}
+"""The kind of each failure, and a datum that its message must contain."""
 
 
-def too_old(fake: Fake) -> None:
-    fake.highest = fake.lowest = 5
+@pytest.mark.parametrize("fault", FAULTS)
+def test_failure_has_a_kind(fault: str) -> None:
+    kind, datum = FAILURES[fault]
+    poll, failure, _ = poll_with_fault(fault)
+    assert poll.failures == dict.fromkeys(poll.silent, kind)
+    assert failure.kind == kind
+    assert datum in failure.detail
+    assert "\n" not in failure.detail
 
 
-def too_new(fake: Fake) -> None:
-    fake.highest = fake.lowest = 7
-
-
-def without_v6(fake: Fake) -> None:
-    fake.their_flags = 4
-
-
-def shut(fake: Fake) -> None:
-    fake.status = b"not_allowed"
-
-
-def busy(fake: Fake) -> None:
-    fake.status = b"nok"
-
-
-def odd(fake: Fake) -> None:
-    fake.status = b"x" * 300
-
-
-def deaf(fake: Fake) -> None:
-    fake.deaf = True
-
-
-def full(fake: Fake) -> None:
-    fake.full = True
-
-
-def endless(fake: Fake) -> None:
-    fake.says.append(pack(">I", 1 << 30))
-
-
-def nonsense(fake: Fake) -> None:
-    fake.says.append(pack(">I", 4) + b"p\x83\xff\xff")
-
-
-def headed(fake: Fake) -> None:
-    fake.says.append(pack(">I", 3) + b"\x83D\x00")
-
-
-@pytest.mark.parametrize(
-    ("change", "sentence"),
-    [
-        (unproved, "could not prove that it knows the cookie"),
-        (too_old, "speaks version 5 of Erlang's distribution, and only 6 is read here"),
-        (too_new, "speaks version 7 of Erlang's distribution or later"),
-        (without_v6, "is older than OTP 23"),
-        (shut, "lets only nodes in that it was told of"),
-        (busy, "would not speak now"),
-        (odd, "does not speak as an Erlang node does"),
-        (deaf, "does not answer"),
-        (full, "ends new connections at once: most likely it is at its limit of processes"),
-        (endless, "sent more than was asked for"),
-        (nonsense, "sent what cannot be read"),
-        (headed, "sent what cannot be read"),
-    ],
-)
-async def test_what_goes_wrong_is_one_sentence(
-    change: Callable[[Fake], None], sentence: str
+async def test_stuck_node_stays_stuck_when_its_backlog_is_full(
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    fake = Fake(NAME, plain(NAME))
-    change(fake)
-    async with fake.up(), watched(fake) as adapter:
-        look = await until(adapter, lambda look: bool(look.silent))
-        assert sentence in look.silent[NodeId(NAME)]
-        assert sentence in adapter.trouble
-        assert "\n" not in adapter.trouble
+    errors = [NoResponseError(), StuckError(), NoResponseError(), EndedError(), NoResponseError()]
+
+    async def connect(*_arguments):
+        raise errors.pop(0)
+
+    monkeypatch.setattr("tui.engines.erlang.client.connect", connect)
+    node = ErlangNode(NodeId(NAME), CallOptions(0, COOKIE, Random(1), monotonic))
+    seen = []
+    while errors:
+        await node.ask(CallerIdentity("me@here", 4))
+        seen.append((node.stuck, node.failure_kind))
+    stuck, unreachable = (True, "timeout"), (False, "unreachable")
+    assert seen == [unreachable, stuck, stuck, unreachable, unreachable]
 
 
 async def test_a_name_that_is_taken_is_left_to_whoever_has_it() -> None:
@@ -238,24 +190,6 @@ async def test_a_name_that_is_taken_is_left_to_whoever_has_it() -> None:
         assert fake.others[0] == b"sfalse"
         fake.status = b"ok"
         await until(adapter, lambda look: NodeId(NAME) in look.rows)
-
-
-async def test_a_node_that_was_named_otherwise_says_how_it_is_called() -> None:
-    fake = Fake(NAME, plain(NAME))
-    async with fake.up(), watched(fake, "n1@localhost") as adapter:
-        look = await until(adapter, lambda look: bool(look.silent))
-        assert f"calls itself {NAME}: write erlang://{NAME}" in str(look.silent)
-
-
-async def test_no_port_mapper_and_no_such_name_are_sentences(unused_tcp_port: int) -> None:
-    async with Fake(NAME, plain(NAME)).up() as fake, watched(fake, "n9@127.0.0.1") as adapter:
-        await adapter.look(0)
-        assert "the port mapper (epmd) of 127.0.0.1 knows no n9" in adapter.trouble
-        fake.epmd = unused_tcp_port
-        async with watched(fake) as alone:
-            await alone.look(0)
-            assert f"no port mapper (epmd) answers at 127.0.0.1:{unused_tcp_port}" in alone.trouble
-            assert alone.trouble.endswith(": start epmd; nodes that run register again")
 
 
 async def test_unknown_host_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -284,23 +218,10 @@ async def test_names_that_lead_nowhere_are_not_called() -> None:
         assert look.silent == {}
 
 
-async def test_something_else_at_the_port_of_a_node_is_a_sentence() -> None:
-    async def alert(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await reader.read(64)
-        writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
-        writer.close()
-
-    fake = Fake(NAME, plain(NAME))
-    fake.met = alert
-    async with fake.up(), watched(fake) as adapter:
-        look = await until(adapter, lambda look: bool(look.silent))
-        assert "does not speak as an Erlang node does" in look.silent[NodeId(NAME)]
-
-
 async def test_a_node_that_speaks_tls_is_said_to_and_is_not_tried_again_at_once() -> None:
     async def alert(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         asked.append(await reader.read(64))
-        writer.write(b"\x15\x03\x03\x00\x02\x02\x0a")  # as OTP 27 and 29 answer with inet_tls
+        writer.write(TLS_ALERT)
         writer.close()
 
     asked: list[bytes] = []
@@ -309,7 +230,8 @@ async def test_a_node_that_speaks_tls_is_said_to_and_is_not_tried_again_at_once(
     async with fake.up(), watched(fake) as adapter:
         for _ in range(3):
             assert not (await adapter.look(0)).rows
-        assert adapter.trouble.startswith(f"{NAME} speaks TLS (-proto_dist inet_tls), and only")
+        assert adapter.failure is not None
+        assert adapter.failure.kind == "tls"
         assert len(asked) == 1, "it logs each attempt"
 
 
@@ -354,7 +276,7 @@ async def test_whatever_a_node_answers_nothing_breaks() -> None:
 
 @pytest.mark.parametrize("address", ["erlang://", "erlang://n1", "erlang://n1@", "erlang://a@b,c"])
 def test_what_names_no_node_says_what_to_write(address: str) -> None:
-    with pytest.raises(ForeignError, match=r"write erlang://NAME@HOST"):
+    with pytest.raises(ForeignError, match="erlang://NAME@HOST"):
         open_adapter(address, lambda _word: None)
 
 
@@ -362,7 +284,7 @@ def test_what_names_no_node_says_what_to_write(address: str) -> None:
 def test_a_port_mapper_without_a_port_is_one_sentence(port: str, tmp_path: Path) -> None:
     file = tmp_path / "cookie"
     file.write_text(COOKIE)
-    with pytest.raises(ForeignError, match="epmd= has to be the port"):
+    with pytest.raises(ForeignError, match=r"epmd=.*65535"):
         open_adapter(f"erlang://{NAME}?epmd={port}&cookie-file={file}", lambda _word: None)
 
 
@@ -376,7 +298,7 @@ def test_a_cookie_in_an_address_is_refused_and_not_repeated() -> None:
 def test_a_file_without_a_cookie_is_one_sentence(text: str, tmp_path: Path) -> None:
     file = tmp_path / "cookie"
     file.write_text(text)
-    with pytest.raises(ForeignError, match="holds no cookie"):
+    with pytest.raises(ForeignError, match=r"255.*ASCII"):
         open_adapter(f"erlang://{NAME}?cookie-file={file}", lambda _word: None)
     with pytest.raises(ForeignError, match=r"No such file.*--cookie FILE"):
         open_adapter(f"erlang://{NAME}?cookie-file={tmp_path / 'none'}", lambda _word: None)
@@ -387,14 +309,14 @@ async def test_the_cookie_is_found_where_erlang_keeps_it(
 ) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("XDG_CONFIG_HOME", raising=False)
-    with pytest.raises(ForeignError, match=r"there is no ~/\.erlang\.cookie"):
+    with pytest.raises(ForeignError, match=r"~/\.erlang\.cookie"):
         open_adapter(f"erlang://{NAME}", lambda _word: None)
     (tmp_path / ".erlang.cookie").write_text(COOKIE)
     async with Fake(NAME, plain(NAME)).up() as fake:
         monkeypatch.setenv("ERL_EPMD_PORT", str(fake.epmd))
         source = ForeignSource(f"erlang://{NAME}")
         assert await source.look()
-        assert source.trouble == ""
+        assert source.failure is None
         await source.close()
 
 

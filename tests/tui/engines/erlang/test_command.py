@@ -49,7 +49,7 @@ async def test_the_cookie_comes_from_a_file_or_is_typed(cookie_file: str) -> Non
 async def test_who_forgets_the_scheme_is_told_the_whole_address() -> None:
     code, _, wrong = await run("status", f"{NAME},n2@127.0.0.1")
     assert code == 2
-    assert f"write erlang://{NAME},n2@127.0.0.1" in wrong
+    assert f"erlang://{NAME},n2@127.0.0.1" in wrong
 
 
 async def test_recordings_hold_no_cookie_and_no_name_of_its_file(
@@ -71,11 +71,13 @@ async def test_another_cookie_is_a_sentence_without_it() -> None:
         address = f"erlang://{NAME}?epmd={fake.epmd}"
         code, out, wrong = await run("members", address, "--cookie", "-", typed="hunter2\n")
     assert (code, out) == (3, "")
-    assert f"{NAME} has another cookie" in wrong
+    assert NAME in wrong
+    assert "--cookie" in wrong
     assert "hunter2" not in wrong
     assert wrong.count("\n") == 1
 
 
+@pytest.mark.wording
 @pytest.mark.parametrize(
     ("words", "sentence"),
     [
@@ -132,7 +134,7 @@ async def test_a_host_that_can_have_no_name_is_one_sentence(cookie_file: str) ->
     for host in ("a..b", "a" * 80, "."):
         code, out, wrong = await run("status", f"erlang://x@{host}", "--cookie", cookie_file)
         assert (code, out) == (3, "")
-        assert "no host's name" in wrong
+        assert f"x@{host}" in wrong
         assert wrong.count("\n") == 1
 
 
@@ -140,10 +142,11 @@ async def test_only_regular_files_hold_a_cookie_and_it_is_ascii(tmp_path: Path) 
     pipe, other = tmp_path / "pipe", tmp_path / "other"
     os.mkfifo(pipe)
     other.write_bytes(b"cr\xfcmbs")
-    for file, why in ((pipe, "is no regular file"), (other, "printable ASCII")):
+    for file in (pipe, other):
         code, out, wrong = await run("status", f"erlang://{NAME}", "--cookie", str(file))
         assert (code, out) == (2, "")
-        assert why in wrong
+        assert str(file) in wrong
+        assert ("ASCII" in wrong) == (file == other)
 
 
 async def test_a_port_mapper_that_says_nothing_is_one_sentence(cookie_file: str) -> None:
@@ -158,4 +161,5 @@ async def test_a_port_mapper_that_says_nothing_is_one_sentence(cookie_file: str)
     code, out, wrong = await run("status", address, "--cookie", cookie_file)
     server.close()
     assert (code, out) == (3, "")
-    assert f"127.0.0.1:{port} takes connections but does not answer" in wrong
+    assert f"127.0.0.1:{port} " in wrong
+    assert "Connection refused" not in wrong

@@ -73,6 +73,8 @@ async def test_inspector_leaves_a_ring_that_adds_it_and_stays_away(tmp_path, mon
             for _ in range(5):
                 view = fold(view, await source.look())
             assert not view.nodes
+            assert source.failure is not None
+            assert source.failure.kind == "would-harm"
             assert "carts" in source.trouble
             await first.until("nodes(hidden)", "[]")
             assert await first.does(ADDITIONS) == "3"  # n1, n2 and one connection

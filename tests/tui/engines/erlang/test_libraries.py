@@ -12,7 +12,7 @@ import pytest
 
 from cluster.membership.members import NodeId
 from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, chars, plain
-from tests.tui.engines.erlang.test_asking import MYSELF, until, watched
+from tests.tui.engines.erlang.polling import MYSELF, until, watched
 from tests.tui.engines.erlang.test_terms import ZOO
 from tui.engines.erlang import calls as asking
 from tui.engines.erlang import libraries as erlang_libraries
@@ -28,10 +28,12 @@ from tui.engines.erlang.calls import (
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Map, Pid, Term
 from tui.engines.erlang.libraries import (
+    UNKNOWN,
     ClusterNames,
     Horde,
     LibraryReader,
     LibraryState,
+    Topology,
     Tracker,
     libraries_read,
     library_lines,
@@ -144,15 +146,23 @@ class Node:
         return [each for each in self.asked if (each.module, each.function) == (module, function)]
 
 
-async def test_each_library_that_runs_is_lines() -> None:
-    node = Node()
-    assert dict(library_lines(await node.read())) == {
-        "Horde My.Names": "2 members (a, c); 3 names, 2 here: room-a3, room-b1",
-        "Horde My.Rooms": "2 members (a, c); 4 children here",
-        "Swarm": "2 names, 1 here: worker:c:2",
-        "Phoenix My.Tracker": "8 presences, 2 here; 2 shards",
-        "libcluster": "pubs by Epmd",
-    }
+NAMES = Horde("Elixir.My.Names", (A, C), ClusterNames(3, 2, ("room-a3", "room-b1")))
+SUPERVISOR = Horde("Elixir.My.Rooms", (A, C), children=4)
+STATE = LibraryState(
+    (NAMES, SUPERVISOR),
+    ClusterNames(2, 1, ("worker:c:2",)),
+    (Tracker("Elixir.My.Tracker", 8, 2, 2),),
+    (Topology("pubs", "Epmd"),),
+)
+NOT_UNDERSTOOD = LibraryState(
+    (Horde(NAMES.name, None, ClusterNames()), Horde(SUPERVISOR.name)),
+    ClusterNames(),
+    (Tracker("Elixir.My.Tracker", UNKNOWN, 2, 2),),
+)
+
+
+async def test_every_running_library_is_read() -> None:
+    assert await Node().read() == STATE
 
 
 async def test_a_server_whose_names_look_like_hordes_is_asked_nothing() -> None:
@@ -180,9 +190,9 @@ async def test_many_names_are_counted_and_not_read() -> None:
     node = Node()
     node.other["Elixir.Horde.Registry", "count"] = erlang_libraries.NAMES_MAX + 1
     node.other["ets", "info"] = 1_000_000
-    shown = dict(library_lines(await node.read()))
-    assert shown["Horde My.Names"] == "2 members (a, c); 257 names"
-    assert shown["Swarm"].startswith("1,000,000 names")
+    state = await node.read()
+    assert state.hordes[0] == Horde(NAMES.name, (A, C), ClusterNames(257))
+    assert state.swarm == ClusterNames(1_000_000)
     assert node.of("Elixir.Horde.Registry", "select") == []
     assert node.of("Elixir.Swarm", "registered") == []
 
@@ -195,16 +205,13 @@ async def test_a_server_that_does_not_answer_is_left_alone_each_time_for_longer(
     for second in range(0, 600, 15):
         node.now = float(second)
         before = len(node.of(*members))
-        shown = dict(library_lines(await node.read("horde")))
-        assert shown["Horde My.Names"] == "does not answer"
+        assert not (await node.read("horde")).hordes[0].answers
         if len(node.of(*members)) > before:
             times.append(second)
     assert times == [0, 60, 180, 420]
     node.silent.clear()
     node.now = 1_000.0
-    assert dict(library_lines(await node.read("horde")))["Horde My.Rooms"].endswith(
-        "4 children here"
-    )
+    assert (await node.read("horde")).hordes == (NAMES, SUPERVISOR)
 
 
 async def test_answers_of_another_shape_are_not_understood() -> None:
@@ -216,21 +223,16 @@ async def test_answers_of_another_shape_are_not_understood() -> None:
         node.other["Elixir.Horde.Registry", "count"] = answer
         node.other["ets", "info"] = answer
         node.other["supervisor", "which_children"] = answer
-        assert dict(library_lines(await node.read())) == {
-            "Horde My.Names": "members not understood; names not understood",
-            "Horde My.Rooms": "members not understood; children not understood",
-            "Swarm": "names not understood",
-            "Phoenix My.Tracker": "presences not understood",
-        }
+        assert await node.read() == NOT_UNDERSTOOD
 
 
 async def test_names_of_another_shape_are_still_counted() -> None:
     node = Node()
     node.other["Elixir.Horde.Registry", "select"] = [(1, 2, 3)]
     node.other["Elixir.Swarm", "registered"] = NO_ANSWER
-    shown = dict(library_lines(await node.read()))
-    assert shown["Horde My.Names"] == "2 members (a, c); 3 names"
-    assert shown["Swarm"] == "2 names"
+    state = await node.read()
+    assert state.hordes[0] == Horde(NAMES.name, (A, C), ClusterNames(3))
+    assert state.swarm == ClusterNames(2)
 
 
 async def test_whatever_a_node_answers_is_lines() -> None:
@@ -280,15 +282,16 @@ async def test_over_the_wire_it_is_the_same() -> None:
 
     async with Fake(A, answers).up() as fake, watched(fake) as adapter:
         look = await until(adapter, lambda look: "Swarm" in dict(look.rows[NodeId(A)].extras))
-        shown = dict(look.rows[NodeId(A)].extras)
-        assert shown["Horde My.Names"] == "2 members (a, c); 3 names, 2 here: room-a3, room-b1"
-        assert shown["also runs"].endswith("and 1 more (not read: libring)")
+        shown = look.rows[NodeId(A)].extras
+        assert set(library_lines(LibraryState((NAMES, SUPERVISOR)))) <= set(shown)
+        assert any(text.endswith(": libring)") for _, text in shown)
         assert fake.others == []
         assert all(is_allowed(RemoteCall(*call)) for call in fake.calls)
         asked = [call[2] for call in fake.calls if call[1] == "select"]
         assert [of[-1] for of in asked if of[0] != LOST_TABLE] == [asking.HORDE_NAMES]
 
 
+@pytest.mark.wording
 def test_what_runs_and_was_not_read_is_said() -> None:
     said = ErlangAnswers(
         applications={"horde": "0.10.0", "swarm": "3.4.0"},
@@ -301,6 +304,7 @@ def test_what_runs_and_was_not_read_is_said() -> None:
     assert libraries_read(said.held) == {"swarm"}
 
 
+@pytest.mark.wording
 def test_lines_stay_short_and_numbers_whole() -> None:
     nodes = tuple(f"n{number}@h{number}" for number in range(12))
     held = LibraryState(
@@ -315,3 +319,25 @@ def test_lines_stay_short_and_numbers_whole() -> None:
         ("Horde one", "2 members (n@a, n@b); 1 name, 1 here: x"),
         ("Phoenix t", "1,204 presences; 1 shard"),
     ]
+
+
+@pytest.mark.wording
+def test_lines_for_each_state_of_a_library() -> None:
+    assert dict(library_lines(STATE)) == {
+        "Horde My.Names": "2 members (a, c); 3 names, 2 here: room-a3, room-b1",
+        "Horde My.Rooms": "2 members (a, c); 4 children here",
+        "Swarm": "2 names, 1 here: worker:c:2",
+        "Phoenix My.Tracker": "8 presences, 2 here; 2 shards",
+        "libcluster": "pubs by Epmd",
+    }
+    assert dict(library_lines(NOT_UNDERSTOOD)) == {
+        "Horde My.Names": "members not understood; names not understood",
+        "Horde My.Rooms": "members not understood; children not understood",
+        "Swarm": "names not understood",
+        "Phoenix My.Tracker": "presences not understood",
+    }
+    partial = LibraryState((Horde("rooms", answers=False),), ClusterNames(1_000_000))
+    assert dict(library_lines(partial)) == {
+        "Horde rooms": "does not answer",
+        "Swarm": "1,000,000 names",
+    }

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.snapshot import ProcessRow
 from tests.tui.engines.erlang.fake import chars
 from tui.engines.erlang.calls import NO_ANSWER, CallAnswer
@@ -14,6 +16,7 @@ def test_who_said_nothing_has_no_lines() -> None:
     assert extras(ErlangAnswers()) == ()
 
 
+@pytest.mark.wording
 def test_each_thing_that_was_said_is_a_line() -> None:
     said = ErlangAnswers(
         run_queue=3,
@@ -52,6 +55,15 @@ def test_each_thing_that_was_said_is_a_line() -> None:
         "Mnesia": "runs on a@h, b@h; 4 tables",
         "Elixir": "1.14.0",
         "also runs": "horde 0.9.0 (what they hold is not read)",
+    }
+
+
+@pytest.mark.wording
+def test_lines_for_what_was_only_counted_or_not_understood() -> None:
+    answers = ErlangAnswers(groups=(), groups_all=100_001, unread={"global:registered_names"})
+    assert dict(extras(answers)) == {
+        "pg groups": "100,001: so many are only counted",
+        "not understood": "global:registered_names",
     }
 
 

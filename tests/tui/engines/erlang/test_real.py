@@ -17,13 +17,16 @@ from time import monotonic, time_ns
 import pytest
 
 from cluster.analysis.incident_stages import Incident
+from cluster.facts import ServiceObserved
 from cluster.membership.members import MemberState, NodeId
 from tests.tui.engines.erlang.beams import ERLANG, Beam, Beams, beams
+from tests.tui.sources.diagnosis import all_agree, diagnoses, reasons
 from tui.cli.status_text import status
 from tui.engines.erlang.calls import RemoteCall, is_allowed
 from tui.engines.erlang.dist.terms import Atom
+from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
 from tui.fold.fold import fold
-from tui.sources.polled import ForeignSource, poll_once
+from tui.sources.polled import ForeignSource, poll_once, read_cluster
 from tui.status.agreement import agreement
 from tui.status.answers import everybody
 from tui.status.verdict import verdict
@@ -72,12 +75,18 @@ class Watch:
     def __init__(self, address: str) -> None:
         self.source = ForeignSource(address)
         self.view = ClusterView()
+        self.codes: set[str] = set()
+        """The codes of all findings so far."""
 
     async def until(self, what: str, so: Callable[[], bool], within_s: float = 60.0) -> None:
         """Follow until it is so."""
         deadline = monotonic() + within_s
         while True:
-            self.view = fold(self.view, self.source.drain())
+            facts = self.source.drain()
+            self.view = fold(self.view, facts)
+            for fact in facts:
+                if isinstance(fact.payload, ServiceObserved):
+                    self.codes.update(finding.code for finding in fact.payload.troubles)
             if so():
                 return
             assert monotonic() < deadline, f"not seen: {what}; {verdict(self.view, now()).text}"
@@ -85,7 +94,7 @@ class Watch:
 
     def agree(self, count: int) -> bool:
         """Whether so many agree that all is well."""
-        return verdict(self.view, now()).text == f"{count} nodes agree."
+        return all_agree(self.view, now(), count)
 
     def held(self, observer: NodeId, subject: NodeId) -> MemberState | None:
         """What one holds of another."""
@@ -114,10 +123,11 @@ async def test_a_killed_node_is_dead_for_all_and_an_incident_and_comes_back(tmp_
                 "n3 dead for both",
                 lambda: watch.held(N1, N3) is DEAD and watch.held(N2, N3) is DEAD,
             )
-            assert not any("is up too" in line.text for line in watch.view.events)
+            assert "not-connected" not in watch.codes
             view, at, _ = await poll_once(some.address(N1))  # it never saw what n3 ran
             assert status(view, at).reasons == []
-            assert f"{N3} was connected with {N1} lately" in verdict(view, at).whole
+            assert diagnoses(view) == [("former-peer", ())]
+            assert N3 in verdict(view, at).whole
             view, at, _ = await poll_once(some.address(N1, N2, N3))
             (reason,) = status(view, at).reasons
             assert (reason.word, reason.nodes) == ("member-away", [N3])
@@ -146,16 +156,14 @@ async def test_of_named_nodes_one_that_is_away_and_one_that_was_started_again_ar
         view, at, _ = await poll_once(some.address(N1, N2, N3))
         (reason,) = status(view, at).reasons
         assert (reason.word, reason.nodes) == ("member-away", [N2])
-        assert verdict(view, at).text.startswith(f"{N2} is not up: start it")
-        assert "declared dead" not in verdict(view, at).whole
+        assert diagnoses(view) == [("node-down", (N2,))]
         two = await some.node(N2)
         for _ in range(2):  # never met, then met and started again
             view, at, _ = await poll_once(some.address(N1, N2, N3))
             (reason,) = status(view, at).reasons
             assert (reason.word, reason.nodes) == ("links-missing", [N2])
-            n1, n2, n3 = (name.partition("@")[0] for name in (N1, N2, N3))
-            said = f"{n2} runs, but {n1} and {n3} are not connected to it: net_kernel:connect_node"
-            assert verdict(view, at).text.startswith(said)
+            assert diagnoses(view) == [("node-isolated", (N2,))]
+            assert "net_kernel:connect_node" in verdict(view, at).text
             await linked([one, two, three])
             two.process.kill()
             await one.until("length(nodes())", "1")
@@ -204,7 +212,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
                 lambda: all(watch.held(*pair) is state for pair, state in sides.items()),
             )
             assert not agreement(watch.view, now()).all
-            assert "agree." not in verdict(watch.view, now()).text
+            assert not watch.agree(3)
             assert all(node.connected for node in watch.view.nodes.values()), "all three are heard"
             incident = watch.incident(N3)
             assert incident is not None
@@ -232,7 +240,7 @@ async def test_looking_connects_nobody_with_anybody(tmp_path: Path) -> None:
         view = await seen(source, N1, N2, N3)
         assert set(view.nodes) == {N1, N2, N3}
         assert all(not node.beliefs for node in view.nodes.values()), "they know of nobody"
-        assert verdict(view, now()).text == "3 nodes are up, and none knows of another."
+        assert [code for code, _ in reasons(view, now())] == ["unconnected"]
         for node in nodes:
             assert await node.does("nodes()") == "[]"
             assert re.fullmatch(
@@ -307,7 +315,8 @@ async def test_short_names_and_one_node_with_another_cookie(tmp_path: Path) -> N
         await source.close()
         wrong = ForeignSource(some.address(other.name))
         assert await wrong.look() == []
-        assert wrong.trouble.startswith("s2@localhost has another cookie")
+        assert wrong.failure is not None
+        assert wrong.failure.kind == "auth"
         assert some.cookie not in wrong.trouble
         await wrong.close()
 
@@ -327,10 +336,11 @@ async def test_a_paused_node_falls_silent_and_the_others_go_on(tmp_path: Path) -
             view, at, _ = await poll_once(some.address(N1))
             (reason,) = status(view, at).reasons
             assert (reason.word, reason.nodes) == ("member-away", [N2])
-            assert everybody(view, at).text.startswith(f"No, {N2} does not answer")
-            assert verdict(view, at).text.startswith(f"Calls to {N2} hang")
-            _, _, alone = await poll_once(some.address(N2))
-            assert alone.endswith("it is paused or stuck; try another node's name")
+            assert N2 in everybody(view, at).text
+            assert diagnoses(view) == [("node-stuck", (N2,))]
+            failure = (await read_cluster(some.address(N2))).failure
+            assert failure is not None
+            assert failure.kind == "timeout"
             reported = watch.view.nodes[N1].reported_at
             await watch.until("news of n1", lambda: watch.view.nodes[N1].reported_at > reported)
             nodes[1].process.send_signal(signal.SIGCONT)
@@ -363,13 +373,22 @@ async def test_what_a_node_holds_for_the_cluster_is_told_of_it(tmp_path: Path) -
         while not view.nodes[N1].applications:  # it looks inside while other things are asked
             view = fold(view, await source.look())
         first, second = (dict(view.nodes[name].extras) for name in (N1, N2))
-        assert first["global names"] == "1, 1 here: leader"
-        assert second["global names"] == "1, 0 here"
-        assert first["pg groups"] == "1, 1 here: chat 1/2"
-        assert first.get("Mnesia", "") == (f"runs on {N1}; 1 table" if stored else "")
+        on_first = ErlangAnswers(
+            names=(ProcessCount("leader", 1, 1),),
+            names_all=1,
+            groups=(ProcessCount("chat", 1, 2),),
+            groups_all=1,
+            mnesia_nodes=(N1,) if stored else (),
+            mnesia_tables=1,
+        )
+        on_second = ErlangAnswers(names=(ProcessCount("leader", 0, 1),), names_all=1)
+        assert set(extras(on_first)) <= set(first.items())
+        assert set(extras(on_second)) <= set(second.items())
+        assert ("Mnesia" in first) == stored
         assert "Mnesia" not in second, "it is asked only where it runs"
         assert int(first["processes"]) > 20
-        assert first["ETS tables"].partition(":")[0].isdigit()
+        ((tables_label, _),) = extras(ErlangAnswers(tables=1))
+        assert first[tables_label].partition(":")[0].isdigit()
         running = {each.name: each.processes for each in view.nodes[N1].applications}
         assert running["stdlib"] == ()
         top, *rest = running["kernel"]
@@ -400,7 +419,7 @@ async def test_mnesia_stays_apart_after_a_healed_netsplit_and_one_link_is_missed
         view, at, _ = await poll_once(some.address(N1))
         (reason,) = status(view, at).reasons
         assert reason.word == "data-diverges"
-        assert verdict(view, at).text.startswith("Mnesia is split, ")
+        assert view.troubles[0].subcode.startswith("mnesia-split")
         await nodes[2].does("application:stop(mnesia)")
         await nodes[2].does(f"erlang:disconnect_node('{N1}')")
         view, at, _ = await poll_once(some.address(N1))
@@ -434,7 +453,8 @@ async def test_what_has_stopped_on_nodes_that_go_on_is_the_verdict(tmp_path: Pat
         view, at, _ = await poll_once(some.address(N1))
         (reason,) = status(view, at).reasons
         assert (reason.word, reason.nodes) == ("application-stopped", [N2])
-        assert verdict(view, at).text.startswith(f"`quiz` has stopped on {N2}; {N1} still runs it")
+        assert diagnoses(view) == [("stopped-on-some-nodes", (N2,))]
+        assert "`quiz`" in verdict(view, at).text
         await two.does("application:start(quiz)")
         if await one.does("mnesia:create_schema([node()])") != "ok":
             return  # erlang-mnesia is not installed
@@ -443,8 +463,13 @@ async def test_what_has_stopped_on_nodes_that_go_on_is_the_verdict(tmp_path: Pat
         view, at, _ = await poll_once(some.address(N1))
         (reason,) = status(view, at).reasons
         assert (reason.word, reason.nodes) == ("queries-refused", [N1])
-        said = "Mnesia's reads and writes are refused: it runs on no node"
-        assert verdict(view, at).text.startswith(said)
+        assert diagnoses(view) == [("mnesia-stopped-everywhere", (N1,))]
+
+
+def assert_mailbox_stuck(view: ClusterView, at: int, process: str, messages: int) -> None:
+    assert diagnoses(view) == [("mailbox-stuck", (N1,))]
+    assert f"`{process}`" in verdict(view, at).text
+    assert f" {messages:,} " in verdict(view, at).text
 
 
 @pytest.mark.slow
@@ -454,9 +479,7 @@ async def test_a_mailbox_that_does_not_empty_is_the_verdict(tmp_path: Path) -> N
         await node.does("register('Elixir.Quiz.Router', spawn(timer, sleep, [infinity]))")
         await node.does("length(['Elixir.Quiz.Router' ! N || N <- lists:seq(1, 20000)])")
         view, at, _ = await poll_once(some.address(N1))
-        assert verdict(view, at).text.startswith(
-            f"Calls hang at `Quiz.Router` on {N1}: 20,000 messages wait"
-        )
+        assert_mailbox_stuck(view, at, "Quiz.Router", 20_000)
         first = max(view.nodes[N1].processes, key=lambda row: row.queue)
         assert (first.name, first.now) == ("Quiz.Router", "timer:sleep/1")
         await node.does("exit(whereis('Elixir.Quiz.Router'), kill)")
@@ -464,15 +487,11 @@ async def test_a_mailbox_that_does_not_empty_is_the_verdict(tmp_path: Path) -> N
         await node.does("sys:suspend(quiz_events)")
         await node.does("length([quiz_events ! N || N <- lists:seq(1, 200)])")
         view, at, _ = await poll_once(some.address(N1))
-        assert verdict(view, at).text.startswith(
-            f"Calls hang at `quiz_events` on {N1}: 200 messages wait and it took none in 3 s"
-        )
+        assert_mailbox_stuck(view, at, "quiz_events", 200)
         await node.does("exit(whereis(quiz_events), kill)")
         await node.does("element(1, gen_event:start({local, busy_events}))")
         loops = "fun(_, _, _) -> (fun Again() -> Again() end)() end"
         await node.does(f"sys:install(busy_events, {{{loops}, nothing}})")
         await node.does("length([busy_events ! N || N <- lists:seq(0, 200)])")
         view, at, _ = await poll_once(some.address(N1))
-        assert verdict(view, at).text.startswith(
-            f"Calls hang at `busy_events` on {N1}: 200 messages wait and it took none in 3 s"
-        ), "an endless loop, which works hard"
+        assert_mailbox_stuck(view, at, "busy_events", 200)  # It is busy in an endless loop.

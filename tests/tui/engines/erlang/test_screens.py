@@ -21,7 +21,6 @@ from tui.screens.help import paint_help
 from tui.selection import Selection, after_key
 from tui.sources.poll_facts import PollDiffer
 from tui.status.applications import tree_lines
-from tui.status.verdict import verdict
 from tui.view.model import ClusterView
 
 NAMES = tuple(NodeId(f"shop{number}@10.0.0.5") for number in range(1, 4))
@@ -104,6 +103,7 @@ def said(frame: Frame) -> list[str]:
     return ["".join(chars) for chars in frame.chars]
 
 
+@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> None:
     frame = recovery.paint(scene(), *size)
@@ -112,6 +112,7 @@ def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> N
     assert_golden(f"foreign-erlang-recovery-{size[0]}x{size[1]}", frame)
 
 
+@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_names_of_one_host_head_the_matrix_without_it(size: tuple[int, int]) -> None:
     lines = said(matrix.paint(scene(), *size))
@@ -120,6 +121,7 @@ def test_names_of_one_host_head_the_matrix_without_it(size: tuple[int, int]) -> 
     assert "0.5" not in head
 
 
+@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_home_names_nodes_by_what_tells_them_apart(size: tuple[int, int]) -> None:
     lines = said(home.paint(scene(), *size))
@@ -127,17 +129,20 @@ def test_home_names_nodes_by_what_tells_them_apart(size: tuple[int, int]) -> Non
     assert "@" not in row
 
 
+@pytest.mark.wording
 def test_the_log_names_nodes_without_their_host() -> None:
     lines = said(events.paint(scene(), 120, 36))
     assert any("shop1     holds shop3@10.0.0.5 dead" in line for line in lines)
     assert any("shop3@10.0.0.5 hung up" in line for line in lines)
 
 
+@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_a_node_shows_what_it_told_of_itself(size: tuple[int, int]) -> None:
     assert_golden(f"foreign-erlang-node-{size[0]}x{size[1]}", node_screen.paint(scene(), *size))
 
 
+@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_an_application_is_shown_as_a_tree(size: tuple[int, int]) -> None:
     assert_golden(
@@ -171,6 +176,7 @@ def test_keys_lead_from_a_node_to_its_applications_and_back() -> None:
     assert after_key(Selection("node"), "applications", untold, START).screen == "node"
 
 
+@pytest.mark.wording
 def test_only_where_applications_are_told_the_sheet_names_their_key() -> None:
     for shown, told in ((scene(), True), (Scene(ClusterView(), START), False)):
         frame = Frame(120, 55)
@@ -193,10 +199,11 @@ def test_nodes_that_know_nothing_of_each_other_do_not_agree() -> None:
     }
     looked = Poll(START, 250_000, rows, {}, TELLING)
     view = fold(ClusterView(), PollDiffer(START // 1_000).diff(looked))
-    assert verdict(view, START).text == "3 nodes are up, and none knows of another."
+    assert [reason.word for reason in status(view, START).reasons] == ["unconnected"]
     assert not status(view, START).fine
 
 
+@pytest.mark.wording
 def test_status_has_no_columns_of_what_erlang_does_not_tell() -> None:
     shown = scene()
     document = status(shown.view, shown.now)

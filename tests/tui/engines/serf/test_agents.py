@@ -3,90 +3,30 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from msgspec.msgpack import encode
 
 from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
-from tests.tui.engines.serf.test_serf import free_ports
-from tui.cli.errors import CommandError
+from tests.tui.engines.serf.fake import Agent, Deaf, free_ports
+from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
+from tests.tui.sources.diagnosis import diagnoses, reasons
+from tui.cli.errors import NOT_FINE, CommandError
 from tui.cli.live_text import record_cluster
-from tui.cli.status_text import Status, status
-from tui.engines.serf import adapter, client
+from tui.cli.status_text import status
+from tui.engines.serf import client
 from tui.engines.serf.adapter import SerfAdapter
-from tui.engines.serf.replies import MSGPACK
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens import node
 from tui.sources import polled as foreign
-from tui.sources.polled import poll_once
+from tui.sources.polled import poll_once, read_cluster
+from tui.status.agreement import agreement
 from tui.status.verdict import verdict
-from tui.view.format import StatusLine
 from tui.view.model import ClusterView
-
-BODIES = ("handshake", "auth", "monitor", "get-coordinate")
-
-
-class Agent:
-    """Says who it is, and whom it knows."""
-
-    def __init__(self, name: str, *members: str, error: str = "") -> None:
-        self.name, self.members, self.error = name, members, error
-        self.states: dict[str, str] = {}
-        """Of members that are not alive."""
-        self.ports: dict[str, int] = {}
-        """Where members gossip; else all have one port."""
-        self.encrypted = False
-
-    async def _met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        unpacker = MSGPACK.Unpacker(raw=False)
-        asked: tuple[str, int] | None = None
-        while data := await reader.read(65_536):
-            unpacker.feed(data)
-            for thing in unpacker:
-                if asked is None and thing["Command"] in BODIES:
-                    asked = thing["Command"], thing["Seq"]
-                    continue
-                command, seq = asked or (thing["Command"], thing["Seq"])
-                asked = None
-                writer.write(encode({"Seq": seq, "Error": self.error}))
-                if not self.error:
-                    writer.write(self._body(command))
-        writer.close()
-
-    def _body(self, command: str) -> bytes:
-        if command == "members":
-            said = {
-                "Status": "alive",
-                "Addr": [127, 0, 0, 1],
-                "Port": 7946,
-                "Tags": {"role": "web"},
-            }
-            members = [
-                {"Name": n, **said}
-                | {"Status": self.states.get(n, "alive"), "Port": self.ports.get(n, 7946)}
-                for n in self.members
-            ]
-            return encode({"Members": members})
-        if command == "stats":
-            serf = {"encrypted": str(self.encrypted).lower()}
-            return encode({"agent": {"name": self.name}, "serf": serf})
-        return encode({"Ok": False}) if command == "get-coordinate" else b""
-
-    @asynccontextmanager
-    async def up(self) -> AsyncGenerator[str]:
-        """Its address."""
-        server = await asyncio.start_server(self._met, "127.0.0.1", 0)
-        try:
-            yield f"serf://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-        finally:
-            server.close()
 
 
 @pytest.mark.parametrize("name", ["observer", "lab"])
@@ -98,13 +38,6 @@ async def test_a_node_that_is_called_what_we_call_ourselves_is_seen(name: str) -
     assert set(view.nodes[seen].beliefs) == {"n2"}
 
 
-async def test_an_agent_without_a_name_is_told_to_say_none() -> None:
-    async with Agent("", "n2").up() as address:
-        view, _, trouble = await poll_once(address)
-    assert not view.nodes
-    assert trouble.endswith("does not say who it is")
-
-
 async def test_a_refusal_is_told_without_what_a_terminal_would_obey() -> None:
     async with Agent("n1", error="\x1b]0;pwned\x07\x1b[2JBOO\n").up() as address:
         _, _, trouble = await poll_once(address)
@@ -114,8 +47,10 @@ async def test_a_refusal_is_told_without_what_a_terminal_would_obey() -> None:
 
 @pytest.mark.parametrize("host", ["a..b", ".", "a" * 80])
 async def test_what_can_be_no_hosts_name_is_one_sentence(host: str) -> None:
-    _, _, trouble = await poll_once(f"serf://{host}:7")
-    assert "no host's name" in trouble
+    failure = (await read_cluster(f"serf://{host}:7")).failure
+    assert failure is not None
+    assert failure.kind == "unreachable"
+    assert host in failure.detail
 
 
 async def test_a_recording_that_was_removed_meanwhile_is_not_said_to_be_there(
@@ -127,9 +62,10 @@ async def test_a_recording_that_was_removed_meanwhile_is_not_said_to_be_there(
         while not kept.exists():  # noqa: ASYNC110 (a file tells nobody that it is there)
             await asyncio.sleep(0.01)
         kept.unlink()
-        with pytest.raises(CommandError, match="was removed meanwhile"):
+        with pytest.raises(CommandError, match=kept.name) as raised:
             await taping
-    assert "replay" not in capsys.readouterr().out
+    assert raised.value.code == NOT_FINE
+    assert kept.name not in capsys.readouterr().out
 
 
 async def test_a_recording_whose_file_was_replaced_ends_at_once_and_says_so(tmp_path: Path) -> None:
@@ -140,8 +76,9 @@ async def test_a_recording_whose_file_was_replaced_ends_at_once_and_says_so(tmp_
         while not kept.exists():  # noqa: ASYNC110 (a file tells nobody that it is there)
             await asyncio.sleep(0.01)
         other.replace(kept)
-        with pytest.raises(CommandError, match="was replaced by another file meanwhile"):
+        with pytest.raises(CommandError, match=kept.name) as raised:
             await taping
+    assert raised.value.code == NOT_FINE
     assert kept.read_bytes() == b"somebody else's"
 
 
@@ -151,7 +88,8 @@ async def test_five_thousand_members_are_read_and_their_agent_is_not_called_sile
         view, now, trouble = await poll_once(address)
     assert not trouble
     assert len(view.nodes) == len(members)
-    assert verdict(view, now).text.startswith("n1 holds all 5000 alive")
+    assert agreement(view, now).observers == ("n1",)
+    assert verdict(view, now).tone == "good"
 
 
 async def test_a_slow_fold_makes_nobody_old(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -165,16 +103,7 @@ async def test_a_slow_fold_makes_nobody_old(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(foreign, "fold", an_hour)
     async with Agent("n1", "n1", "n2").up() as address:
         view, now, _ = await poll_once(address)
-    assert "reports" not in verdict(view, now).text
-
-
-class Deaf(Agent):
-    """Takes a connection and every question, and answers none of them."""
-
-    async def _met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        while await reader.read(65_536):
-            pass
-        writer.close()
+    assert agreement(view, now).observers == ("n1",)
 
 
 async def test_nobody_waits_for_a_member_that_has_never_answered(
@@ -193,24 +122,6 @@ async def test_nobody_waits_for_a_member_that_has_never_answered(
             await source.close()
 
 
-async def test_an_agent_that_wants_a_key_says_so_and_is_not_taken_for_another_program() -> None:
-    async with Agent("n1", error="Authentication required").up() as address:
-        _, _, trouble = await poll_once(address)
-        _, _, other = await poll_once(f"{address}?auth=old")
-    assert trouble.endswith(" wants a key: write serf://HOST:PORT?auth=KEY")
-    assert other.endswith(" takes another key than this: write serf://HOST:PORT?auth=KEY")
-
-
-async def test_a_paused_agent_takes_connections_and_does_not_answer(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(client, "WITHIN_S", 0.2)
-    async with Deaf("n1").up() as address:
-        _, _, trouble = await poll_once(address)
-    assert "takes connections and does not answer: its agent is paused or stuck" in trouble
-    assert trouble.endswith("try another member's address")
-
-
 async def test_tags_of_members_that_are_not_asked_are_shown_too() -> None:
     async with Agent("n1", "n1", "n2").up() as address:
         view, now, _ = await poll_once(address)
@@ -219,114 +130,82 @@ async def test_tags_of_members_that_are_not_asked_are_shown_too() -> None:
     assert other.tags == {"role": "web"}
     assert other.address == "127.0.0.1:7946"
     shown = node.paint(Scene(view, now, selected=NodeId("n2")), 120, 36).lines()
-    assert any("tag role" in line and "web" in line for line in shown)
+    assert any("role" in line and "web" in line for line in shown)
 
 
-async def looked(
-    *members: str, missing: int, left: tuple[str, ...] = (), named: tuple[str, ...] = ()
-) -> tuple[Status, StatusLine]:
-    """The first member answers, and at so many further ports nobody does.
-
-    Those of members that are `named` are as far from where they gossip as the first one's.
-    """
-    agent = Agent(members[0], *members)
-    agent.states = dict.fromkeys(left, "left")
-    agent.ports = {name: 1 + place for place, name in enumerate(members)}
-    ports = free_ports(missing)
-    async with agent.up() as address:
-        own = int(address.rpartition(":")[2])
-        agent.ports[members[0]] = 30_000
-        agent.ports |= {n: 30_000 + port - own for n, port in zip(named, ports, strict=False)}
-        places = ",".join([address, *(f"127.0.0.1:{port}" for port in ports)])
-        view, now, _ = await poll_once(places)
-    return status(view, now), verdict(view, now)
+FAILURE_KINDS = {
+    "port closed": "refused",
+    "invalid host": "unreachable",
+    "HTTP server": "wrong-protocol",
+    "no response": "timeout",
+    "no name": "other",
+    "key missing": "auth",
+    "key wrong": "auth",
+    "other error": "other",
+}
 
 
-async def test_an_agent_that_was_named_and_has_ended_is_an_alarm_at_once_by_its_members_name() -> (
-    None
-):
-    members = "s1", "s2", "s3", "s4"
-    told, said = await looked(*members, missing=2, left=("s3",), named=("s2", "s3"))
-    assert [(why.word, why.nodes) for why in told.reasons] == [("member-away", ["s2"])]
-    assert said.text.startswith("s2 refuses our connection; the others have not noticed yet.")
-    assert "127.0.0.1" not in said.whole
-    assert "s3" not in said.whole
+@pytest.mark.parametrize("scenario", FAILURES)
+def test_failure_has_a_kind(scenario: str) -> None:
+    view, _, failure = result_of(scenario)
+    assert not view.nodes
+    assert failure is not None
+    assert failure.kind == FAILURE_KINDS[scenario]
 
 
-async def test_who_is_missing_is_also_known_by_who_is_left() -> None:
-    members = "s1", "s2", "s3"
-    told, _ = await looked(*members, missing=2, left=("s3",))
-    assert [(why.word, why.nodes) for why in told.reasons] == [("member-away", ["s2"])]
-    told, _ = await looked(*members, missing=1, left=("s3",))
-    assert told.fine, "it may be the one that has left"
+async def test_every_silent_agent_has_a_failure_kind() -> None:
+    async with Agent("n1", error="Authentication required").up() as url:
+        locked = Address(url.removeprefix("serf://"))
+        closed = Address(f"127.0.0.1:{free_ports(1)[0]}")
+        source = SerfAdapter([locked, closed], "", lambda _fact: None)
+        try:
+            poll = await source.look(250_000)
+        finally:
+            await source.close()
+    assert poll.failures == {locked: "auth", closed: "refused"}
+    assert poll.silent.keys() == poll.failures.keys()
 
 
-async def test_where_it_is_not_clear_whose_agent_is_missing_all_that_it_may_be_are_named() -> None:
-    told, said = await looked("s1", "s2", "s3", missing=1)
-    assert [why.word for why in told.reasons] == ["member-away"]
-    assert "(Connection refused): s2 or s3 may be there." in said.text
+S2_AWAY = [("member-away", ["s2"])]
+S3_UNLINKED = [("links-missing", ["s3"])]
+DIAGNOSES = {
+    "stopped, identified by port": (S2_AWAY, []),
+    "stopped, identified by count": (S2_AWAY, []),
+    "stopped or left": ([], []),
+    "stopped, two candidates": ([("member-away", [])], [("agent-ambiguous", ())]),
+    "address of no member": ([("member-away", [])], [("agent-unknown", ())]),
+    "paused": (S2_AWAY, [("agent-stuck", ("s2",))]),
+    "member needs a key": ([], [("key-rejected", ("s2",))]),
+    "never joined": (S3_UNLINKED, [("never-joined", ("s3",))]),
+    "restarted alone": (S3_UNLINKED, [("not-rejoined", ("s3",))]),
+    "only one encrypts": (S3_UNLINKED, [("encryption-unexpected", ("s3",))]),
+    "duplicate name": (S2_AWAY, [("duplicate-name", ("s2",))]),
+}
+"""The reasons of `status`, and the findings of the adapter."""
 
 
-async def test_who_was_named_is_missed_though_no_member_is_known_there() -> None:
-    (port,) = free_ports(1)
-    async with Agent("s1", "s1", "s2").up() as one, Agent("s2", "s1", "s2").up() as two:
-        places = ",".join((one, two.removeprefix("serf://"), f"127.0.0.1:{port}"))
-        view, now, _ = await poll_once(places)
-    said = f"No serf agent answers at 127.0.0.1:{port} (Connection refused): start it, "
-    assert verdict(view, now).text.startswith(said)
-    assert [why.word for why in status(view, now).reasons] == ["member-away"]
+@pytest.mark.parametrize("scenario", CLUSTERS)
+def test_diagnosis(scenario: str) -> None:
+    view, now, failure = result_of(scenario)
+    assert failure is None
+    assert (reasons(view, now), diagnoses(view)) == DIAGNOSES[scenario]
 
 
-async def test_a_paused_agent_that_was_named_is_an_alarm_when_it_has_missed_two_answers(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(client, "WITHIN_S", 0.2)
-    async with Deaf("s2").up() as stuck, Agent("s1", "s1", "s2").up() as address:
-        view, now, _ = await poll_once(f"{address},{stuck.removeprefix('serf://')}")
-    (why,) = status(view, now).reasons
-    assert (why.word, why.nodes) == ("member-away", ["s2"])
-    assert why.text.startswith("s2 takes connections and does not answer: its agent is paused")
+def test_stopped_agent_is_reported_by_its_member_name() -> None:
+    view, now, _ = result_of("stopped, identified by port")
+    assert view.nodes[NodeId("s2")].process == "gone"
+    assert "127.0.0.1" not in verdict(view, now).whole
+    assert "s3" not in verdict(view, now).whole
 
 
-async def test_an_agent_that_nobody_told_to_join_is_named_with_what_to_type(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(adapter, "JOINS_US", 300_000)
-    one, two = Agent("s1", "s1", "s2"), Agent("s2", "s1", "s2")
-    async with one.up() as first, two.up() as second, Agent("s3", "s3").up() as third:
-        places = ",".join((first, *(each.removeprefix("serf://") for each in (second, third))))
-        for unaware in ("do not know it", "still hold it dead"):  # it was new, then started again
-            view, now, _ = await poll_once(places)
-            (why,) = status(view, now).reasons
-            assert (why.word, why.nodes) == ("links-missing", ["s3"])
-            said = verdict(view, now).text
-            join = f"serf join -rpc-addr={third.removeprefix('serf://')} 127.0.0.1:7946"
-            assert said == f"s3 runs, but s1 and s2 {unaware}: {join}. 3 nodes answer us."
-            one.members = two.members = "s1", "s2", "s3"
-            one.states = two.states = {"s3": "failed"}
+def test_all_candidates_for_an_unidentified_agent_are_listed() -> None:
+    (finding,) = result_of("stopped, two candidates").view.troubles
+    assert [name in finding.cause for name in ("s1", "s2", "s3")] == [False, True, True]
 
 
-async def test_an_agent_that_uses_a_key_alone_is_not_told_to_join(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(adapter, "JOINS_US", 300_000)
-    one, two, three = Agent("s1", "s1", "s2"), Agent("s2", "s1", "s2"), Agent("s3", "s3")
-    three.encrypted = True
-    async with one.up() as first, two.up() as second, three.up() as third:
-        places = ",".join((first, *(each.removeprefix("serf://") for each in (second, third))))
-        view, now, _ = await poll_once(places)
-    (why,) = status(view, now).reasons
-    assert why.text.endswith("only s3 uses -encrypt; start s3 again without it")
-
-
-async def test_two_agents_of_one_name_are_an_alarm(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(adapter, "JOINS_US", 300_000)
-    one, two, again = (Agent(name, "s1", "s2") for name in ("s1", "s2", "s2"))
-    again.ports["s2"] = 7_947
-    async with one.up() as first, two.up() as second, again.up() as third:
-        places = ",".join((first, *(each.removeprefix("serf://") for each in (second, third))))
-        view, now, _ = await poll_once(places)
-    (why,) = status(view, now).reasons
-    assert why.text.startswith(
-        "2 agents are called s2, at 127.0.0.1:7946 and 127.0.0.1:7947: start one again with another"
-    )
+@pytest.mark.parametrize("scenario", ["never joined", "restarted alone"])
+def test_unjoined_agent_gets_a_join_command(scenario: str) -> None:
+    view = result_of(scenario).view
+    (finding,) = view.troubles
+    assert finding.next_step.endswith(f"={view.nodes[NodeId('s3')].window} 127.0.0.1:7946")
+    assert finding.ongoing == (scenario == "restarted alone")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-import socket
 from argparse import ArgumentTypeError
 from asyncio.subprocess import DEVNULL, Process
 from collections.abc import Callable
@@ -16,6 +15,8 @@ import pytest
 
 from cluster.facts import SuspicionConfirmed, SuspicionRaised
 from cluster.membership.members import MemberState, NodeId
+from tests.tui.engines.serf.fake import free_ports
+from tests.tui.sources.diagnosis import all_agree
 from tui.cli.argument_types import address
 from tui.engines.serf.client import ALLOWED
 from tui.engines.serf.replies import fact_in_log, texts
@@ -62,42 +63,8 @@ def test_text_is_text_and_an_address_stays_bytes() -> None:
 @pytest.mark.parametrize("address", ["serf://", "serf://:x", "serf://h:99999", "erl://n@h"])
 def test_what_names_no_cluster_is_one_sentence(address: str) -> None:
     assert is_foreign(address)
-    with pytest.raises(ForeignError, match=r"(write|it reads) serf://"):
+    with pytest.raises(ForeignError, match="serf://HOST:PORT"):
         open_adapter(address, lambda _word: None)
-
-
-async def test_nobody_there_is_one_sentence() -> None:
-    port = free_ports(1)[0]
-    source = ForeignSource(f"serf://127.0.0.1:{port}")
-    assert await source.look() == []
-    assert f"no serf agent answers at 127.0.0.1:{port}" in source.trouble
-    await source.close()
-
-
-async def test_something_else_that_listens_is_no_agent() -> None:
-    async def babble(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n" * 50)
-        await writer.drain()
-        writer.close()
-
-    server = await asyncio.start_server(babble, "127.0.0.1", 0)
-    port = server.sockets[0].getsockname()[1]
-    source = ForeignSource(f"serf://127.0.0.1:{port}")
-    assert await source.look() == []
-    assert "agent" in source.trouble
-    await source.close()
-    server.close()
-
-
-def free_ports(count: int) -> list[int]:
-    """Ports that were free a moment ago."""
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
 
 
 @pytest.mark.real
@@ -136,7 +103,7 @@ async def test_a_killed_agent_is_seen_suspected_and_dead_by_all(tmp_path: Path) 
                 assert monotonic() < deadline, f"not seen: {what}; {verdict(view, now()).text}"
                 await asyncio.sleep(0.05)
 
-        await until("three that agree", lambda: verdict(view, now()).text == "3 nodes agree.")
+        await until("three that agree", lambda: all_agree(view, now(), 3))
         agents[2].kill()
         await until("a suspicion", lambda: any(isinstance(f, SuspicionRaised) for f in facts))
 
@@ -187,7 +154,7 @@ def test_a_file_with_an_at_sign_in_its_name_hides_no_host() -> None:
 
 
 def test_an_erlang_name_beyond_ascii_is_refused_in_one_sentence() -> None:
-    with pytest.raises(ForeignError, match=r"ASCII only and 'ä' is none; give"):
+    with pytest.raises(ForeignError, match=r"ASCII.*'ä'"):
         open_adapter("erlang://käse@host", lambda _word: None)
 
 

@@ -110,7 +110,8 @@ def test_a_conversation_is_read_however_its_bytes_are_cut() -> None:
             MemberState.ALIVE, MemberState.DEAD, MemberState.LEFT,
         ]  # fmt: skip
         assert row.opinions[N1].address == "127.0.0.1:7946"
-        assert (row.health, dict(row.extras)["messages queued"]) == (2, "3")
+        assert row.health == 2
+        assert [figure for _, figure in row.extras[:2]] == ["2", "3"]
 
 
 NONSENSE = {

@@ -1,0 +1,47 @@
+"""Runs the Erlang adapter against a fake node."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager
+from random import Random
+from time import monotonic
+
+from cluster.membership.members import NodeId
+from tests.tui.engines.erlang.fake import COOKIE, Fake
+from tui.engines.erlang.adapter import ErlangAdapter
+from tui.engines.erlang.dist.terms import Atom, Pid
+from tui.engines.poll import Poll
+
+NAME = "n1@127.0.0.1"
+OTHER = "n2@127.0.0.1"
+MYSELF = Pid(Atom("me@here"), 1, 0, 4)
+
+
+@asynccontextmanager
+async def watched(fake: Fake, *names: str, cookie: str = COOKIE) -> AsyncGenerator[ErlangAdapter]:
+    """The adapter on a fake node, or on several by name."""
+    adapter = ErlangAdapter(
+        [NodeId(n) for n in names or (fake.name,)], fake.epmd, cookie, Random(1)
+    )
+    try:
+        yield adapter
+    finally:
+        await adapter.close()
+
+
+async def until(adapter: ErlangAdapter, condition: Callable[[Poll], bool]) -> Poll:
+    """Look until it is so."""
+    deadline = monotonic() + 45
+    while True:
+        look = await adapter.look(250_000)
+        if condition(look):
+            return look
+        assert monotonic() < deadline, look
+        await asyncio.sleep(0.01)
+
+
+def kinds(fake: Fake) -> set[tuple[str, str, int]]:
+    """What was asked of it."""
+    return {(module, function, len(arguments)) for module, function, arguments in fake.calls}

@@ -1,0 +1,207 @@
+"""States of a cluster of four Erlang nodes, and the findings that each state produces."""
+
+from functools import cache
+
+from msgspec.structs import replace
+
+from cluster.membership.members import NodeId
+from cluster.snapshot import ProcessRow
+from tui.engines.erlang.dist.terms import Atom, Pid
+from tui.engines.erlang.health import LASTS_US, ErlangServiceJudge
+from tui.engines.erlang.replies import BeamAnswers, MnesiaTable, Unheard, mnesia_lock
+from tui.engines.erlang.stopped_applications import NodeApplications
+
+A, B, C, D = (NodeId(f"{name}@h") for name in "abcd")
+ALL = frozenset((A, B, C, D))
+ONLY_D = frozenset((D,))
+QUIZ = frozenset(("quiz",))
+ALL_RESPOND = Unheard()
+SERVER = ProcessRow(
+    "<0.9.0>", "Quiz.Router", "quiz:init/1", "Quiz.Router.slow/1", 200_000, 0, 0, grows=True
+)
+HUNG_SERVER = replace(SERVER, takes_none=True, taken=0.0)
+SLOW_SERVER = replace(SERVER, queue=30_000, taken=10.0, grows=False)
+
+
+def node(name, *, apart=(), databases=(), **fields):
+    """Return the responses of a node that is connected to all but `apart`.
+
+    `databases` are the nodes where Mnesia runs, and `fields` replace fields of the result.
+    """
+    schema = ALL if databases else frozenset()
+    answers = BeamAnswers(ALL - {name, *apart}, databases=frozenset(databases), schema=schema)
+    return answers._replace(**fields)
+
+
+def nodes(*names, **options):
+    return {name: node(name, **options) for name in names}
+
+
+def without_d(**fields):
+    """Return a cluster where Mnesia runs on a, b and c, which have lost the connection to d."""
+    return nodes(A, B, C, apart=(D,), databases=(A, B, C), **fields)
+
+
+def one_link_missing():
+    return {A: node(A, apart=(C,)), B: node(B), C: node(C, apart=(A,)), D: node(D)}
+
+
+def with_processes(**processes):
+    """Return a healthy cluster with the given processes, by the first letter of each node."""
+    return {name: node(name, processes=processes.get(name[0], ())) for name in sorted(ALL)}
+
+
+def with_applications(**states):
+    """Return a cluster where every node runs `quiz`, except for the nodes in `states`."""
+    runs = NodeApplications(runs=QUIZ)
+    return {name: node(name, applications=states.get(name[0], runs)) for name in sorted(ALL)}
+
+
+def changed(answers, name, **fields):
+    return answers | {name: answers[name]._replace(**fields)}
+
+
+def with_lock(transaction):
+    """Return a cluster where two transactions wait for the lock of a transaction on b."""
+    holder = (Atom("tid"), transaction, Pid(Atom(B), 620, 0, 7))
+    waiter = (Atom("tid"), 30, Pid(Atom(A), 9, 0, 7))
+    reply = (2, [Atom("score")] * 2, [waiter, (Atom("tid"), 31, None)], [waiter, holder])
+    return changed(nodes(*ALL, databases=ALL), A, lock=mnesia_lock((Atom("value"), reply, [])))
+
+
+def in_memory(*names):
+    return MnesiaTable(frozenset(names), frozenset(names))
+
+
+def on_disk(*names):
+    return MnesiaTable(frozenset(names))
+
+
+def _d_hangs(tables, **reads):
+    return nodes(A, B, C, databases=ALL, tables=tables, reads=reads), Unheard(stuck=ONLY_D)
+
+
+def _c_split_off(**tables):
+    options = {"schema": ALL - {D}, "tables": tables}
+    rest = nodes(A, B, databases=(A, B), refused=frozenset(("sess",)), **options)
+    return (rest | nodes(C, databases=(C,), **options),)
+
+
+def _servers_wait_for_c():
+    caller = replace(HUNG_SERVER, queue=90)
+    root = replace(caller, process="<0.7.0>", name="quiz_score", queue=60)
+    answers = with_processes(a=(caller,), b=(caller,), c=(root,))
+    for name in (A, B):
+        answers = changed(answers, name, waits={"<0.9.0>": frozenset((f"{C} <0.7.0>",))})
+    return (answers,)
+
+
+_IDLE = NodeApplications()
+_GAVE_UP = NodeApplications(gave_up=QUIZ)
+_SCHEMA_KEPT = NodeApplications(schema_kept=True)
+_MNESIA_RAN = NodeApplications(left_code=frozenset(("mnesia",)))
+_D_DEAD = Unheard(missed=ONLY_D)
+_D_DROPPED = Unheard(stuck=ONLY_D, missed=ONLY_D)
+_NO_EPMD = "no port mapper (epmd) answers at h"
+_SESSIONS_ON_D = without_d(refused=frozenset(("sess",)), tables={"sess": in_memory(D)})
+_MAJORITY = {"maj": MnesiaTable(frozenset((A, B, C)), majority=True)}
+
+SCENARIOS = {
+    "mnesia split": (nodes(A, B, databases=(A, B)) | nodes(C, D, databases=(C, D)),),
+    "mnesia split, disconnected": (
+        nodes(A, B, apart=(C, D), databases=(A, B)) | nodes(C, D, apart=(A, B), databases=(C, D)),
+    ),
+    "mnesia split, one side has a RAM table": _c_split_off(sess=in_memory(C)),
+    "mnesia split, both sides have RAM tables": _c_split_off(
+        sess=in_memory(C), cart=in_memory(A, B)
+    ),
+    "mnesia split, one side has a disk table": _c_split_off(sess=on_disk(C)),
+    "copy holder never seen": (without_d(),),
+    "copy holder dead": (without_d(), _D_DEAD),
+    "two copy holders dead": (nodes(A, apart=(D,), databases=(A, B)), Unheard(missed=ALL - {A, B})),
+    "copy holder stuck": (without_d(), Unheard(stuck=ONLY_D)),
+    "copy holder stuck and dropped": (without_d(), _D_DROPPED),
+    "newest copy dead": (without_d(refused=QUIZ), _D_DEAD),
+    "newest copy stuck": (
+        nodes(A, B, apart=(C, D), databases=(A, B), schema=ALL - {D}, refused=QUIZ),
+        Unheard(stuck=frozenset((C,)), missed=frozenset((C,))),
+    ),
+    "newest copy stopped": (
+        nodes(A, B, databases=(A, B), schema=ALL - {D}, refused=QUIZ) | nodes(C, schema=ALL - {D}),
+    ),
+    "newest copies dead and stopped": (
+        nodes(A, B, databases=(A, B), refused=QUIZ) | nodes(C),
+        _D_DEAD,
+    ),
+    "table loading": (changed(nodes(*ALL, databases=ALL), A, refused=QUIZ),),
+    "only copy stuck": (_SESSIONS_ON_D, _D_DROPPED),
+    "only copy lost": (_SESSIONS_ON_D, _D_DEAD),
+    "no table majority": (
+        nodes(A, apart=(B, C), databases=(A, D), tables=_MAJORITY)
+        | nodes(D, databases=(A, D), tables=_MAJORITY),
+        Unheard(missed=frozenset((B, C))),
+    ),
+    "table majority left": (nodes(A, B, D, databases=(A, B, D), tables=_MAJORITY),),
+    "hung node has no copies": _d_hangs({"game": on_disk(A, B)}),
+    "hung node, copies unknown": _d_hangs({}),
+    "hung node has all tables": _d_hangs({"quiz": on_disk(A, D)}),
+    "hung node has some tables": _d_hangs({"quiz": on_disk(A, D), "game": on_disk(A, B)}),
+    "hung node has an only copy": _d_hangs({"sess": in_memory(D), "game": on_disk(A, B)}, sess=D),
+    "hung node has an only copy and others": _d_hangs(
+        {"sess": in_memory(D), "quiz": on_disk(A, D)}, sess=D
+    ),
+    "lock held": (with_lock(20),),
+    "mnesia stopped everywhere": (
+        with_applications(a=_SCHEMA_KEPT, b=_SCHEMA_KEPT, c=_IDLE, d=_IDLE),
+    ),
+    "mnesia stopped without a schema": (
+        with_applications(a=_MNESIA_RAN, b=_IDLE, c=_IDLE, d=_IDLE),
+    ),
+    "one link missing": (one_link_missing(),),
+    "other cookie": (nodes(A, B, C, apart=(D,)), Unheard(other_cookie=ONLY_D), ALL),
+    "only in epmd": (nodes(A, B, C, apart=(D,)), ALL_RESPOND, ALL),
+    "former peer": (changed(nodes(A, B, C, apart=(D,)), A, apart=ONLY_D),),
+    "node isolated": (
+        nodes(A, B, C, apart=(D,)) | {D: BeamAnswers(frozenset(), alone_of=ALL - {D})},
+    ),
+    "node stuck": (nodes(A, B, C), Unheard(stuck=ONLY_D)),
+    "node full": (nodes(A, B, C), Unheard(full=ONLY_D)),
+    "connection lost": (nodes(A, B, C), Unheard(lost={D: "no route to h"})),
+    "never reached": (nodes(A, B, C), Unheard(unmet=ONLY_D)),
+    "specified node down": (nodes(A, B, C, apart=(D,)), Unheard(absent={D: ""})),
+    "specified node unreachable": (
+        nodes(A, B, C, apart=(D,)),
+        Unheard(absent={D: f"{_NO_EPMD}, so d@h is not found"}, short_causes={D: _NO_EPMD}),
+    ),
+    "mailbox stuck": (with_processes(b=(HUNG_SERVER,)),),
+    "mailbox growing": (with_processes(b=(replace(SERVER, longer=True),)),),
+    "mailbox not shrinking": (with_processes(b=(SERVER,)),),
+    "short mailbox stuck beside a long one": (
+        with_processes(b=(SERVER, replace(HUNG_SERVER, name="db", process="<0.8.0>", queue=60))),
+    ),
+    "mailbox slow": (with_processes(b=(SLOW_SERVER,)),),
+    "mailbox very slow": (with_processes(b=(replace(SLOW_SERVER, queue=60, taken=0.5),)),),
+    "servers wait for another": _servers_wait_for_c(),
+    "application gave up": (with_applications(b=_GAVE_UP),),
+    "application stopped": (with_applications(b=NodeApplications(left_code=QUIZ)),),
+    "application runs nowhere": (
+        with_applications(a=_GAVE_UP, b=NodeApplications(stopped=("quiz",)), c=_IDLE, d=_IDLE),
+    ),
+    "application starting": (with_applications(b=NodeApplications(starting=QUIZ)),),
+    "application missing": (changed(with_applications(b=_IDLE), B, named=True),),
+}
+"""The arguments of `diagnose`, by the name of the scenario."""
+
+
+def diagnose(answers, unheard=ALL_RESPOND, registered=frozenset()):
+    """Return the findings of the first poll, and those after the state has lasted long enough."""
+    judge = ErlangServiceJudge()
+    first, _ = judge.judge(answers, unheard, registered, 1)
+    lasting, unsettled = judge.judge(answers, unheard, registered, 1 + LASTS_US)
+    assert not unsettled
+    return first, lasting
+
+
+@cache
+def findings_of(scenario):
+    return diagnose(*SCENARIOS[scenario])[1]

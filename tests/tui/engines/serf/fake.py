@@ -1,0 +1,90 @@
+"""Fake Serf agents that listen on loopback."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+
+from msgspec.msgpack import encode
+
+from tui.engines.serf.replies import MSGPACK
+
+BODIES = ("handshake", "auth", "monitor", "get-coordinate")
+
+
+class Agent:
+    """Says who it is, and whom it knows."""
+
+    def __init__(self, name: str, *members: str, error: str = "") -> None:
+        self.name, self.members, self.error = name, members, error
+        self.states: dict[str, str] = {}
+        """Of members that are not alive."""
+        self.ports: dict[str, int] = {}
+        """Where members gossip; else all have one port."""
+        self.encrypted = False
+
+    async def _met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        unpacker = MSGPACK.Unpacker(raw=False)
+        asked: tuple[str, int] | None = None
+        while data := await reader.read(65_536):
+            unpacker.feed(data)
+            for thing in unpacker:
+                if asked is None and thing["Command"] in BODIES:
+                    asked = thing["Command"], thing["Seq"]
+                    continue
+                command, seq = asked or (thing["Command"], thing["Seq"])
+                asked = None
+                writer.write(encode({"Seq": seq, "Error": self.error}))
+                if not self.error:
+                    writer.write(self._body(command))
+        writer.close()
+
+    def _body(self, command: str) -> bytes:
+        if command == "members":
+            said = {
+                "Status": "alive",
+                "Addr": [127, 0, 0, 1],
+                "Port": 7946,
+                "Tags": {"role": "web"},
+            }
+            members = [
+                {"Name": n, **said}
+                | {"Status": self.states.get(n, "alive"), "Port": self.ports.get(n, 7946)}
+                for n in self.members
+            ]
+            return encode({"Members": members})
+        if command == "stats":
+            serf = {"encrypted": str(self.encrypted).lower()}
+            return encode({"agent": {"name": self.name}, "serf": serf})
+        return encode({"Ok": False}) if command == "get-coordinate" else b""
+
+    @asynccontextmanager
+    async def up(self) -> AsyncGenerator[str]:
+        """Its address."""
+        server = await asyncio.start_server(self._met, "127.0.0.1", 0)
+        try:
+            yield f"serf://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        finally:
+            server.close()
+
+
+class Deaf(Agent):
+    """Takes a connection and every question, and answers none of them."""
+
+    async def _met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        while await reader.read(65_536):
+            pass
+        writer.close()
+
+
+def free_ports(count: int) -> list[int]:
+    """Ports that were free a moment ago."""
+    sockets = [socket.socket() for _ in range(count)]
+    for each in sockets:
+        each.bind(("127.0.0.1", 0))
+    ports = [each.getsockname()[1] for each in sockets]
+    for each in sockets:
+        each.close()
+    return ports

@@ -1,0 +1,171 @@
+"""Polls of two masters and one replica, during which the master m1 fails."""
+
+from __future__ import annotations
+
+from cluster.analysis.incident_stages import Incident
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import EngineInfo, FollowedMaster, RingTable
+from tui.engines.errors import PollErrorKind
+from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.sources.poll_facts import PollDiffer
+from tui.view.model import ClusterView
+
+M1, M2, S1 = NodeId("m1"), NodeId("m2"), NodeId("s1")
+NAMES = (M1, M2, S1)
+ALIVE, SUSPECT, DEAD = MemberState.ALIVE, MemberState.SUSPECT, MemberState.DEAD
+WHOLE = RingTable("whole", NAMES, 4, 2, ((0, 2), (0, 2), (1,), (1,)), 16_384, led=True)
+"""m1 leads two partitions that s1 copies, m2 leads two that nobody copies."""
+AFTER = RingTable("after", (M2, S1), 4, 1, ((1,), (1,), (0,), (0,)), 16_384, led=True)
+
+
+TELLING = EngineInfo("Redis", 100_000, ("ring", "keys", "operations", "heard", "memory"))
+
+
+class Story:
+    """Looks at three nodes, a tenth of a second after another."""
+
+    def __init__(self) -> None:
+        self.teller = PollDiffer(1)
+        self.view = ClusterView()
+        self.at = 1_000_000
+        self.rules: dict[NodeId, FollowedMaster] = {}
+        """Whom somebody follows, where that is not told by who it is."""
+        self.failure: PollErrorKind = "unreachable"
+
+    def look(
+        self,
+        state: MemberState = ALIVE,
+        tables: dict[NodeId, RingTable] | None = None,
+        *,
+        silent: bool = True,
+        started: int = 500_000,
+        filling: tuple[int, ...] = (),
+        still_answers: bool = False,
+    ) -> None:
+        """What the others hold of m1, and by which tables; it is silent unless all is well."""
+        self.at += 100_000
+        held = tables or {}
+        rows = {
+            name: PolledNode(
+                name,
+                {n: PolledState(state if n == M1 != name else ALIVE) for n in NAMES},
+                started_at=started if name == M1 else 500_000,
+                heard=dict.fromkeys(NAMES, 1000000),
+                ring=held.get(name, WHOLE),
+                filling=filling if name == M1 else (),
+                rule=self.rules.get(name, FollowedMaster(name, 1, leads=name != S1)),
+            )
+            for name in NAMES
+            if name != M1 or still_answers or (state is ALIVE and not silent)
+        }
+        away = {} if M1 in rows else {M1: "no answer"}
+        failures: dict[NodeId, PollErrorKind] = dict.fromkeys(away, self.failure)
+        poll = Poll(self.at, 100_000, rows, away, TELLING, failures=failures)
+        self.view = fold(self.view, self.teller.diff(poll))
+
+    @property
+    def record(self) -> Incident:
+        """The only one."""
+        (incident,) = self.view.incidents
+        return incident
+
+    def stages(self) -> dict[str, str]:
+        """How each stage that is shown stands."""
+        shown = (self.record.stage(name) for name in self.record.rows)
+        return {
+            s.name: "skipped"
+            if s.skipped
+            else "over"
+            if s.ended
+            else "open"
+            if s.began
+            else "to come"
+            for s in shown
+        }
+
+
+def fallen() -> Story:
+    story = Story()
+    story.look(silent=False)
+    story.look(SUSPECT)
+    story.look(DEAD)
+    return story
+
+
+def replaced() -> Scene:
+    """A second after s1 has taken over; m2 took half of that to hear of it."""
+    story = fallen()
+    for _ in range(10):
+        story.look(DEAD)
+    for _ in range(5):
+        story.look(DEAD, {S1: AFTER})
+    for _ in range(5):
+        story.look(DEAD, {S1: AFTER, M2: AFTER})
+    return Scene(story.view, story.at, source="redis://10.0.0.1:6379", selected=M1)
+
+
+def lines(story: Story) -> list[str]:
+    """The event lines, each with its node."""
+    return [f"{line.node} {line.text}" for line in story.view.events]
+
+
+SWAPPED = RingTable("swapped", NAMES, 4, 2, ((2, 0), (2, 0), (1,), (1,)), 16_384, led=True)
+"""s1 is the master of the first two partitions, and m1 is its replica."""
+
+
+def promoted() -> Story:
+    """Return the state after s1 has replaced m1, and m2 has learned of it."""
+    story = fallen()
+    story.look(DEAD, {S1: AFTER})
+    story.look(DEAD, {S1: AFTER, M2: AFTER})
+    return story
+
+
+def back_as_replica() -> Story:
+    """Return the state while the restarted m1 copies its partitions from s1."""
+    story = fallen()
+    story.at = 9_000_000
+    story.look(DEAD, dict.fromkeys(NAMES, AFTER))
+    story.rules[M1] = FollowedMaster(S1, 2)
+    for _ in range(20):
+        story.look(
+            silent=False, started=8_500_000, tables=dict.fromkeys(NAMES, SWAPPED), filling=(0, 1)
+        )
+    return story
+
+
+def restarted() -> Story:
+    """Return the state after m1 has restarted without any node noticing."""
+    story = Story()
+    story.look(silent=False)
+    story.at = 9_000_000
+    for _ in range(20):
+        story.look(silent=False, started=8_500_000)
+    return story
+
+
+def young_replica() -> Story:
+    """Return the first poll of a cluster in which m1 started 4 seconds ago."""
+    story = Story()
+    story.at = 9_000_000
+    story.rules[M1] = FollowedMaster(S1, 2)
+    story.look(silent=False, started=5_000_000)
+    return story
+
+
+def alive_but_refusing() -> Story:
+    """Return the state in which the peers reach m1 again, but the inspector doesn't yet."""
+    story = fallen()
+    story.failure = "refused"
+    story.look(DEAD)
+    story.look(ALIVE)
+    return story
+
+
+def other_table() -> Story:
+    """Return a cluster in which s1 has a different slot table."""
+    story = Story()
+    story.look(silent=False, tables={S1: AFTER})
+    return story

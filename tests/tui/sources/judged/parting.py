@@ -1,0 +1,60 @@
+"""Polls of three Erlang nodes whose connections break and are restored."""
+
+from __future__ import annotations
+
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import EngineInfo
+from tui.engines.erlang.adapter import MENDS
+from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.forecast import claims
+from tui.sources.poll_facts import PollDiffer
+from tui.view.model import ClusterView
+
+A, B, C = NAMES = tuple(NodeId(f"{name}@127.0.0.1") for name in "abc")
+LONG_NAMES = tuple(NodeId(f"{name}@10.20.30.40-behind-a-long-name.example") for name in "abc")
+Links = set[frozenset[NodeId]]
+WHOLE: Links = {frozenset((A, B)), frozenset((A, C)), frozenset((B, C))}
+PARTED: Links = set()
+HALVES: Links = {frozenset((B, C))}
+TELLING = EngineInfo("Erlang", 250_000, ("memory",), suspects=False, mends=MENDS)
+
+
+class Parting:
+    """Looks at three nodes that all answer; each holds dead whom it is not linked with."""
+
+    def __init__(self, names: tuple[NodeId, ...] = NAMES) -> None:
+        self.names = dict(zip(NAMES, names, strict=True))
+        self.teller = PollDiffer(1)
+        self.view = ClusterView()
+        self.at = 10_000_000
+
+    def live(self, links: Links, seconds: float = 5) -> Scene:
+        """So long they are linked so."""
+        called = self.names
+        for _ in range(int(seconds * 4)):
+            self.at += 250_000
+            rows = {
+                called[name]: PolledNode(
+                    called[name],
+                    {
+                        called[other]: PolledState(
+                            MemberState.ALIVE
+                            if other == name or frozenset((name, other)) in links
+                            else MemberState.DEAD
+                        )
+                        for other in NAMES
+                    },
+                )
+                for name in NAMES
+            }
+            looked = Poll(self.at, 250_000, rows, {}, TELLING)
+            self.view = fold(self.view, self.teller.diff(looked))
+        return Scene(self.view, self.at)
+
+
+def agreed(scene: Scene) -> tuple[str, str]:
+    """The claim that live nodes agree: its mark and its figure."""
+    claim = claims(scene)[0]
+    return claim.mark, claim.figure

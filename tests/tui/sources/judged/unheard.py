@@ -1,0 +1,88 @@
+"""Polls of three members, of which some don't respond although their peers consider them alive."""
+
+from __future__ import annotations
+
+from cluster.facts import ProcessObserved
+from cluster.membership.members import Address, MemberState, NodeId
+from cluster.snapshot import EngineInfo
+from tui.cli.status_text import status
+from tui.engines.errors import PollErrorKind
+from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.fold.fold import fold
+from tui.sources.poll_facts import PollDiffer
+from tui.status.verdict import verdict
+from tui.view.format import StatusLine
+from tui.view.model import OBSERVER, ClusterView
+
+NAMES = tuple(NodeId(f"s{number}") for number in range(1, 4))
+LOST = NAMES[2]
+PLACE = Address("10.0.0.3:7001")
+TELLING = EngineInfo("Serf", 250_000, (), ("round trips",))
+SUSPECTLESS = EngineInfo("Erlang", 250_000, ("memory",), suspects=False)
+
+
+class Watch:
+    """Looks at three members of which all hold all alive, four in a second."""
+
+    def __init__(self, telling: EngineInfo = TELLING) -> None:
+        self.telling = telling
+        self.teller = PollDiffer(1)
+        self.view = ClusterView()
+        self.at = 100_000_000
+
+    def look(
+        self,
+        *heard: NodeId,
+        silent: dict[NodeId, PollErrorKind] | None = None,
+        seconds: float = 0.25,
+        lost: MemberState = MemberState.ALIVE,
+        filling: tuple[int, ...] = (),
+    ) -> Watch:
+        """Poll for `seconds`. The nodes in `heard` respond, and the first one copies `filling`."""
+        for _ in range(int(seconds * 4)):
+            self.at += 250_000
+            rows = {
+                name: PolledNode(
+                    name, self._held(name, lost), filling=filling if name == heard[0] else ()
+                )
+                for name in heard
+            }
+            failures = silent or {}
+            messages = dict.fromkeys(failures, "no response")
+            looked = Poll(self.at, 250_000, rows, messages, self.telling, failures=failures)
+            facts = self.teller.diff(looked)
+            self.view = fold(self.view, facts)
+            self.refusals = [
+                f for f in facts if isinstance(f.payload, ProcessObserved) and f.node == OBSERVER
+            ]
+        return self
+
+    @property
+    def verdict(self) -> StatusLine:
+        return verdict(self.view, self.at)
+
+    def _held(self, name: NodeId, lost: MemberState) -> dict[NodeId, PolledState]:
+        return {
+            other: PolledState(lost if other == LOST != name else MemberState.ALIVE)
+            if other != LOST
+            else PolledState(lost if name != LOST else MemberState.ALIVE, PLACE)
+            for other in NAMES
+        }
+
+    @property
+    def fine(self) -> bool:
+        """What `status` would exit with."""
+        return status(self.view, self.at).fine
+
+    def word(self, name: NodeId) -> str:
+        """A member's state as `status` says it."""
+        return next(n.state for n in status(self.view, self.at).nodes if n.name == name)
+
+
+def lone_node() -> Watch:
+    """Return the state after one poll of an Erlang node that has no peers."""
+    watch = Watch(SUSPECTLESS)
+    row = PolledNode(NAMES[0], {NAMES[0]: PolledState(MemberState.ALIVE)})
+    poll = Poll(watch.at, 250_000, {NAMES[0]: row}, {}, SUSPECTLESS)
+    watch.view = fold(watch.view, watch.teller.diff(poll))
+    return watch
