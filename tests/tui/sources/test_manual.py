@@ -1,21 +1,22 @@
-"""The page about other engines has the verdicts that their adapters give."""
-
-from __future__ import annotations
+"""The manual page about external systems lists the findings that their adapters report."""
 
 import re
 from pathlib import Path
 
 import pytest
 
+TUI = Path(__file__).parents[3] / "tui"
 
-@pytest.mark.parametrize(
-    "judge", ["redis_service", "redis_queries", "redis_losses", "erlang_service", "etcd_service"]
-)
-def test_the_manual_has_each_verdict(judge: str) -> None:
-    """Of each sentence in the source the longest words between names and numbers."""
-    root = Path(__file__).parents[3] / "tui/sources"
-    page = (root / "SYSTEMS.md").read_text("utf-8").lower()
-    said = re.findall(r'\bwhat = f?"([^"]*)"', (root / f"{judge}.py").read_text("utf-8"))
-    words = [max(re.split(r"\{[^}]*\}|[;(:,`]", each), key=len).strip() for each in said]
-    assert words
-    assert [each for each in words if each.lower() not in page] == []
+
+@pytest.mark.wording
+@pytest.mark.parametrize("system", ["redis", "etcd", "erlang"])
+def test_manual_lists_each_finding(system):
+    """Look up the longest fixed phrase of each impact that the health checks assign to a variable."""
+    page = (TUI / "sources/SYSTEMS.md").read_text("utf-8").lower()
+    source = "".join(
+        path.read_text("utf-8") for path in (TUI / "engines" / system).glob("health*.py")
+    )
+    impacts = re.findall(r'\b(?:what|impact) = f?"([^"]*)"', source)
+    phrases = [max(re.split(r"\{[^}]*\}|[;(:,`]", each), key=len).strip() for each in impacts]
+    assert phrases
+    assert [phrase for phrase in phrases if phrase.lower() not in page] == []

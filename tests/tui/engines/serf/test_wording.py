@@ -1,0 +1,132 @@
+"""Pins the text of the Serf adapter's findings and errors."""
+
+import re
+
+import pytest
+
+from cluster.membership.members import Address
+from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
+from tui.engines.serf.replies import SerfStats, row_of
+from tui.sources.polled import ForeignError, open_adapter
+from tui.status.verdict import verdict
+
+pytestmark = pytest.mark.wording
+TEXT_FIELDS = ("impact", "cause", "next_step", "short_cause", "short_step")
+FINDINGS = {
+    "stopped, identified by port": [],
+    "stopped, identified by count": [],
+    "stopped or left": [],
+    "stopped, two candidates": [
+        {
+            "impact": "No serf agent answers at 127.0.0.1:PORT (Connection refused)",
+            "cause": "s2 or s3 may be there",
+        }
+    ],
+    "address of no member": [
+        {
+            "impact": "No serf agent answers at 127.0.0.1:PORT (Connection refused)",
+            "next_step": "start it, or correct the address",
+            "short_step": "start it",
+        }
+    ],
+    "paused": [
+        {
+            "impact": "s2 takes connections and does not answer",
+            "cause": "its agent is paused or stuck; the others hold it alive",
+            "short_cause": "its agent is paused or stuck",
+        }
+    ],
+    "member needs a key": [
+        {"impact": "the agent at 127.0.0.1:PORT wants a key: write serf://HOST:PORT?auth=KEY"}
+    ],
+    "never joined": [
+        {
+            "impact": "s3 runs, but s1 and s2 do not know it",
+            "next_step": "serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
+        }
+    ],
+    "restarted alone": [
+        {
+            "impact": "s3 runs, but s1 and s2 still hold it dead",
+            "next_step": "serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
+        }
+    ],
+    "only one encrypts": [
+        {
+            "impact": "s3 runs, but s1 and s2 do not know it",
+            "cause": "only s3 uses -encrypt",
+            "next_step": "start s3 again without it",
+        }
+    ],
+    "duplicate name": [
+        {
+            "impact": "2 agents are called s2, at 127.0.0.1:7946 and 127.0.0.1:7947",
+            "next_step": "start one again with another -node, as the others know only one of them",
+            "short_step": "start one again with another -node",
+        }
+    ],
+}
+"""The text fields of each scenario's findings, without the empty fields."""
+ERRORS = {
+    "port closed": "no serf agent answers at 127.0.0.1:PORT (Connection refused)",
+    "invalid host": "no serf agent answers at a..b:7 (that can be no host's name)",
+    "HTTP server": "no serf agent speaks at 127.0.0.1:PORT; give the port of its RPC (7373)",
+    "no response": "127.0.0.1:PORT takes connections and does not answer: its agent is paused or stuck, or this is not the port of its RPC (7373); try another member's address",
+    "no name": "the agent at 127.0.0.1:PORT does not say who it is",
+    "key missing": "the agent at 127.0.0.1:PORT wants a key: write serf://HOST:PORT?auth=KEY",
+    "key wrong": "the agent at 127.0.0.1:PORT takes another key than this: write serf://HOST:PORT?auth=KEY",
+    "other error": "the agent at 127.0.0.1:PORT refused: BOO",
+}
+
+
+def without_ports(text):
+    """Replace the ports that the operating system chose."""
+    return re.sub(r":\d{5}\b", ":PORT", text)
+
+
+def finding_texts(scenario):
+    return [
+        {
+            name: without_ports(getattr(finding, name))
+            for name in TEXT_FIELDS
+            if getattr(finding, name)
+        }
+        for finding in result_of(scenario).view.troubles
+    ]
+
+
+def error_text(scenario):
+    return without_ports(result_of(scenario).trouble)
+
+
+@pytest.mark.parametrize("scenario", CLUSTERS)
+def test_finding(scenario):
+    assert finding_texts(scenario) == FINDINGS[scenario]
+
+
+@pytest.mark.parametrize("scenario", FAILURES)
+def test_poll_error(scenario):
+    assert error_text(scenario) == ERRORS[scenario]
+
+
+def test_verdict_counts_the_unjoined_agents_that_respond():
+    view, now, _ = result_of("never joined")
+    assert verdict(view, now).text.endswith(" 127.0.0.1:7946. 3 nodes answer us.")
+
+
+def test_labels_of_an_agent():
+    row = row_of([], SerfStats(agent={"name": "s1"}), Address("127.0.0.1:7373"))
+    assert row is not None
+    assert [label for label, _ in row.extras] == ["health score", "messages queued", "goroutines"]
+
+
+@pytest.mark.parametrize(
+    ("address", "start"),
+    [
+        ("serf://", "'serf://' is no address; write serf://HOST:PORT"),
+        ("erl://n@h", "erl:// is no engine this program reads; it reads serf://HOST:PORT"),
+    ],
+)
+def test_address_error(address, start):
+    with pytest.raises(ForeignError, match=f"^{re.escape(start)}"):
+        open_adapter(address, lambda _fact: None)

@@ -1,0 +1,153 @@
+"""Pins the verdicts and log lines for polled clusters."""
+
+import pytest
+
+from cluster.membership.members import MemberState, NodeId
+from tests.tui.sources import failover
+from tests.tui.sources.failover import AFTER, DEAD, S1
+from tests.tui.sources.judged.parting import HALVES, LONG_NAMES, PARTED, WHOLE, Parting, agreed
+from tests.tui.sources.judged.unheard import LOST, NAMES, PLACE, SUSPECTLESS, Watch, lone_node
+from tui.cli.status_text import status
+from tui.dashboard import DashboardOptions, waited_for
+from tui.status.verdict import verdict
+from tui.view.model import ClusterView
+
+pytestmark = pytest.mark.wording
+OTHERS = NAMES[:2]
+
+
+def healthy(**options):
+    return Watch(**options).look(*NAMES, seconds=2)
+
+
+def refusing():
+    return healthy().look(*OTHERS, silent={LOST: "refused"}, seconds=1)
+
+
+def parted(*phases, **options):
+    parting = Parting(**options)
+    for links in phases:
+        parting.live(links)
+    return parting
+
+
+SCENARIOS = {
+    "healthy": healthy,
+    "members not polled": lambda: Watch().look(NAMES[0]),
+    "connection closed": lambda: healthy().look(*OTHERS, silent={LOST: "closed"}),
+    "refuses": refusing,
+    "refuses in the first poll": lambda: Watch().look(*OTHERS, silent={NodeId(PLACE): "refused"}),
+    "refuses for long": lambda: Watch().look(
+        *OTHERS, silent={NodeId(PLACE): "refused"}, seconds=40
+    ),
+    "refused briefly": lambda: (
+        healthy().look(*OTHERS, silent={LOST: "refused"}, seconds=0.5).look(*NAMES, seconds=2.25)
+    ),
+    "left": lambda: healthy().look(*OTHERS, silent={LOST: "refused"}, lost=MemberState.LEFT),
+    "port mapper refuses": lambda: healthy(telling=SUSPECTLESS).look(
+        *OTHERS, silent={LOST: "refused"}
+    ),
+    "lone node": lone_node,
+    "three sides": lambda: parted(WHOLE, PARTED),
+    "split from the start": lambda: parted(HALVES),
+    "two sides": lambda: parted(WHOLE, PARTED, HALVES),
+    "long names": lambda: parted(WHOLE, PARTED, names=LONG_NAMES),
+    "master dead": failover.fallen,
+    "replica promoted": failover.promoted,
+    "back as a replica": failover.back_as_replica,
+    "restarted": failover.restarted,
+    "young replica": failover.young_replica,
+    "alive but refusing": failover.alive_but_refusing,
+}
+VERDICTS = {
+    "healthy": "3 nodes agree.",
+    "members not polled": "s1 holds all 3 alive; s2 and s3 were not asked: add their addresses.",
+    "connection closed": "s3 does not answer us any more; the others hold it alive.",
+    "refuses": "s3 refuses our connection (1.0 s); the others have not noticed yet.",
+    "refuses in the first poll": "s3 refuses our connection; the others have not noticed yet.",
+    "refuses for long": "s3 refuses our connection; the others hold it alive.",
+    "refused briefly": "No alarm: s3 was silent for 0.75 s, nobody noticed.",
+    "left": "s3 has left, 2 nodes agree.",
+    "port mapper refuses": "s3 does not answer us any more; the others hold it alive.",
+    "lone node": "s1 is connected to nobody; whoever it lost is not known here.",
+    "three sides": "The cluster has been split for 4.8 s: a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1, all of them answer us.",
+    "split from the start": "The cluster is split: b@127.0.0.1 c@127.0.0.1 | a@127.0.0.1, all of them answer us.",
+    "two sides": "The cluster has been split for 9.8 s: b@127.0.0.1 c@127.0.0.1 | a@127.0.0.1, all of them answer us.",
+    "long names": "The cluster has been split for 4.8 s: a | b | c, all of them answer us.",
+    "master dead": "50% of the slots have no owner that answers. m1 is silent, declared dead by all.",
+    "replica promoted": "m1 is silent, declared dead by all. s1 leads what it led. Every key has its one owner.",
+    "back as a replica": "50% of the slots have 1 of 2 owners. m1 is back as a replica of s1.",
+    "restarted": "m1 is back as a master, 3 nodes agree. Every key has its owner; m2 has no replica.",
+    "young replica": "m1 started 4 s ago, now a replica of s1, 3 nodes agree. Every key has its owner; m2 has no replica.",
+    "alive but refusing": "50% of the slots have no owner that answers. m1 refuses our connection. 2 of 2 others hold it alive again.",
+}
+
+
+def verdict_text(scenario):
+    state = SCENARIOS[scenario]()
+    return verdict(state.view, state.at).text
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_verdict(scenario):
+    assert verdict_text(scenario) == VERDICTS[scenario]
+
+
+def test_log_line_for_a_refused_connection():
+    assert refusing().view.events[-1].text == "s3 refuses our connection"
+
+
+def test_texts_for_a_split():
+    parting = Parting()
+    assert agreed(parting.live(WHOLE))[1] == "3 of 3 views"
+    scene = parting.live(PARTED)
+    assert agreed(scene)[1] == "3 sides: 1 | 1 | 1"
+    (reason,) = status(scene.view, scene.now).reasons
+    assert reason.text == "a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1 cut off from each other"
+    assert scene.view.disagreements[0].text == "the cluster is split"
+    assert scene.view.incidents[0].stage("back").waiting_on == "the others to reach it again"
+
+
+def test_stages_of_a_failover():
+    story = failover.fallen()
+    assert story.record.stage("promoted").waiting_on == "a replica of m1 to be elected"
+    story.look(DEAD, {S1: AFTER})
+    assert story.record.stage("covered").waiting_on == "m2 still sends clients to m1"
+    waiting_on = failover.back_as_replica().record.stage("one view").waiting_on
+    assert waiting_on == "m1 to copy 2 partitions from its master"
+
+
+def test_log_of_a_failover():
+    assert failover.lines(failover.promoted())[-6:] == [
+        "m2 m1 is suspect",
+        "s1 m1 is suspect",
+        "m2 holds m1 dead",
+        "s1 holds m1 dead",
+        "s1 leads what m1 led",
+        "m2 sees s1 lead what m1 led",
+    ]
+
+
+def test_master_that_returns_is_not_described_as_joining():
+    story = failover.back_as_replica()
+    assert {
+        "m2 m1 is back with a new process",
+        "m2 takes m1 for a replica of s1",
+        "m1 follows s1 in term 2: it copies it now",
+    } <= set(failover.lines(story))
+    tables = dict.fromkeys(failover.NAMES, failover.SWAPPED)
+    for _ in range(130):
+        story.look(silent=False, started=8_500_000, tables=tables)
+        assert "joined" not in verdict(story.view, story.at).text
+
+
+def test_different_slot_table():
+    story = failover.other_table()
+    text = status(story.view, story.at).verdict
+    assert text.endswith(" s1 has another table of who leads which slots.")
+    assert "rings" not in text
+
+
+def test_dashboard_while_no_node_responds():
+    options = DashboardOptions(stage="waiting", trouble=lambda: "no response")
+    assert waited_for(options, ClusterView()) == "no response; trying again…"
