@@ -3,12 +3,14 @@
 import pytest
 
 from cluster.membership.members import MemberState, NodeId
+from cluster.sim.watch import Setup
 from tests.tui.sources import failover
 from tests.tui.sources.failover import AFTER, DEAD, S1
 from tests.tui.sources.judged.parting import HALVES, LONG_NAMES, PARTED, WHOLE, Parting, agreed
 from tests.tui.sources.judged.unheard import LOST, NAMES, PLACE, SUSPECTLESS, Watch, lone_node
 from tui.cli.status_text import status
 from tui.dashboard import DashboardOptions, waited_for
+from tui.sources.simulated import SimSource
 from tui.status.verdict import verdict
 from tui.view.model import ClusterView
 
@@ -151,3 +153,9 @@ def test_different_slot_table():
 def test_dashboard_while_no_node_responds():
     options = DashboardOptions(stage="waiting", trouble=lambda: "no response")
     assert waited_for(options, ClusterView()) == "no response; trying again…"
+
+
+async def test_notices_when_a_simulation_is_paused_and_resumed():
+    source = SimSource(Setup(5, 4), 1.0)
+    notices = [source.press("freeze", source.now) for _ in range(2)]
+    assert notices == ["the world stands still", "the world goes on"]

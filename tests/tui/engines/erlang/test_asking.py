@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import socket
 from pathlib import Path
 from random import Random
@@ -73,7 +74,7 @@ def test_what_is_not_on_the_list_cannot_be_put_into_bytes(question: RemoteCall) 
 async def test_all_that_a_node_ever_receives_is_on_the_list() -> None:
     async with Fake(NAME, plain(NAME, OTHER)).up() as fake, watched(fake) as adapter:
         look = await until(adapter, lambda _: ("erl_eval", "expr", 2) in kinds(fake))
-        assert look.rows[NodeId(NAME)].engine == "Erlang/OTP 27 (erts 15.0)"
+        assert re.findall(r"[\d.]+", look.rows[NodeId(NAME)].engine) == ["27", "15.0"]
         assert fake.others == []
         assert all(is_allowed(RemoteCall(*call)) for call in fake.calls)
         assert kinds(fake) >= {("mnesia", "system_info", 1), ("global", "whereis_name", 1)}

@@ -309,7 +309,7 @@ async def test_short_names_and_one_node_with_another_cookie(tmp_path: Path) -> N
         source = ForeignSource(some.address(short.name, other.name))
         view = await seen(source, NodeId("s1@localhost"))
         assert set(view.nodes) == {NodeId("s1@localhost")}
-        assert re.match(r"Erlang/OTP \d\d \(erts \d", view.nodes[NodeId("s1@localhost")].profile)
+        assert re.match(r"Erlang/OTP \d\d \(\w+ \d", view.nodes[NodeId("s1@localhost")].profile)
         assert abs(view.nodes[NodeId("s1@localhost")].started_at - now()) < 600_000_000
         assert source.trouble == "", "one of the two can be read"
         await source.close()

@@ -3,6 +3,8 @@
 import pytest
 
 from tests.tui.engines.erlang.failures import FAULTS, poll_with_fault
+from tests.tui.engines.erlang.fake import Fake, plain
+from tests.tui.engines.erlang.polling import NAME, until, watched
 from tests.tui.engines.erlang.scenarios import SCENARIOS, findings_of
 from tui.engines.erlang.dist.handshake import epmd_timeout
 from tui.sources.polled import ForeignError, open_adapter
@@ -445,3 +447,9 @@ def test_address_error(address, tmp_path, monkeypatch):
     (tmp_path / "empty").touch()
     (tmp_path / "cookie").write_text("secret")
     assert address_error(address) == ADDRESS_ERRORS[address]
+
+
+async def test_version_of_a_node():
+    async with Fake(NAME, plain(NAME)).up() as fake, watched(fake) as adapter:
+        poll = await until(adapter, lambda poll: bool(poll.rows))
+    assert poll.rows[NAME].engine == "Erlang/OTP 27 (erts 15.0)"

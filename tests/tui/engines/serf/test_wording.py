@@ -1,11 +1,15 @@
 """Pins the text of the Serf adapter's findings and errors."""
 
+import asyncio
 import re
 
 import pytest
 
 from cluster.membership.members import Address
+from tests.tui.engines.serf.fake import Agent
 from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
+from tui.cli.errors import CommandError
+from tui.cli.live_text import record_cluster
 from tui.engines.serf.replies import SerfStats, row_of
 from tui.sources.polled import ForeignError, open_adapter
 from tui.status.verdict import verdict
@@ -130,3 +134,22 @@ def test_labels_of_an_agent():
 def test_address_error(address, start):
     with pytest.raises(ForeignError, match=f"^{re.escape(start)}"):
         open_adapter(address, lambda _fact: None)
+
+
+@pytest.mark.parametrize(
+    ("replace_file", "message"),
+    [(False, "was removed meanwhile"), (True, "was replaced by another file meanwhile")],
+)
+async def test_error_for_a_recording_whose_file_is_lost(replace_file, message, tmp_path):
+    path, other = tmp_path / "a.rec", tmp_path / "b.rec"
+    other.touch()
+    async with Agent("n1", "n1").up() as address:
+        recording = asyncio.create_task(record_cluster(address, path, 0.3, "masterless"))
+        while not path.exists():  # noqa: ASYNC110 (no event signals that a file was created)
+            await asyncio.sleep(0.01)
+        if replace_file:
+            other.replace(path)
+        else:
+            path.unlink()
+        with pytest.raises(CommandError, match=message):
+            await recording
