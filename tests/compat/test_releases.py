@@ -1,113 +1,72 @@
-"""What users of earlier releases stored and wrote still works.
+"""The recordings, decks, settings and programs of earlier releases still work.
 
-Each folder beside this file is named after a release and holds what was made with it: the data
-directories of three nodes, a recording, and small programs that use its modules by their names then.
+Each directory beside this file is named after a release, and holds files that were made with it.
 """
 
 from __future__ import annotations
 
-import base64
 import json
-import os
-import subprocess
-import sys
-import tarfile
-import time
-import urllib.error
-import urllib.request
-from collections.abc import Generator
+import re
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
+from tests.compat.support import (
+    LATEST,
+    RELEASES,
+    json_keys,
+    masterless,
+    missing_keys,
+    run_python,
+    with_settings,
+)
 
-ROOT = Path(__file__).parents[2]
-RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("*/disks.tar.gz"))
+pytestmark = [pytest.mark.slow, pytest.mark.real]
 
-
-def ask(window: str, path: str, body: bytes | None = None) -> tuple[int, bytes]:
-    request = urllib.request.Request(f"http://{window}{path}", data=body)
-    try:
-        with urllib.request.urlopen(request, timeout=6) as answer:
-            return answer.status, answer.read()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read()
-
-
-@pytest.fixture(scope="module", params=RELEASES, ids=lambda path: path.name)
-def release(request: pytest.FixtureRequest) -> Path:
-    return request.param
+each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
 
 
-@pytest.fixture(scope="module")
-def nodes(
-    release: Path, tmp_path_factory: pytest.TempPathFactory
-) -> Generator[list[dict[str, Any]]]:
-    """Three nodes of today on the release's data directories."""
-    scratch = tmp_path_factory.mktemp("disks")
-    with tarfile.open(release / "disks.tar.gz") as packed:
-        packed.extractall(scratch, filter="data")
-    command = [sys.executable, ROOT / "masterless.py", "up", "3", "--json"]
-    with subprocess.Popen(
-        [*command, "--data", scratch / "disks"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE
-    ) as process:
-        assert process.stdout is not None
-        try:
-            ready = [json.loads(process.stdout.readline()) for _ in range(3)]
-            deadline = time.monotonic() + 30
-            while ask(ready[0]["window"], "/kv/compat/plain/0")[0] != 200:
-                assert time.monotonic() < deadline
-            yield ready
-        finally:
-            process.terminate()
+def export(recording: str, file: Path, *options: object, env: dict[str, str] | None = None) -> str:
+    env = env or {"HOME": str(file.parent), "XDG_CONFIG_HOME": str(file.parent)}
+    masterless("replay", LATEST / recording, "--export", file, "--size", "80x24", *options, env=env)
+    return file.read_text("utf-8")
 
 
-def run_program(path: Path, *args: object) -> None:
-    """A program written against the release."""
-    ran = subprocess.run(
-        [sys.executable, path, *map(str, args)],
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
-    assert ran.returncode == 0, ran.stderr
+@each_release
+def test_program_reads_its_recording(release: Path) -> None:
+    run_python(release / "program_recording.py", release / "killed-n3.rec")
 
 
-def test_every_stored_value_is_read(nodes: list[dict[str, Any]]) -> None:
-    window = nodes[0]["window"]
-
-    def typed(key: str) -> Any:
-        return json.loads(ask(window, f"/kv/compat/{key}")[1])["value"]
-
-    found = {n: ask(window, f"/kv/compat/plain/{n}") for n in range(200)}
-    assert found.pop(7)[0] == 404, "a deleted key came back"
-    assert found == {n: (200, f"value {n}".encode()) for n in found}
-    status, body = ask(window, "/kv/compat/forked")
-    siblings = sorted(base64.b64decode(each["value"]) for each in json.loads(body)["siblings"])
-    assert (status, siblings) == (300, [b"left", b"right"])
-    assert typed("count") == 12
-    assert sorted(map(str, typed("set"))) == ["3", "b"]
-    assert typed("map") == {"score": 5, "tags": ["x"]}
-    assert (typed("register"), typed("lww")) == (["r"], "l")
-    status, body = ask(window, "/rooms/friday?again=1", b'{"scores": {}}')
-    assert (status, json.loads(body).get("scores")) == (200, {"ada": 10})
+def test_program_reads_a_recording_of_redis() -> None:
+    run_python(LATEST / "program_redis.py", LATEST / "redis.rec")
 
 
-def test_a_program_with_both_clients_runs(release: Path, nodes: list[dict[str, Any]]) -> None:
-    run_program(release / "program_clients.py", nodes[0]["window"], nodes[0]["gossip"])
+@each_release
+@pytest.mark.parametrize("program", ["program_simulator.py", "program_arguments.py"])
+def test_program_runs(release: Path, program: str) -> None:
+    run_python(release / program)
 
 
-def test_a_program_that_reads_a_recording_runs(release: Path) -> None:
-    run_program(release / "program_recording.py", release / "killed-n3.rec")
+@pytest.mark.parametrize(
+    ("recording", "file", "node"),
+    [("killed-n3.rec", "page.html", "n3"), ("redis.rec", "film.cast", "r24701")],
+)
+def test_recording_is_exported(recording: str, file: str, node: str, tmp_path: Path) -> None:
+    assert node in export(recording, tmp_path / file, "--at", 2, "--for", 0.5)
 
 
-def test_a_program_that_plays_a_simulated_world_runs(release: Path) -> None:
-    run_program(release / "program_simulator.py")
+def test_settings_file_has_the_effect_of_its_flags(tmp_path: Path) -> None:
+    flags = ("--theme", "light", "--glyphs", "ascii", "--reduced-motion")
+    by_file = export("killed-n3.rec", tmp_path / "a.svg", env=with_settings(tmp_path / "home"))
+    assert by_file == export("killed-n3.rec", tmp_path / "b.svg", *flags)
+    assert by_file != export("killed-n3.rec", tmp_path / "c.svg")
 
 
-def test_a_program_that_names_arguments_and_fields_runs(release: Path) -> None:
-    run_program(release / "program_arguments.py")
+def test_every_claim_of_the_deck_is_verified(tmp_path: Path) -> None:
+    masterless("talk", LATEST / "deck.md", "--check", "--json", tmp_path / "report.json")
+    report = (tmp_path / "report.json").read_text("utf-8")
+    blocks = re.findall(r"```claim\n(.*?)```", (LATEST / "deck.md").read_text("utf-8"), re.DOTALL)
+    claims = [line.partition(":")[0] for block in blocks for line in block.splitlines()]
+    assert claims
+    assert [claim for claim in claims if claim not in report] == []
+    assert not missing_keys("talk --json", json_keys(json.loads(report)))

@@ -97,9 +97,11 @@ async def test_an_upgrade_node_by_node_and_partly_back_loses_nothing(
             await asyncio.to_thread(nodes.end, name)
             await asyncio.to_thread(nodes.start, name, program, *options)
             window = nodes.places[name]["window"]
-            said = await asyncio.to_thread(masterless, "status", window, "--wait", "90")
+            said = await asyncio.to_thread(masterless, "status", window, "--wait", "90", "--json")
             assert said.returncode == 0, said.stdout + said.stderr
-            assert "3 nodes agree. Every key has 3 of 3 owners." in said.stdout
+            status = json.loads(said.stdout)
+            assert status["fine"]
+            assert [node["state"] for node in status["nodes"]] == ["alive"] * 3
 
         for name in NAMES:
             nodes.start(name, before)

@@ -1,0 +1,183 @@
+"""Old interfaces of the experiments that compare a wrong design with a right one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from random import Random
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.compat.adapters.simulator import Overheard
+from cluster.compat.signatures import stand_in
+from cluster.config import Config
+from cluster.experiments import compare, overlay_world, pair_cluster, pair_record
+from cluster.experiments.compare_record import ArchitectureResult
+from cluster.experiments.pair_cluster import POINTS, QUIET, PairCluster, QuizRooms
+from cluster.experiments.pair_record import Pair, PairClaim, PairRecord, PairRun, Progress, Way
+from cluster.facts import Fact, MemberChanged, SuspicionRaised
+from cluster.membership.members import MemberState, NodeId
+from cluster.sim.cluster import SimulatedCluster, TimedAnswer
+from cluster.sim.workers import WorkerPool
+from cluster.sim.world import World
+
+
+def play(current: Any) -> Callable[..., PairRecord]:
+    """Let the bound method `Pair.play` pass further arguments to its experiment."""
+    pair = current.__self__
+
+    def wrapper(seed: int, progress: Progress | None = None, *args: Any, **kwargs: Any) -> Any:
+        def experiment(run: PairRun) -> Any:
+            return pair.experiment(run, *args, **kwargs)
+
+        return replace(pair, experiment=experiment).play(seed, progress)
+
+    return wrapper
+
+
+def play_overlay(seed: int, note: Any, peers: int = overlay_world.PEERS) -> Any:
+    run: Any = PairRun(seed)
+    run.note = note
+    return overlay_world.play_overlay(run, peers)
+
+
+def pair(current: type[Pair]) -> Any:
+    def create(name: str, number: int, dont: str, do: str, play: Callable[..., Any]) -> Pair:
+        def experiment(run: PairRun) -> Any:
+            outcome = play(run.seed, run._progress)
+            run.steps.extend(outcome.steps)
+            return outcome
+
+        return current(name, number, dont, do, experiment)
+
+    return stand_in(current, create)
+
+
+def check(
+    text: str,
+    measured: float,
+    relation: Any,
+    bound: float,
+    *,
+    unit: str = "",
+    of: int,
+    of_what: str,
+) -> PairClaim:
+    return pair_record.check(text, (measured, relation, bound, unit), (of, of_what))
+
+
+def room_call(room: str, body: dict[str, Any], *, again: bool = False) -> Any:
+    return replace(pair_cluster.room_call(room, body), again=again)
+
+
+def score(self: QuizRooms, asks: list[tuple[str, str]]) -> int:
+    """Send correct answers, and return the number that were acknowledged."""
+    before = sum(self.acknowledged.values())
+    self.answer(asks)
+    return (sum(self.acknowledged.values()) - before) // POINTS
+
+
+def shows(self: TimedAnswer, value: bytes) -> bool:
+    return value.decode() in (self.values or ())
+
+
+def owned_by(stage: PairCluster, holder: str, rng: Random) -> Iterator[bytes]:
+    return stage.owned_keys(holder, rng)
+
+
+def compared_node(self: Any, name: str) -> Any:
+    return SimulatedCluster(self.world).node(name)
+
+
+class Stage(PairCluster):
+    """A simulated cluster that keeps its own list of steps."""
+
+    def __init__(
+        self,
+        way: Way,
+        seed: int,
+        size: int,
+        config: Config = QUIET,
+        progress: Progress | None = None,
+        watcher: Any = None,
+        ear: Any = None,
+    ) -> None:
+        world = World(seed, config) if ear is None else Overheard(seed, config, (ear,))
+        SimulatedCluster.__init__(self, world)
+        if watcher is not None:
+            world.watchers.append(watcher)
+        self.way, self._pair_run, self._began = way, PairRun(seed, progress), world.now
+        self.names, self.steps = self.expected, self._pair_run.steps
+        self.progress = progress or (lambda _line: None)
+        self.found(size)
+        self.settle()
+        self.note(f"{size} nodes, all agree")
+
+    nodes = PairCluster.running
+
+    @property
+    def elapsed_us(self) -> int:
+        return self.world.now - self._began
+
+    def host(self, name: str) -> Any:
+        return self.world.host(name)
+
+    def join(self, name: str) -> None:
+        self.start(name)
+
+    def send(self, name: str, to: str, body: Any) -> None:
+        self.world.send_as(name, to, body)
+
+    def call(self, name: str, request: Any) -> Any:
+        return self.load([(name, request)])[0].response
+
+
+class Beliefs:
+    """Records when each node first suspected another node, or declared it dead."""
+
+    def __init__(self) -> None:
+        self.accused = self.ring_changes = 0
+        self.suspected: dict[tuple[NodeId, NodeId], int] = {}
+        self.dead: dict[tuple[NodeId, NodeId], int] = {}
+
+    def forget(self) -> None:
+        self.__init__()
+
+    def hear(self, fact: Fact) -> None:
+        payload = fact.payload
+        if isinstance(payload, SuspicionRaised):
+            self.accused += 1
+            self.suspected.setdefault((fact.node, payload.subject), fact.at)
+        elif isinstance(payload, MemberChanged):
+            state = payload.claim.state
+            if MemberState.DEAD <= state < MemberState.LEFT:
+                self.dead.setdefault((fact.node, payload.claim.name), fact.at)
+            self.ring_changes += (state, payload.old).count(MemberState.REMOVED) == 1
+
+    def who_suspects(self, name: NodeId) -> list[NodeId]:
+        return sorted(node for node, subject in self.suspected if subject == name)
+
+    def who_buries(self, name: NodeId) -> list[NodeId]:
+        return sorted(node for node, subject in self.dead if subject == name)
+
+
+class DetectionTimes(Struct):
+    """Detection times by kind of failure."""
+
+    falls: dict[str, Any] = {}
+    steps: tuple[pair_record.PairStep, ...] = ()
+
+    @property
+    def silent(self) -> list[Any]:
+        return [times for failure, times in self.falls.items() if failure != "killed"]
+
+
+class Crew(WorkerPool[Any, ArchitectureResult]):
+    """Worker processes that run the orders of a comparison."""
+
+    def __init__(self, jobs: int) -> None:
+        super().__init__(compare.FUNCTION, ArchitectureResult, [{}] * max(1, jobs))
+
+    def play(self, orders: Iterable[Any]) -> Iterator[Any]:  # pyrefly: ignore
+        return super().play(orders)

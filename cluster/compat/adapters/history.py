@@ -1,0 +1,117 @@
+"""Old interfaces for recording client operations and the terms of masters."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from cluster.analysis.history import ClientOperation, OperationKind, OperationOutcome, text_of
+from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan, dual_master_us
+from cluster.config import ArchitectureConfig
+from cluster.facts import Fact
+from cluster.lab.quiz_load import LoadHistory
+from cluster.membership.members import NOBODY, NodeId
+from cluster.store.ring import fixed_master
+
+
+def began(
+    self: LoadHistory,
+    kind: OperationKind,
+    key: str,
+    at: int,
+    value: bytes = b"",
+    read: tuple[bytes, ...] = (),
+) -> int:
+    return self.ask(kind, key, at, value, read).number
+
+
+def asks(self: LoadHistory, number: int, node: NodeId) -> None:
+    self.operations[number].node = node
+
+
+def ended(
+    self: LoadHistory,
+    number: int,
+    outcome: OperationOutcome,
+    at: int,
+    told: tuple[bytes, ...] = (),
+    *,
+    again: bool = False,
+) -> None:
+    operation = self.operations[number]
+    operation.again = again
+    self.end(operation, outcome, at, tuple(map(text_of, told)))
+
+
+def waiting_to_write(self: LoadHistory) -> int | None:
+    return self.waiting_since(changes=True)
+
+
+def operations(self: LoadHistory) -> tuple[ClientOperation, ...]:
+    return tuple(operation.plain() for operation in self.operations.values())
+
+
+def operations_of(history: Any, *, typed_too: bool = True) -> tuple[ClientOperation, ...]:
+    return tuple(op for op in operations(history) if typed_too or not history.updates(op.key))
+
+
+class Thrones:
+    """Records when each node acted as a master. A paused master keeps its term."""
+
+    def __init__(self, reigns_max: int = 10_000) -> None:
+        self._reigns_max = reigns_max
+        self._terms: dict[NodeId, int] = {}
+        self._since: dict[NodeId, int] = {}
+        self._finished: list[MasterSpan] = []
+
+    def began(self, node: NodeId, term: int, at: int) -> None:
+        self.stopped(node, at)
+        self._terms[node], self._since[node] = term, at
+
+    def ended(self, node: NodeId, at: int) -> None:
+        self.stopped(node, at)
+        self._terms.pop(node, None)
+
+    def stopped(self, node: NodeId, at: int) -> None:
+        since = self._since.pop(node, at)
+        if at > since:
+            self._finished.append(MasterSpan(node, self._terms[node], since, at))
+
+    def resumed(self, node: NodeId, at: int) -> None:
+        if node in self._terms:
+            self._since.setdefault(node, at)
+
+    def masters(self) -> tuple[NodeId, ...]:
+        return tuple(sorted(self._since))
+
+    def dual_us(self, now: int) -> int:
+        return dual_master_us([*self._finished, *self._open()], now)
+
+    def reigns(self) -> tuple[MasterSpan, ...]:
+        return (*self._finished[: self._reigns_max], *self._open())
+
+    def _open(self) -> list[MasterSpan]:
+        return [MasterSpan(node, self._terms[node], self._since[node]) for node in self.masters()]
+
+
+class Crowns:
+    """Collects terms and discarded writes from facts, with times relative to the start of a run."""
+
+    def __init__(self, architecture: ArchitectureConfig) -> None:
+        fixed = architecture.kind in ("single", "primary")
+        self._history = MasterHistory(fixed_master(architecture) if fixed else NOBODY)
+
+    def hear(self, fact: Fact) -> None:
+        self._history.hear(fact)
+
+    def discards(self, since: int) -> tuple[DiscardedWrites, ...]:
+        return tuple(replace(each, at=each.at - since + 1) for each in self._history.discards)
+
+    def reigns(self, since: int, until: int) -> tuple[MasterSpan, ...]:
+        spans: list[MasterSpan] = []
+        for span in self._history.spans:
+            start, end = max(span.began, since), min(span.ended or until, until)
+            if end > start:
+                spans.append(replace(span, began=start - since + 1, ended=end - since + 1))
+        return tuple(sorted(spans, key=lambda span: (span.began, span.node)))

@@ -1,0 +1,115 @@
+"""The simulator's invariants with their old constructors, which took only what each one needs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any
+
+from cluster.membership.members import NodeId
+from cluster.sim import invariants
+from cluster.sim.clients import KeyLog
+from cluster.sim.world import World
+from cluster.store.versions import Versions
+
+LostSince = Callable[[NodeId, int, bytes], bool]
+
+
+def _inputs(
+    world: Any = None,
+    history: KeyLog | None = None,
+    write_quorum: int = 0,
+    lost_since: LostSince | None = None,
+) -> invariants.Judged:
+    faults: Any = SimpleNamespace(lost_since=lost_since)
+    return invariants.Judged(world, KeyLog() if history is None else history, faults, write_quorum)
+
+
+class Answers(invariants.AnswerInvariant):
+    def __init__(self, world: World, write_quorum: int, lost_since: LostSince) -> None:
+        super().__init__(_inputs(world, None, write_quorum, lost_since))
+
+    @property
+    def history(self) -> KeyLog:
+        return self.log
+
+    @history.setter
+    def history(self, history: KeyLog) -> None:
+        self.log = history
+
+    def siblings(self, key: bytes, versions: Versions, where: str) -> None:
+        self.judge_key(key.decode(), versions, where)
+
+    def unwritten(self) -> None:
+        self.judge_all({})
+
+
+class Bounds(invariants.QueueInvariant):
+    def __init__(self, world: World) -> None:
+        super().__init__(_inputs(world))
+
+
+class Deletions(invariants.DeletionInvariant):
+    def __init__(self, world: World, lost_since: LostSince) -> None:
+        super().__init__(_inputs(world, lost_since=lost_since))
+
+    store = invariants.DeletionInvariant.on_persist
+
+
+class Dots(invariants.DotInvariant):
+    def __init__(self) -> None:
+        super().__init__(_inputs())
+
+    store = invariants.DotInvariant.on_persist
+
+
+class _OnHistory(invariants.Invariant):
+    def __init__(self, history: KeyLog, write_quorum: int, lost_since: LostSince) -> None:
+        super().__init__(_inputs(None, history, write_quorum, lost_since))
+
+
+class _OnKey(_OnHistory):
+    def judge(self, key: bytes, final: Versions, where: str) -> None:
+        self.judge_key(key.decode(), final, where)
+
+
+class Exact(_OnKey, invariants.TypedValueInvariant):
+    pass
+
+
+class Outcome(_OnKey, invariants.SurvivalInvariant):
+    pass
+
+
+class Judged(_OnHistory, invariants.HistoryInvariant):
+    def judge(self, final: dict[bytes, Versions]) -> None:
+        self.judge_all({key.decode(): versions for key, versions in final.items()})
+
+
+class Incidents(invariants.IncidentInvariant):
+    def __init__(self, world: World) -> None:
+        super().__init__(_inputs(world))
+
+    hear = invariants.IncidentInvariant.on_fact
+
+    def closed(self) -> None:
+        if problem := self.trouble():
+            raise invariants.InvariantBrokenError("incidents", problem)
+
+
+class Readable(invariants.OwnerInvariant):
+    def __init__(self, world: World, history: KeyLog) -> None:
+        super().__init__(_inputs(world, history))
+
+    hear = invariants.OwnerInvariant.on_fact
+
+
+class Words(invariants.FactInvariant):
+    def __init__(self, own: Callable[[NodeId, int], int | None]) -> None:
+        super().__init__(_inputs())
+        self._own = own
+
+    def own_incarnation(self, name: NodeId, epoch: int) -> int | None:
+        return self._own(name, epoch)
+
+    hear = invariants.FactInvariant.on_fact

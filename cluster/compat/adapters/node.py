@@ -1,0 +1,69 @@
+"""Old constructors and methods of a node's state machines, its driver and its transport."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from cluster.compat.signatures import record_with_inserted_fields, stand_in
+from cluster.config import PROFILES
+from cluster.inputs import Received, Requested
+from cluster.membership.identity import ClusterIdentity
+from cluster.messages import Refusal, RoomAsk
+from cluster.outbox import Outbox
+
+
+def node_options(current: type) -> Any:
+    inserted = {"advertise", "advertise_window", "secret_file", "token_file", "tls_cert", "tls_key"}
+    return record_with_inserted_fields(current, inserted, lambda value: value in PROFILES, {})
+
+
+def departure(current: type) -> Any:
+    def create(out: Outbox, members: Any, drain: Any, tell: Any) -> object:
+        return current(out, members, drain._placement, drain, tell)
+
+    return stand_in(current, create)
+
+
+def inbox(current: Any) -> Any:
+    def create(*args: Any, **kwargs: Any) -> object:
+        values = dict(zip(current.__dataclass_fields__, args, strict=False)) | kwargs
+        if "identity" not in values:
+            values["identity"] = ClusterIdentity(values["out"], values["members"])
+        return current(**values)
+
+    return stand_in(current, create)
+
+
+def drain_outbox(self: Outbox) -> list[Any]:
+    effects, self.effects = self.effects, []
+    return effects
+
+
+def send_on(self: Any, letter: Any, to: Any, by: Any) -> None:
+    """Pass a room's message to the node that now runs the room, or redirect its caller."""
+    if letter.request.act == "cast":
+        self._out.send(to, self._members.address(to), "stream", RoomAsk(0, letter.request, by, 1))
+    else:
+        self.answer(letter.caller, Refusal(421, "elsewhere", to))
+
+
+def homes_changed(self: Any) -> bool:
+    """Return whether the members or the ring have changed since the previous call."""
+    previous, self._previous_view = getattr(self, "_previous_view", None), self.view
+    return previous != self.view
+
+
+def feed(self: Any, event: object) -> None:
+    self.feed(event)
+
+
+def arrived(self: Any, packet: Any, source: Any, size: int) -> None:
+    self.arrived([Received(packet, source, size)])
+
+
+def ask(self: Any, request_id: Any, request: Any, asker: object) -> None:
+    self.ask([Requested(request_id, request)], asker)
+
+
+def frame(self: Any, stream: object, data: memoryview) -> None:
+    self.frames(stream, [data])

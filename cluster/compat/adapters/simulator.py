@@ -1,0 +1,65 @@
+"""Old interfaces of the simulator's worlds, clients and worker processes."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from inspect import signature
+from typing import Any
+
+from cluster.compat.errors import RemovedCallError
+from cluster.compat.signatures import accepts
+from cluster.config import Config
+from cluster.sim.clients import MixedClients
+from cluster.sim.world import PacketWatcher, World
+
+
+class Overheard(World):
+    """A world whose `ears` receive every packet."""
+
+    def __init__(self, seed: int, config: Config, ears: tuple[PacketWatcher, ...]) -> None:
+        super().__init__(seed, config)
+        self.ears = ears
+        self.packet_watchers.extend(ears)
+
+    say = World.send_as
+
+
+class Clients(MixedClients):
+    def __init__(self, world: World, options: Any, nodes: list[str], listeners: list[Any]) -> None:
+        super().__init__(world, options, nodes)
+        self.listeners = listeners
+
+    def ask(self, name: str, op: Any, request: Any, then: Any) -> None:  # pyrefly: ignore
+        super().ask(name, op, request, then)
+
+
+def ask_room(current: Callable[..., None]) -> Callable[..., None]:
+    """Accept the keyword `deed`, and a callback that doesn't take the operation."""
+
+    def wrapper(self: object, name: str, deed: object, request: object, then: Any) -> None:
+        callback = then if accepts(signature(then), 1) else lambda _operation: then()
+        current(self, name, deed, request, callback)
+
+    return wrapper
+
+
+def agreed(self: Any) -> bool:
+    return self._cluster.agreed()
+
+
+def give_next(self: Any, queue: deque[Any], busy: dict[Any, Any]) -> None:
+    if queue:
+        busy[self] = queue.popleft()
+        self.give(busy[self])
+
+
+def serve(current: Callable[..., Any]) -> Callable[..., Any]:
+    """Reject the call with which a module served JSON lines on its standard input."""
+
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        if "order" in kwargs or (args and not isinstance(args[0], str)):
+            raise RemovedCallError("cluster.sim.workers:serve", "cluster.sim.workers:WorkerProcess")
+        return current(*args, **kwargs)
+
+    return wrapper

@@ -1,0 +1,83 @@
+"""Reads the tables of old names. The package's docstring describes their formats."""
+
+from __future__ import annotations
+
+TYPE_CHECKING = False  # importing `typing` would slow down start-up
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+MovedModule = tuple[str, dict[str, tuple[str, str]]]
+"""The module that has an old module's contents, and the module and name of each exception."""
+Renames = dict[str, str]
+"""New names of parameters, fields or methods, by old name."""
+RenamesByModule = dict[str, dict[str, Renames]]
+"""Renames by current module, and then by current name of the class or function."""
+
+_DIRECTORY = __file__.rpartition("/")[0]
+
+
+def read_lines(table: str) -> list[str]:
+    """Return the lines of a table in this package."""
+    with open(f"{_DIRECTORY}/{table}", encoding="utf-8") as file:
+        return file.read().splitlines()
+
+
+class MovedNames:
+    """The contents of `old_imports.tsv`. A row is parsed on demand, because most are never needed."""
+
+    def __init__(self) -> None:
+        self._rows = dict(line.split("\t", 1) for line in read_lines("old_imports.tsv"))
+        self.folders = {name.rpartition(".")[0] for name in self._rows}
+        """The old paths that had submodules."""
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._rows)
+
+    def __contains__(self, module: str) -> bool:
+        return module in self._rows
+
+    def get(self, module: str) -> MovedModule | None:
+        """Return the row of an old module, or None if the table has no such row."""
+        row = self._rows.get(module)
+        if row is None:
+            return None
+        successor, *pairs = row.split("\t")
+        names: dict[str, tuple[str, str]] = {}
+        for pair in pairs:
+            old_name, _, place = pair.partition("=")
+            new_module, _, new_name = place.partition(":")
+            names[old_name] = (new_module, new_name)
+        return successor, names
+
+    def locate(self, module: str, name: str) -> tuple[str, str]:
+        """Return the current module and the current name of `module.name`."""
+        row = self._rows.get(module, module)
+        _, listed, rest = row.partition(f"\t{name}=")
+        if not listed:
+            return row.partition("\t")[0], name
+        new_module, _, new_name = rest.partition("\t")[0].partition(":")
+        return new_module, new_name
+
+
+def read_arguments(moved: MovedNames) -> RenamesByModule:
+    """Return the contents of `old_arguments.tsv`, by current location."""
+    table: RenamesByModule = {}
+    for line in read_lines("old_arguments.tsv"):
+        place, *pairs = line.split("\t")
+        module, name = moved.locate(*place.split(":"))
+        renames = table.setdefault(module, {}).setdefault(name, {})
+        for pair in pairs:
+            old, new = pair.split("=")
+            renames[old] = new
+    return table
+
+
+def arguments(words: Renames) -> Renames:
+    """Return the renames of a row as they apply to parameters."""
+    return {old.removesuffix("()"): new for old, new in words.items()}
+
+
+MOVED = MovedNames()
+RENAMED = read_arguments(MOVED)
+SHARED = dict(line.split("\t", 1) for line in read_lines("shared_names.tsv"))
+"""The tab-separated names of each module in `shared_names.tsv`."""

@@ -1,0 +1,70 @@
+"""Old interfaces of `talk`, built on the current ones. Only the tables of `cluster.compat` refer to them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from difflib import get_close_matches
+from typing import Any
+
+from msgspec import Struct
+
+from cluster.experiments.pair_record import PairRecord
+from talk.pictures import nodes
+from tui.status.agreement import agreement
+from tui.status.coverage import state_of
+
+viewer_count = property(lambda site: len(site.pages))
+
+
+def paint_name(frame: Any, scene: Any, node: Any, at: Any, room: int, rows: int) -> None:
+    state = state_of(node, agreement(scene.view, scene.now), scene.now)
+    nodes.paint_name(frame, scene, node, at, room, rows, state.role)
+
+
+def instead(word: str, known: Iterable[str], *, most: int = 40) -> str:
+    """Suggest a known word, or list the known words if there are at most `most`."""
+    names = list(known)
+    if near := get_close_matches(word, names, n=1, cutoff=0.6):
+        return f"did you mean {near[0]}?"
+    return "talk --words lists them" if len(names) > most else f"write one of: {', '.join(names)}"
+
+
+class PairProgress(Struct, frozen=True, omit_defaults=True):
+    """A line of progress, the result or the error of an experiment."""
+
+    said: str = ""
+    played: PairRecord | None = None
+    trouble: str = ""
+
+
+class HallViewer:
+    """The last version of the picture that a viewer received."""
+
+    def __init__(self) -> None:
+        self.seen = 0
+        self.fresh = asyncio.Event()
+
+
+class NotesViewer:
+    """Holds the latest text for one viewer of the speaker notes, and limits its request rate."""
+
+    def __init__(self, told: str) -> None:
+        self._text = told
+        self._changed = asyncio.Event()
+        self._requests: list[float] = []
+        if told:
+            self._changed.set()
+
+    def tell(self, text: str) -> None:
+        self._text = text
+        self._changed.set()
+
+    async def latest(self) -> str:
+        await self._changed.wait()
+        self._changed.clear()
+        return self._text
+
+    def hurries(self, now_s: float) -> bool:
+        self._requests = [*(at for at in self._requests if now_s - at < 1.0), now_s]
+        return len(self._requests) > 20

@@ -1,0 +1,152 @@
+"""Runs the current code on the data and the programs that earlier releases left in this directory.
+
+The nodes in a saved data directory contact the loopback ports that they remember. Tests that start
+them belong to the xdist group `real`, so that no other test has nodes running at the same time.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import sys
+import tarfile
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, NamedTuple
+
+HERE = Path(__file__).parent
+ROOT = HERE.parents[1]
+RELEASES = sorted(path.parent for path in HERE.glob("*/disks.tar.gz"))
+LATEST = HERE / "72649a08"
+"""The release that also has sealed and majority data, a deck, settings and `outputs.json`."""
+Headers = dict[str, str]
+_WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+class Node(NamedTuple):
+    """A running node, as it announced itself."""
+
+    pid: int
+    gossip: str
+    http: str
+
+    def send(
+        self, method: str, path: str, body: bytes | Any = None, headers: Headers | None = None
+    ) -> tuple[int, bytes, Any]:
+        """Return the status, the body and the headers of the response."""
+        data = json.dumps(body).encode() if isinstance(body, dict) else body
+        url = f"http://{self.http}{path}"
+        request = urllib.request.Request(url, data, headers or {}, method=method)
+        try:
+            response = _WITHOUT_PROXY.open(request, timeout=10)
+        except urllib.error.HTTPError as error:
+            response = error
+        with response:
+            return response.status, response.read(), response.headers
+
+    def get(self, path: str, headers: Headers | None = None) -> tuple[int, bytes]:
+        return self.send("GET", path, None, headers)[:2]
+
+    def json(self, path: str, headers: Headers | None = None) -> Any:
+        return json.loads(self.get(path, headers)[1])
+
+
+def wait_until(condition: Callable[[], object], seconds: float = 30) -> None:
+    deadline = time.monotonic() + seconds
+    while not condition():
+        assert time.monotonic() < deadline, "the condition was not met in time"
+        time.sleep(0.1)
+
+
+def _environment(extra: dict[str, str] | None = None) -> dict[str, str]:
+    inherited = {k: v for k, v in os.environ.items() if not k.startswith("MASTERLESS_")}
+    return inherited | {"PYTHONPATH": str(ROOT), "PYTHONDONTWRITEBYTECODE": "1"} | (extra or {})
+
+
+def run_python(*args: object, env: dict[str, str] | None = None, status: int = 0) -> str:
+    """Run Python, check its exit status, and return its standard output."""
+    result = subprocess.run(
+        [sys.executable, *map(str, args)],
+        env=_environment(env),
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=False,
+    )
+    assert result.returncode == status, result.stdout + result.stderr
+    return result.stdout
+
+
+def masterless(*args: object, env: dict[str, str] | None = None, status: int = 0) -> str:
+    return run_python(ROOT / "masterless.py", *args, env=env, status=status)
+
+
+def unpack(archive: Path, directory: Path) -> Path:
+    with tarfile.open(archive) as files:
+        files.extractall(directory, filter="data")
+    return directory / "disks"
+
+
+@contextmanager
+def started(count: int, *args: object) -> Generator[list[Node]]:
+    """Run a command that starts `count` nodes and prints a line of JSON for each."""
+    command = [sys.executable, ROOT / "masterless.py", *map(str, args), "--stdin-guard"]
+    pipe = subprocess.PIPE
+    with subprocess.Popen(command, stdin=pipe, stdout=pipe, env=_environment()) as process:
+        assert process.stdout is not None
+        try:
+            lines = [json.loads(process.stdout.readline()) for _ in range(count)]
+            yield [Node(n["pid"], n["gossip"], n["window"].removeprefix("http://")) for n in lines]
+        finally:
+            # `up` must stop its children. A single node would first hand over its partitions.
+            process.terminate() if args[0] == "up" else process.kill()
+
+
+def json_keys(value: object, path: str = "") -> set[str]:
+    """Return the keys of a document with their types, such as `.nodes[].name text`."""
+    keys = {path}
+    if isinstance(value, dict):
+        for key, inner in value.items():
+            keys |= json_keys(inner, f"{path}.{re.sub(r'^n[0-9]+$', '*', key)}")
+    elif isinstance(value, list):
+        for inner in value:
+            keys |= json_keys(inner, f"{path}[]")
+    elif kind := {bool: "yes/no", str: "text", int: "number", float: "number"}.get(type(value)):
+        keys.add(f"{path} {kind}")
+    return keys
+
+
+def missing_keys(output: str, current: set[str]) -> set[str]:
+    """Return the keys that `outputs.json` lists for an output and that `current` lacks."""
+    return set(json.loads((LATEST / "outputs.json").read_text("utf-8"))[output]) - current
+
+
+def checked_json(output: str, *args: object, **options: Any) -> Any:
+    """Run a command with `--json`, and check that its document has all of its old keys."""
+    document = json.loads(masterless(*args, "--json", **options))
+    assert not missing_keys(output, json_keys(document))
+    return document
+
+
+def tokens() -> dict[str, str]:
+    """Return the saved test tokens by scope."""
+    lines = (LATEST / "tokens.txt").read_text("utf-8").splitlines()
+    return dict(line.split() for line in lines if not line.startswith("#"))
+
+
+def with_settings(home: Path, address: str = "127.0.0.1:7500") -> dict[str, str]:
+    """Install the saved `config.toml` for Linux and macOS, and return the user's environment."""
+    settings = (LATEST / "config.toml").read_text("utf-8").replace("127.0.0.1:7500", address)
+    for parent in (".config", "Library/Application Support"):
+        directory = home / parent / "masterless"
+        directory.mkdir(parents=True)
+        (directory / "config.toml").write_text(settings, "utf-8")
+        (directory / "prod.token").write_text(tokens()["read"] + "\n", "utf-8")
+    return {"HOME": str(home), "XDG_CONFIG_HOME": str(home / ".config")}

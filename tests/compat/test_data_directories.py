@@ -1,0 +1,196 @@
+"""Current nodes serve the data directories of earlier releases, to the programs of those releases."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import re
+import signal
+from collections.abc import Generator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.compat.support import (
+    LATEST,
+    RELEASES,
+    Headers,
+    Node,
+    checked_json,
+    json_keys,
+    masterless,
+    missing_keys,
+    run_python,
+    started,
+    tokens,
+    unpack,
+    wait_until,
+    with_settings,
+)
+
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.xdist_group("real")]
+
+KEPT = json.loads((LATEST / "kept.json").read_text("utf-8"))
+"""An ETag and a context that a client kept, and the number of stored hints."""
+READ, WRITE = ({"Authorization": f"Bearer {tokens()[scope]}"} for scope in ("read", "write"))
+WITH_TOKEN = {"MASTERLESS_TOKEN_FILE": str(LATEST / "tokens.txt")}
+
+
+@contextmanager
+def three_nodes(archive: Path, directory: Path, *options: str) -> Generator[list[Node]]:
+    with started(3, "up", 3, "--json", "--data", unpack(archive, directory), *options) as nodes:
+        wait_until(lambda: all(node.get("/kv/compat/plain/0")[0] == 200 for node in nodes))
+        yield nodes
+
+
+def check_values(node: Node, count: int, headers: Headers | None = None) -> None:
+    plain = {number: node.get(f"/kv/compat/plain/{number}", headers) for number in range(count)}
+    assert plain.pop(7)[0] == 404, "a deleted key came back"
+    assert plain == {number: (200, f"value {number}".encode()) for number in plain}
+    types = ("count", "set", "map", "register", "lww")
+    typed = {key: node.json(f"/kv/compat/{key}", headers)["value"] for key in types}
+    assert sorted(map(str, typed.pop("set"))) == ["3", "b"]
+    assert typed == {"count": 12, "map": {"score": 5, "tags": ["x"]}, "register": ["r"], "lww": "l"}
+
+
+def check_siblings_and_room(node: Node, headers: Headers | None = None) -> None:
+    status, body = node.get("/kv/compat/forked", headers)
+    siblings = sorted(base64.b64decode(each["value"]) for each in json.loads(body)["siblings"])
+    assert (status, siblings) == (300, [b"left", b"right"])
+    status, body, _ = node.send("POST", "/rooms/friday?again=1", {"scores": {}}, headers)
+    assert (status, json.loads(body).get("scores")) == (200, {"ada": 10})
+
+
+def metrics(nodes: list[Node], headers: Headers | None = None) -> str:
+    return "".join(node.get("/metrics", headers)[1].decode() for node in nodes)
+
+
+@pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
+def test_plain_data_is_served_to_old_clients(release: Path, tmp_path: Path) -> None:
+    with three_nodes(release / "disks.tar.gz", tmp_path) as nodes:
+        check_values(nodes[0], 200)
+        check_siblings_and_room(nodes[0])
+        run_python(release / "program_clients.py", nodes[0].http, nodes[0].gossip)
+
+
+def test_applications_and_monitoring_scripts_still_work(tmp_path: Path) -> None:
+    with three_nodes(LATEST / "disks.tar.gz", tmp_path) as nodes:
+        first, _, last = nodes
+        shop = (LATEST / "shop.py", ",".join(node.http for node in nodes))
+        for action in ("want milk", "want tea", "buy milk"):
+            run_python(*shop, *action.split())
+        assert run_python(*shop, "list").split() == ["tea"]
+        run_python(LATEST / "program_http.py", first.http)
+
+        os.kill(last.pid, signal.SIGKILL)
+        wait_until(lambda: 'masterless_members{state="dead"} 1' in metrics(nodes[:2]))
+        for number in range(10):
+            first.send("PUT", f"/kv/later/{number}", b"x")
+        text = metrics(nodes[:2])
+        names = set(re.findall(r"^# TYPE (masterless\w+ \w+)", text, re.MULTILINE))
+        for name, labels in re.findall(r"^(masterless\w+)\{(.*)\}", text, re.MULTILINE):
+            names |= {f"{name}{{{label}}}" for label in re.findall(r'(\w+)="', labels)}
+        assert not missing_keys("/metrics", names)
+        status = checked_json("status, a node dead", "status", first.http, status=1)
+        assert "member-away" in [reason["word"] for reason in status["reasons"]]
+        status = checked_json("status, nobody there", "status", last.http, status=3)
+        assert [reason["word"] for reason in status["reasons"]] == ["connection-refused"]
+
+
+def test_majority_data_keeps_its_values_and_etags(tmp_path: Path) -> None:
+    archive = LATEST / "disks-majority.tar.gz"
+    with three_nodes(archive, tmp_path, "--architecture", "majority") as (_, node, _):
+        check_values(node, 40)
+        assert node.send("PUT", "/kv/seats/7", b"bob", {"If-None-Match": "*"})[0] == 412
+        assert node.get("/kv/seats/7") == (200, b"ada")
+        for expected in (200, 412):
+            assert (
+                node.send("PUT", "/kv/seats/7", b"bob", {"If-Match": KEPT["etag"]})[0] == expected
+            )
+        assert checked_json("status of majority", "status", node.http)["architecture"] == "majority"
+
+
+def test_data_of_a_cluster_with_a_secret_is_served(tmp_path: Path) -> None:
+    """n5 was down while `late/*` was written and `gone/*` was deleted."""
+    data = unpack(LATEST / "disks-secret.tar.gz", tmp_path)
+    nodes: list[Node] = []
+
+    def total(metric: str) -> float:
+        pattern = rf"^{metric}(?:\{{.*\}})? (\S+)$"
+        return sum(map(float, re.findall(pattern, metrics(nodes, READ), re.MULTILINE)))
+
+    with ExitStack() as stack:
+
+        def start(name: str) -> None:
+            options = [
+                "--name",
+                name,
+                "--data",
+                data / name,
+                "--cluster",
+                "kit",
+                "--profile",
+                "lan",
+            ]
+            options += ["--secret-file", LATEST / "secret.txt", "--rooms", LATEST / "rooms.py"]
+            options += ["--token-file", LATEST / "tokens.txt"]
+            options += ["--join", *(node.gossip for node in nodes)] if nodes else []
+            nodes.extend(stack.enter_context(started(1, "node", *options)))
+
+        for name in ("n1", "n2", "n3", "n4"):
+            start(name)
+        hints = ("masterless_hints", "masterless_hints_expired_total")
+        wait_until(lambda: sum(map(total, hints)) >= KEPT["hints"])
+        start("n5")
+        first, last = nodes[0], nodes[4]
+        masterless("status", first.http, "--wait", 30, env=WITH_TOKEN)
+
+        check_values(first, 40, READ)
+        check_siblings_and_room(first, WRITE)
+        assert {last.get(f"/kv/late/{n}?r=3", READ) for n in range(20)} == {(200, b"late")}
+        assert {last.get(f"/kv/gone/{n}?r=3", READ)[0] for n in range(20)} == {404}
+        check_updates_of_old_values(first)
+        check_room_of_an_application(first)
+        check_tokens(first)
+        assert total("masterless_disk_damaged_total") == 0
+        run_python(LATEST / "program_sealed.py", first.http, LATEST / "secret.txt", env=WITH_TOKEN)
+        check_json_outputs(first, tmp_path / "home")
+
+
+def check_updates_of_old_values(node: Node) -> None:
+    status, body, headers = node.send("GET", "/kv/compat/%C3%A4%20bytes", None, READ)
+    assert (status, body, headers["Content-Type"]) == (200, bytes(range(256)), "image/png")
+    node.send("PUT", "/kv/compat/forked", b"one", WRITE | {"X-Masterless-Context": KEPT["context"]})
+    assert node.get("/kv/compat/forked", READ) == (200, b"one")
+    node.send("POST", "/kv/compat/count?type=counter", {"add": 1}, WRITE)
+    assert node.json("/kv/compat/count", READ)["value"] == 13
+
+
+def check_room_of_an_application(node: Node) -> None:
+    def call(message: dict[str, object]) -> int:
+        return node.send("POST", "/rooms/party", message, WRITE)[0]
+
+    def state() -> dict[str, object]:
+        return json.loads(node.send("POST", "/rooms/party", {"list": {}}, WRITE)[1])
+
+    assert state() == {"title": "Party", "open": ["tea"], "calls": 3, "reminded": 0}
+    assert [call({"what": 1}), call({"fail": {}})] == [400, 500]
+    wait_until(lambda: call({"remind": 0.05}) == 200)
+    wait_until(lambda: state().get("reminded"))
+
+
+def check_tokens(node: Node) -> None:
+    assert [node.send("PUT", "/kv/x", b"x", headers)[0] for headers in ({}, READ)] == [401, 403]
+    assert node.send("POST", "/command", {"command": "undrain"}, WRITE)[0] == 403
+    assert node.get("/healthz")[0] == 200
+
+
+def check_json_outputs(node: Node, home: Path) -> None:
+    status = checked_json("status", "status", "prod", env=with_settings(home, node.http))
+    assert (status["fine"], len(status["nodes"])) == (True, 5)
+    for command in ("members", "ring", "rooms"):
+        checked_json(command, command, node.http, env=WITH_TOKEN)
+    for path in ("/healthz", "/rooms"):
+        assert not missing_keys(path, json_keys(node.json(path, READ)))

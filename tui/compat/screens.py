@@ -1,0 +1,153 @@
+"""Old interfaces of scenes, keyboard shortcuts and the parts of screens."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Final
+
+from cluster.compat.signatures import record_with_inserted_fields, stand_in
+from cluster.facts import OperationStarted
+from cluster.membership.members import NodeId
+from tui.draw.frame import Frame
+from tui.keys import Key, footer_word
+from tui.scene import Scene
+from tui.screens.parts import keeps, kept_lines, paint_event
+from tui.status.coverage import common_ring
+from tui.status.trace_index import TraceIndex
+from tui.view.format import joined, speaker
+from tui.view.model import ClusterView, Sample
+from tui.view.series import per_second
+
+Shape = tuple[str, int]
+SIGNS: Final = "123456789abcdefghijklmnopqrstuvwxyz"
+TROUBLED: Final = frozenset(("refusing", "suspect", "dead", "removed", "gone", "paused", "silent"))
+NAMES: Final = re.compile(r"[\w.@-]*\w")
+
+
+def dress(self: Any, dress: object) -> None:
+    self.change_appearance(dress)
+
+
+def wear(self: Any, worn: object) -> None:
+    self.set_appearance(worn)
+
+
+def scene(current: type) -> Any:
+    renames = {"contest": "compare", "sieve": "filter"}
+    return record_with_inserted_fields(
+        current, {"application"}, lambda value: isinstance(value, bool), renames
+    )
+
+
+def key(current: Any) -> Any:
+    """Accept `fault`, which now follows from the action, and `only`, which is now `screens`."""
+
+    def create(*args: Any, **kwargs: Any) -> Key:
+        if len(args) > 5 and isinstance(args[5], bool):
+            kwargs.update(zip(("fault", "rank", "only", "simulated"), args[5:], strict=False))
+            args = args[:5]
+        kwargs.pop("fault", None)
+        if only := kwargs.pop("only", None):
+            kwargs["screens"] = (only,)
+        return current(*args, **kwargs)
+
+    return stand_in(current, create)
+
+
+only_screen = property(lambda key: key.screens[0] if len(key.screens) == 1 else None)
+
+
+def word(key: Key, scene: Scene) -> str:
+    return footer_word(key, scene, key.screens[0])
+
+
+def get_ahead(screen: str, scene: Scene, width: int, height: int) -> None:
+    if screen == "plots":
+        from tui.screens.plots import ahead
+
+        ahead(scene, width, height)
+
+
+def kept_names(scene: Scene, names: Iterable[str]) -> list[str]:
+    return [name for name in names if keeps(scene.filter, name)]
+
+
+def edit_prompt(text: str, key: str, character: str | None) -> tuple[str | None, bool]:
+    """Return the text after a key press (None if it was cancelled), and whether it is complete."""
+    if key in ("enter", "ctrl+j"):
+        return text, True
+    typed = character if character and character.isprintable() else ""
+    edits = {"escape": None, "backspace": text[:-1], "ctrl+u": ""}
+    return edits.get(key, (text + typed)[:200]), False
+
+
+def some_key(trace: Any) -> str:
+    payloads = (fact.payload for fact in TraceIndex(trace).operations())
+    keys = (payload.key for payload in payloads if isinstance(payload, OperationStarted))
+    return next((key for key in keys if key and not key.endswith("…")), "")
+
+
+def other_tables(view: ClusterView, observers: Sequence[NodeId], most: Any) -> str:
+    if most is None or not most.led:
+        return ""
+    rings = {name: view.nodes[name].ring for name in observers}
+    late = [name for name, ring in rings.items() if ring and ring.digest != most.digest]
+    verb = "has" if len(late) == 1 else "have"
+    return f" {joined(late)} {verb} another table of who leads which slots."
+
+
+def paint_events(
+    frame: Frame,
+    scene: Scene,
+    x: int,
+    y: int,
+    width: int,
+    rows: int,
+    *,
+    brief: bool = False,
+    beside: tuple[int, int] = (0, 0),
+) -> None:
+    past = (event for event in scene.view.events if event.at <= scene.now)
+    lines = kept_lines(scene, past)[-rows:] if rows > 0 else []
+    name_width = min(8, max((len(speaker(line.node)) for line in lines), default=0))
+    for row, line in enumerate(lines):
+        room = beside[1] if row < beside[0] else width
+        paint_event(frame, scene, (x, y + row), room, line, name_width, brief=brief)
+
+
+def strip_rows(scene: Scene) -> int:
+    ring = common_ring(scene.view.nodes, scene.now)
+    return 0 if ring is None else 1 + ring.replicas
+
+
+def sign(scene: Scene, name: NodeId) -> str:
+    names = list(scene.view.nodes)
+    return SIGNS[names.index(name) % len(SIGNS)] if name in names else "?"
+
+
+def _traffic(label: str, *kinds: str) -> tuple[str, Callable[[Sample], float]]:
+    return label, lambda sample: per_second(sample, sum(sample.sent.get(k, 0) for k in kinds))
+
+
+KINDS: Final = (
+    _traffic("probe", "ping", "ack", "pingreq"),
+    _traffic("gossip", "gossip", "pushpull", "hello"),
+    _traffic("write", "replicawrite", "replicawritten"),
+    _traffic("read", "replicaread", "replicavalue"),
+    _traffic("forward", "forward", "forwarded"),
+    _traffic("rebuild", "fetch", "fetchpage", "leafrecords", "leafpush"),
+)
+_WITH_MASTER: Final = (*KINDS[:2], _traffic("relay", "relay", "relayed"))
+FIXED: Final = (
+    *_WITH_MASTER,
+    _traffic("write", "forward", "forwarded", "replicawrite", "replicawritten"),
+    KINDS[3],
+    KINDS[5],
+)
+ELECTED: Final = (
+    *_WITH_MASTER,
+    _traffic("copy", "accept", "accepted", "survey", "surveypage"),
+    _traffic("herald", "herald", "heed"),
+    _traffic("vote", "solicit", "vote"),
+)
