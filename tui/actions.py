@@ -23,6 +23,10 @@ WAITING_MAX: Final = 4
 LOOKING: Final = "looking only: faults are for clusters of ours, or for inspect --faults"
 PAST: Final = "nothing was done: this picture is of the past, L returns to live"
 NO_PROCESS: Final = "only links can be cut here (i, :cut): these processes are not ours"
+BUSY: Final = "one thing at a time: the last ones are not done yet"
+CANCELLED: Final = "nothing was done"
+NOTHING_TO_UNDO: Final = "nothing was cut from here: :heal mends what others cut"
+STOPPING: Final = "stopping the nodes…"
 ONLY_CUTS: Final = (
     "links are only cut from here: `fault loss` and `fault delay` of a shell do the rest"
 )
@@ -89,7 +93,7 @@ class FaultQueue:
         if key in ("y", "Y"):
             self._start(*asked)
         else:
-            self._say("nothing was done")
+            self._say(CANCELLED)
         return True
 
     def _ready(self) -> FaultInjector | None:
@@ -99,7 +103,7 @@ class FaultQueue:
         elif self._past():
             self._say(PAST)
         elif len(self._tasks) >= WAITING_MAX:
-            self._say("one thing at a time: the last ones are not done yet")
+            self._say(BUSY)
         else:
             return self.injector
         return None
@@ -144,7 +148,7 @@ class FaultQueue:
     def parting(self) -> str:
         """The notice while the dashboard is closed."""
         if not self._ask:
-            return "stopping the nodes…"
+            return STOPPING
         return "mending what was cut from here…" if self._acted else "hanging up…"
 
     async def _perform(self, saying: str, act: Callable[[], Awaitable[str]]) -> None:
@@ -163,7 +167,7 @@ class FaultQueue:
         if self._ask:
             raise LabError("this cluster is not ours: who sits at the dashboard may hurt it")
         if self._guests >= WAITING_MAX:
-            raise LabError("one thing at a time: the last ones are not done yet")
+            raise LabError(BUSY)
         self._guests += 1
         try:
             async with self._turn:
@@ -266,7 +270,7 @@ class LinkFaults:
 
     async def undo(self) -> str:
         if not self._done:
-            raise LabError("nothing was cut from here: :heal mends what others cut")
+            raise LabError(NOTHING_TO_UNDO)
         return await self._take_back(self._done[-1])
 
     async def stop(self) -> None:

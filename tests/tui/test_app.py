@@ -3,93 +3,39 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from random import Random
 
 import pytest
-from textual.pilot import Pilot
 
-from cluster.faults import FaultOrder
+from cluster.faults import FAULTS
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
+from tests.tui.headless import (
+    COLOUR,
+    FakeHands,
+    dashboard,
+    see,
+    see_cluster,
+    see_notice,
+    see_text,
+    shown,
+)
 from tests.tui.story import DEAD, KILLED, N4, QUIET, story
-from tui.actions import FaultInjector
+from tui.actions import BUSY, LOOKING, STOPPING
+from tui.compare_player import NO_FAULTS_HERE
 from tui.dashboard import (
+    NOTHING_TO_COPY,
     DashboardOptions,
     FactSource,
     MasterlessApp,
     RecordedFacts,
     Take,
     recorded_clock,
+    waited_for,
 )
 from tui.frame_widget import FrameView
-from tui.keys import KEYS, SCREENS, help_sentence
+from tui.keys import BY_ACTION, KEYS, SCREENS, help_sentence
 from tui.view.model import ClusterView
-
-COLOUR = {"TERM": "xterm-256color", "COLORTERM": "truecolor"}
-
-
-class FakeHands:
-    """Records what it was asked to do; each act waits for `go`."""
-
-    def __init__(self) -> None:
-        self.done: list[str] = []
-        self.go = asyncio.Event()
-        self.refuse = ""
-
-    async def _act(self, said: str) -> str:
-        await self.go.wait()
-        if self.refuse:
-            raise LabError(self.refuse)
-        self.done.append(said)
-        return f"{said}, done"
-
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
-        return await self._act(" ".join((order, *nodes)))
-
-    async def stop(self) -> None:
-        self.done.append("stop")
-
-
-def dashboard(
-    until: int = QUIET,
-    hands: FaultInjector | None = None,
-    environ: dict[str, str] | None = None,
-    options: DashboardOptions | None = None,
-) -> MasterlessApp:
-    facts = [fact for fact in story() if fact.at <= until]
-
-    async def begin(_take: Take) -> tuple[FactSource, FaultInjector | None]:
-        return RecordedFacts(facts), hands
-
-    return MasterlessApp(
-        begin,
-        options or DashboardOptions(screen="ring"),
-        now=lambda view: max(view.at, until),
-        environ=COLOUR if environ is None else environ,
-    )
-
-
-def shown(app: MasterlessApp) -> str:
-    view = app.query_one(FrameView)
-    return "\n".join(view.render_line(y).text for y in range(view.size.height))
-
-
-async def see(pilot: Pilot[int], what: Callable[[], bool]) -> None:
-    """Let the app run until something is so; on a busy machine that takes a while."""
-    for _ in range(6_000):
-        if what():
-            return
-        await pilot.pause(0.01)
-    app = pilot.app
-    assert isinstance(app, MasterlessApp)
-    raise AssertionError(f"it never came, the screen shows:\n{shown(app)}")
-
-
-async def see_text(pilot: Pilot[int], text: str) -> None:
-    app = pilot.app
-    assert isinstance(app, MasterlessApp)
-    await see(pilot, lambda: text in shown(app))
 
 
 @pytest.mark.parametrize("size", [(120, 36), (80, 24), (200, 60)])
@@ -112,7 +58,8 @@ async def test_before_the_first_fact_it_says_what_it_waits_for() -> None:
 
     app = MasterlessApp(begin, DashboardOptions(expected=5), environ=COLOUR)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "starting n1 of 5…")
+        await see_text(pilot, waited_for(app.options, app.view))
+        assert "n1" in shown(app)
 
 
 async def test_a_cluster_that_cannot_start_ends_the_app_with_its_sentence() -> None:
@@ -140,7 +87,7 @@ async def test_parentheses_go_round_the_screens_and_back() -> None:
 async def test_arrows_choose_a_node_on_every_screen_and_escape_lets_go() -> None:
     app = dashboard()
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "no node chosen")
+        await see_cluster(pilot)
         await pilot.press("down")
         assert app.selection.selected == "n1"
         await pilot.press("up")
@@ -156,12 +103,12 @@ async def test_arrows_choose_a_node_on_every_screen_and_escape_lets_go() -> None
 async def test_enter_looks_at_one_node_and_escape_goes_back_to_where_one_was() -> None:
     app = dashboard()
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "no node chosen")
+        await see_cluster(pilot)
         await pilot.press("enter")
         await see_text(pilot, "demo / node")
         assert app.selection.selected == "n1"
         await pilot.press("down")
-        await see_text(pilot, "n2 is alive for all others")
+        await see(pilot, lambda: app.selection.selected == "n2")
         await pilot.press("escape")
         await see_text(pilot, "demo / ring")
         assert app.selection.selected == "n2"
@@ -172,16 +119,14 @@ async def test_enter_looks_at_one_node_and_escape_goes_back_to_where_one_was() -
 async def test_a_key_is_asked_for_by_name_and_letters_are_letters_while_it_is_typed() -> None:
     app = dashboard(hands=FakeHands())
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         await pilot.press("K")
-        await see_text(pilot, "Which key?")
-        await see_text(pilot, "all other keys write the name")
-        assert "q quit" not in shown(app)
+        await see(pilot, lambda: app.inspector.typing and "q quit" not in shown(app))
         await pilot.press("q", "k", "1", "backspace", "colon", "7")
-        await see_text(pilot, "key qk:7")
+        await see_text(pilot, "qk:7")
         await pilot.press("enter")
         await see_text(pilot, "demo / key")
-        await see_text(pilot, "partition")
+        assert app.inspector.seen.key == "qk:7"
         await pilot.press("1")
         await see_text(pilot, "demo / home")
         await pilot.press("9", "x", "escape", "escape")
@@ -192,7 +137,7 @@ async def test_a_key_is_asked_for_by_name_and_letters_are_letters_while_it_is_ty
 async def test_a_click_on_a_badge_chooses_its_node_and_another_opens_it() -> None:
     app = dashboard()
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "share of the ring")
+        await see_cluster(pilot)
         lines = shown(app).splitlines()
         y = next(y for y, line in enumerate(lines) if " n3 " in line[20:60])
         await pilot.click(FrameView, offset=(lines[y].index(" n3 ") + 2, y))
@@ -206,11 +151,12 @@ async def test_a_key_acts_at_once_and_then_says_what_happened() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         await pilot.press("k")
-        await see_text(pilot, "choose a node first")
+        await see_notice(pilot, "↑ ↓")
+        assert not app.faults.busy
         await pilot.press("up", "up", "k")
-        await see_text(pilot, "▸ killing n4…")
+        await see_notice(pilot, FAULTS["kill"].doing.format("n4"))
         assert hands.done == []
         hands.go.set()
         await see_text(pilot, "▸ kill n4, done")
@@ -225,7 +171,7 @@ async def test_a_refused_act_says_why() -> None:
     hands.go.set()
     app = dashboard(DEAD, hands)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         app.selection = type(app.selection)(screen="ring", selected=N4)
         await see_text(pilot, "s start")
         assert "k kill" not in shown(app)
@@ -237,9 +183,9 @@ async def test_at_most_a_few_acts_wait() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         await pilot.press(*"aaaaaaa")
-        await see_text(pilot, "one thing at a time")
+        await see_text(pilot, BUSY)
         hands.go.set()
         await see(pilot, lambda: len(hands.done) == 4)
 
@@ -247,23 +193,26 @@ async def test_at_most_a_few_acts_wait() -> None:
 async def test_a_cluster_that_is_not_ours_offers_no_faults() -> None:
     app = dashboard()
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "share of the ring")
+        await see_cluster(pilot)
         await pilot.press("down")
         await see_text(pilot, "n1  ● alive")
         footer = shown(app).splitlines()[-1]
         assert "kill" not in footer
         assert "add" not in footer
         await pilot.press("k")
-        await see_text(pilot, "looking only: faults are for clusters")
+        await see_text(pilot, LOOKING)
         await pilot.press("question_mark")
-        await see_text(pilot, "keys on this screen")
-        assert "kill -9" not in shown(app)
+        await see(pilot, lambda: app.selection.help)
+        await see_cluster(pilot)
+        assert help_sentence(BY_ACTION["help"], app.seen(), "ring") in shown(app)
+        assert help_sentence(BY_ACTION["kill"], app.seen(), "ring") not in shown(app)
 
 
+@pytest.mark.wording
 async def test_the_help_lists_every_key_that_is_bound() -> None:
     app = dashboard(hands=FakeHands(), options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         await pilot.press("question_mark")
         await see_text(pilot, "keys on this screen")
         sheet = shown(app)
@@ -302,34 +251,36 @@ async def test_freezing_stops_the_picture_and_not_the_cluster() -> None:
 
     app = MasterlessApp(begin, DashboardOptions(screen="ring"), now=recorded_clock, environ=COLOUR)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "5 nodes agree")
+        await see_cluster(pilot)
         await pilot.press("space")
         await see_text(pilot, "FROZEN")
         gate.set()
         await see(pilot, lambda: app.view.at > KILLED + 1_000_000)
         await pilot.press("down")
         await see_text(pilot, "n1  ● alive")
-        assert "5 nodes agree" in shown(app)
+        assert app.seen().view.at <= QUIET
         assert "L live" in shown(app)
         await pilot.press("L")
-        await see_text(pilot, "n4 killed")
-        assert "FROZEN" not in shown(app)
+        await see(pilot, lambda: "FROZEN" not in shown(app))
+        assert app.seen().view is app.view
 
 
 async def test_when_the_facts_end_the_screen_stays_and_says_it_is_not_live() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(80, 24)) as pilot:
         await see_text(pilot, "NOT LIVE")
-        await see_text(pilot, "n4 killed")
+        await see_cluster(pilot)
+        assert not app.seen().live
+        assert "n4" in shown(app)
 
 
 @pytest.mark.parametrize("screen", ["ring", "home", "matrix", "recovery"])
-async def test_without_colour_nothing_crashes_and_states_are_words(screen: str) -> None:
+async def test_every_screen_is_painted_without_colour(screen: str) -> None:
     app = dashboard(DEAD, environ={"NO_COLOR": "1", "TERM": "xterm-256color"})
     async with app.run_test(size=(80, 24)) as pilot:
         await pilot.press({"home": "1", "ring": "2", "matrix": "3", "recovery": "5"}[screen])
         await see_text(pilot, f"demo / {screen}")
-        await see_text(pilot, "dead")
+        await see_text(pilot, "n4")
         view = app.query_one(FrameView)
         styles = [s.style for y in range(24) for s in view.render_line(y)]
         assert all(style is not None and style.bgcolor is not None for style in styles)
@@ -342,12 +293,12 @@ async def test_any_sequence_of_sizes_and_keys_is_survived() -> None:
     app = dashboard(DEAD, FakeHands())
     keys = ["1", "2", "3", "5", "6", "tab", "down", "space", "question_mark", "escape", "N"]
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         for _ in range(25):
             await pilot.resize_terminal(random.randint(1, 240), random.randint(1, 70))
             await pilot.press(keys[random.randrange(len(keys))])
         await pilot.resize_terminal(39, 11)
-        await see_text(pilot, "make this at least")
+        await see_text(pilot, "40x12")
         await pilot.resize_terminal(80, 24)
         await see_text(pilot, "q quit")
 
@@ -356,7 +307,7 @@ async def test_leaving_stops_what_was_started() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         await pilot.press("q")
         await see(pilot, lambda: hands.done == ["stop"])
     assert app.return_value == 0
@@ -365,7 +316,7 @@ async def test_leaving_stops_what_was_started() -> None:
 async def test_rows_that_did_not_change_are_not_repainted() -> None:
     app = dashboard()
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "share of the ring")
+        await see_cluster(pilot)
         view = app.query_one(FrameView)
         frame = app.frame(app.scene(QUIET), 120, 36)
         view.show(frame)
@@ -398,7 +349,7 @@ async def test_from_the_key_that_quits_on_the_last_picture_stands() -> None:
         await pilot.press("q")
         before = app.view
         app.facts.extend(fact for fact in story() if QUIET < fact.at <= DEAD)
-        await see_text(pilot, "stopping the nodes")
+        await see_text(pilot, STOPPING)
         await pilot.pause(0.1)
         assert app.view is before
         stopping.set()
@@ -408,27 +359,28 @@ async def test_what_is_done_as_the_picture_freezes_says_that_it_is_not_shown() -
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "no node chosen")
+        await see_cluster(pilot)
         await pilot.press("down", "k", "space")
         await see_text(pilot, "FROZEN")
         hands.go.set()
-        await see_text(pilot, "kill n1, done; this picture is of the past, L returns to live")
+        notice = await see_notice(pilot, "kill n1, done; ")
+        assert "L" in notice.split()
 
 
 async def test_the_compare_screen_chooses_schedules_and_hurts_nobody() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         await pilot.press("7", "up")
         await see_text(pilot, "▸pause-master")
         assert app.selection.selected is None
         await pilot.press("k")
-        await see_text(pilot, "1 goes back to the live one")
+        await see_text(pilot, NO_FAULTS_HERE)
         await pilot.press("question_mark")
-        await see_text(pilot, "play the chosen schedule")
-        assert "choose the next schedule" in shown(app)
-        assert "kill -9" not in shown(app)
+        await see_text(pilot, help_sentence(BY_ACTION["run"], app.seen(), "compare"))
+        assert help_sentence(BY_ACTION["next_node"], app.seen(), "compare") in shown(app)
+        assert help_sentence(BY_ACTION["kill"], app.seen(), "compare") not in shown(app)
         await pilot.press("escape", "escape")
         assert app.selection.screen == "home"
     assert hands.done == ["stop"] or hands.done == []
@@ -439,8 +391,32 @@ async def test_y_copies_the_chosen_thing_as_a_command_takes_it() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "n4")
         await pilot.press("y")
-        await see_text(pilot, "nothing is chosen yet")
+        await see_text(pilot, NOTHING_TO_COPY)
         await pilot.press("down", "y")
-        await see_text(pilot, "copied: ")
+        await see(pilot, lambda: bool(app.clipboard))
         node = app.view.nodes[NodeId("n1")]
         assert app.clipboard == (node.window or "n1")
+        await see_notice(pilot, app.clipboard)
+
+
+@pytest.mark.wording
+async def test_notices_that_contain_data_have_this_wording() -> None:
+    hands = FakeHands()
+    app = dashboard(hands=hands)
+    async with app.run_test(size=(120, 36)) as pilot:
+        await see_cluster(pilot)
+        app.do("kill")
+        assert app.seen().notice == "choose a node first: ↑ ↓ or a click, then k"
+        app.do("next_node")
+        app.do("copy")
+        assert app.seen().notice == f"copied: {app.clipboard}"
+        app.do("kill")
+        assert app.seen().notice == "killing n1…"
+        app.do("freeze")
+        hands.go.set()
+        await see_text(pilot, "kill n1, done; this picture is of the past, L returns to live")
+        app.do("key")
+        await see_text(pilot, "Which key?")
+        await see_text(pilot, "all other keys write the name")
+        assert "make this at least" in " ".join(app.frame(app.seen(), 39, 11).lines())
+    assert waited_for(DashboardOptions(expected=5), ClusterView()) == "starting n1 of 5…"

@@ -5,21 +5,27 @@ from __future__ import annotations
 import pytest
 from textual.events import Key
 
+from tests.tui.headless import (
+    FakeHands,
+    dashboard,
+    letters,
+    see,
+    see_cluster,
+    see_notice,
+    see_text,
+    shown,
+)
 from tests.tui.story import DEAD
-from tests.tui.test_app import FakeHands, dashboard, see, see_text, shown
 from tui.dashboard import DashboardOptions
 from tui.frame_widget import FrameView
+from tui.recording.timeline import EARLIEST_MOMENT
 from tui.scene import clock
-
-
-def letters(text: str) -> list[str]:
-    return ["space" if c == " " else c for c in text]
 
 
 async def test_a_command_is_typed_completed_and_done() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "no node chosen")
+        await see_cluster(pilot)
         await pilot.press("colon", "m", "a")
         await see_text(pilot, ":ma")
         await pilot.press("tab", "enter")
@@ -33,7 +39,7 @@ async def test_letters_of_a_command_are_not_keys() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         await pilot.press("down", "colon", *letters("q k 3 a"))
         await see_text(pilot, ":q k 3 a")
         assert app.selection.screen == "ring"
@@ -47,44 +53,48 @@ async def test_a_fault_by_command_needs_no_chosen_node() -> None:
     hands.go.set()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         await pilot.press("colon", *letters("kill n3"), "enter")
         await see(pilot, lambda: hands.done == ["kill n3"])
         await pilot.press("colon", *letters("kill n9"), "enter")
-        await see_text(pilot, "there is no node 'n9'")
+        await see_notice(pilot, "'n9'")
+        assert hands.done == ["kill n3"]
 
 
-async def test_a_filter_shows_while_it_is_typed_and_says_what_it_hides() -> None:
+async def test_a_filter_shows_while_it_is_typed_and_stays_on_other_screens() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="events"))
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "what happened")
-        await pilot.press("slash", *"dead")
-        await see_text(pilot, "hidden")
+        await see_cluster(pilot)
+        everything = shown(app).splitlines()[4:-2]
+        await pilot.press("slash", *"n4")
+        await see(pilot, lambda: app.seen().filter == "n4")
+        await see_cluster(pilot)
+        assert shown(app).splitlines()[4:-2] != everything
         rows = [line for line in shown(app).splitlines()[4:-2] if line.strip()]
         assert rows
-        assert all("dead" in row for row in rows)
+        assert all("n4" in row for row in rows)
         await pilot.press("enter")
-        await see_text(pilot, "events  /dead")
+        await see_text(pilot, "events  /n4")
         await pilot.press("1")
-        await see_text(pilot, "nodes: ")
+        await see_text(pilot, "home  /n4")
         await pilot.press("escape")
-        await see(pilot, lambda: "hidden" not in shown(app))
+        await see(pilot, lambda: app.seen().filter == "")
         assert app.selection.filter == ""
 
 
 async def test_escape_while_a_filter_is_typed_shows_all() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="events"))
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "what happened")
+        await see_cluster(pilot)
         await pilot.press("slash", "x", "q", "escape")
-        await see(pilot, lambda: "hidden" not in shown(app))
+        await see(pilot, lambda: app.seen().filter == "")
         assert app.selection.filter == ""
 
 
 async def test_a_moment_is_looked_at_by_its_time() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "no node chosen")
+        await see_cluster(pilot)
         moment = clock(app.seen(), DEAD - 2_000_000)
         await pilot.press("colon", *letters(f"at {moment}"), "enter")
         await see_text(pilot, f"FROZEN  {moment}")
@@ -116,7 +126,7 @@ async def test_without_colours_the_picture_is_the_same_in_weight_and_words() -> 
 async def test_a_key_right_after_a_command_is_a_key_again_however_fast_it_comes() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "no node chosen")
+        await see_cluster(pilot)
         for key in ("colon", *"matrix", "enter", "1"):
             app.post_message(Key(key, {"colon": ":", "enter": "\r"}.get(key, key)))
         await see_text(pilot, "demo / home")
@@ -127,36 +137,36 @@ async def test_a_key_right_after_a_command_is_a_key_again_however_fast_it_comes(
 async def test_a_command_that_works_takes_the_last_ones_error_away() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "no node chosen")
-        for wrong, said in (("node n99", "there is no node 'n99'"), ("at 25:00", "25:00")):
+        await see_cluster(pilot)
+        for wrong, said in (("node n99", "'n99'"), ("at 25:00", "25:00")):
             await pilot.press("colon", *letters(wrong), "enter")
             await see(pilot, lambda said=said: said in shown(app).splitlines()[-2])
             await pilot.press("colon", *letters("theme light"), "enter")
             await see(pilot, lambda said=said: said not in shown(app).splitlines()[-2])
         moment = clock(app.seen(), app.seen().now, 0)
         await pilot.press("colon", *letters("at 00:00:01"), "enter")
-        await see_text(pilot, "earliest moment kept")
+        await see_text(pilot, EARLIEST_MOMENT)
         await pilot.press("colon", *letters(f"at {moment}"), "enter")
-        await see(pilot, lambda: "earliest moment kept" not in shown(app))
+        await see(pilot, lambda: EARLIEST_MOMENT not in shown(app))
 
 
 async def test_a_command_leaves_the_word_on_what_is_being_done() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         await pilot.press("colon", *letters("kill n3"), "enter")
-        await see_text(pilot, "killing n3…")
+        killing = await see_notice(pilot, "n3")
         before = app.appearance
         await pilot.press("colon", *letters("theme light"), "enter")
-        await see(pilot, lambda: "killing n3…" in shown(app) and app.appearance != before)
+        await see(pilot, lambda: killing in shown(app) and app.appearance != before)
         hands.go.set()
 
 
 async def test_a_line_typed_before_the_terminal_was_ours_is_entered_by_its_line_feed() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "no node chosen")
+        await see_cluster(pilot)
         await pilot.press("colon", *letters("matrix"), "ctrl+j")
         await see_text(pilot, "demo / matrix")
         await pilot.press("9", *letters("room"), "ctrl+j")

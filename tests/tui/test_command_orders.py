@@ -4,10 +4,18 @@ from __future__ import annotations
 
 import pytest
 
+from tests.tui.headless import (
+    FakeHands,
+    dashboard,
+    letters,
+    see,
+    see_cluster,
+    see_notice,
+    see_text,
+    shown,
+)
 from tests.tui.story import DEAD
-from tests.tui.test_app import FakeHands, dashboard, see, see_text, shown
-from tests.tui.test_command_line import letters
-from tui.actions import NO_PROCESS
+from tui.actions import CANCELLED, LOOKING, NO_PROCESS, ONLY_CUTS, PAST
 from tui.dashboard import DashboardOptions
 
 
@@ -22,7 +30,7 @@ async def test_links_are_cut_split_and_mended_by_command() -> None:
     hands = ready()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         for line in ("cut n1 n3", "partition n1,n2 | n3 n4,n5", "heal", "undo", "slow n2 1s"):
             await pilot.press("colon", *letters(line), "enter")
         await see(pilot, lambda: len(hands.done) == 5)
@@ -36,20 +44,22 @@ async def test_a_cluster_of_others_is_hurt_only_after_a_yes() -> None:
         await see_text(pilot, "i isolate" if "i isolate" in shown(app) else "u undo")
         assert "k kill" not in shown(app), "its processes are not ours"
         await pilot.press("down", "i")
-        await see_text(pilot, "not ours: y does it")
+        await see_notice(pilot, "n1")
+        assert app.faults.asking
         await pilot.press("2")
-        await see_text(pilot, "nothing was done")
+        await see_text(pilot, CANCELLED)
         assert app.selection.screen == "home", "the answer is no key besides"
         await pilot.press("i", "y")
         await see(pilot, lambda: hands.done == ["isolate n1"])
         await pilot.press("u")
         await see(pilot, lambda: hands.done == ["isolate n1", "undo"])
         await pilot.press("colon", *letters("lose 20%"), "enter")
-        await see_text(pilot, "links are only cut from here")
+        await see_text(pilot, ONLY_CUTS)
         await pilot.press("colon", *letters("cut n1 n2"), "enter")
-        await see_text(pilot, "not ours: y does it")
+        await see_notice(pilot, "n1")
+        assert app.faults.asking
         await pilot.press("n")
-        await see_text(pilot, "nothing was done")
+        await see_text(pilot, CANCELLED)
     assert hands.done[:2] == ["isolate n1", "undo"]
     assert "cut n1 n2" not in hands.done
 
@@ -74,8 +84,7 @@ async def test_who_only_looks_is_told_how_to_do_more() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "demo / home")
         await pilot.press("colon", *letters("partition n1"), "enter")
-        await see_text(pilot, "looking only")
-        await see_text(pilot, "inspect --faults")
+        await see_text(pilot, LOOKING)
 
 
 @pytest.mark.slow
@@ -85,7 +94,7 @@ async def test_who_looks_at_the_past_hurts_nothing(size: tuple[int, int]) -> Non
     hands.go.set()
     app = dashboard(hands=hands)
     async with app.run_test(size=size) as pilot:
-        await see_text(pilot, "a add")
+        await see_cluster(pilot)
         await pilot.press("down")
         await see_text(pilot, "k kill")
         await pilot.press("space")
@@ -95,7 +104,7 @@ async def test_who_looks_at_the_past_hurts_nothing(size: tuple[int, int]) -> Non
             for key in keys:
                 app.say("")
                 await pilot.press(key)
-            await see_text(pilot, "nothing was done: this picture is of the past, L returns")
+            await see_text(pilot, PAST)
         assert hands.done == []
         await pilot.press("L", "k")
         await see_text(pilot, "kill n1, done")

@@ -10,8 +10,11 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.sim.watch import ManualFault, Play, Setup, WatchedWorld
+from tests.tui.headless import (
+    COLOUR,
+    see_text,
+)
 from tests.tui.monkey import Kept, play
-from tests.tui.test_app import COLOUR, see_text
 from tui.actions import FaultInjector
 from tui.dashboard import DashboardOptions, FactSource, RecordedFacts, Take
 from tui.recording.reader import Recording

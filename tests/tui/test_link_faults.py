@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -15,7 +16,7 @@ from cluster.faults import ORDERS
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import Address, NodeId
 from tests.tui.story import QUIET, view_at
-from tui.actions import LinkFaults
+from tui.actions import NOT_OURS, NOTHING_TO_UNDO, LinkFaults
 from tui.view.model import ClusterView
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
@@ -71,11 +72,11 @@ async def ward(allowing: tuple[NodeId, ...] = (N1, N2, N3)) -> AsyncGenerator[Wa
 async def test_a_link_is_cut_at_both_ends_and_taken_back() -> None:
     async with ward() as kept:
         hand = LinkFaults(lambda: kept.view)
-        assert "between n1 and n2" in await hand.cut(N1, N2)
+        await hand.cut(N1, N2)
         assert kept.cut == {"n1": {"n2"}, "n2": {"n1"}, "n3": set()}
-        assert "took back" in await hand.undo()
+        await hand.undo()
         assert kept.cut == {"n1": set(), "n2": set(), "n3": set()}
-        with pytest.raises(LabError, match="nothing was cut from here"):
+        with pytest.raises(LabError, match=re.escape(NOTHING_TO_UNDO)):
             await hand.undo()
 
 
@@ -93,8 +94,9 @@ async def test_one_end_that_allows_faults_is_enough_and_none_is_not() -> None:
         hand = LinkFaults(lambda: kept.view)
         await hand.partition((N1, N2))
         assert kept.cut == {"n1": set(), "n2": set(), "n3": {"n1", "n2"}}
-        with pytest.raises(LabError, match="neither end allows faults"):
+        with pytest.raises(LabError, match="n3"):
             await hand.cut(N1, N2)
+        assert kept.cut == {"n1": set(), "n2": set(), "n3": {"n1", "n2"}}
     async with ward(()) as kept:
         with pytest.raises(LabError, match="--allow-faults"):
             await LinkFaults(lambda: kept.view).heal()
@@ -104,7 +106,7 @@ async def test_what_one_end_refuses_is_not_left_half_done() -> None:
     async with ward() as kept:
         kept.refusing = "n2"
         hand = LinkFaults(lambda: kept.view)
-        with pytest.raises(LabError, match="n2 could not be told"):
+        with pytest.raises(LabError, match=r"^n2 "):
             await hand.cut(N1, N2)
         assert kept.cut["n1"] == set()
 
@@ -127,12 +129,29 @@ async def test_who_leaves_says_what_could_not_be_mended() -> None:
         kept.refusing = "n2"
         await hand.stop()
         assert len(hand.left) == 1
-        assert "the link between n1 and n2 is still cut" in hand.left[0]
+        assert {"n1", "n2"} <= set(hand.left[0].split())
+        assert kept.cut["n2"] == {"n1"}
 
 
 async def test_processes_of_others_are_left_alone() -> None:
     hand = LinkFaults(ClusterView)
     for order in ORDERS.values():
         if order in ("kill", "start", "pause", "wipe", "drain", "leave"):
-            with pytest.raises(LabError, match="no process of ours"):
+            with pytest.raises(LabError, match=re.escape(NOT_OURS.format(N1))):
                 await hand.inject(order, N1)
+
+
+@pytest.mark.wording
+async def test_messages_about_links_have_this_wording() -> None:
+    async with ward((N2,)) as kept:
+        hand = LinkFaults(lambda: kept.view)
+        assert await hand.cut(N1, N2) == "cut the link between n1 and n2; u takes it back"
+        assert await hand.undo() == "took back: cut the link between n1 and n2"
+        with pytest.raises(LabError, match="neither end allows faults: n2 would"):
+            await hand.cut(N1, N3)
+        await hand.cut(N1, N2)
+        kept.refusing = "n2"
+        await hand.stop()
+        assert hand.left[0].startswith(
+            "the link between n1 and n2 is still cut: n2 could not be told"
+        )

@@ -5,13 +5,22 @@ from __future__ import annotations
 from textual.events import MouseScrollDown, MouseScrollUp
 from textual.pilot import Pilot
 
+from tests.tui.headless import (
+    dashboard,
+    see,
+    see_cluster,
+    see_notice,
+    see_text,
+    shown,
+)
 from tests.tui.recording.test_replay import heard, live
 from tests.tui.story import DEAD, KILLED, QUIET
-from tests.tui.test_app import dashboard, see, see_text, shown
 from tui.dashboard import DashboardOptions, MasterlessApp
 from tui.draw.frame import Button, Jump, TimeRange
 from tui.frame_widget import FrameView
 from tui.keys import SCREENS
+from tui.pointer import NO_WAY_BACK
+from tui.recording.timeline import MARKED_LIVE
 
 
 async def click(pilot: Pilot[int], text: str, *, last: bool = False) -> None:
@@ -39,7 +48,7 @@ async def test_every_key_of_the_footer_is_a_button() -> None:
         await click(pilot, "3 matrix", last=True)
         await see_text(pilot, "demo / matrix")
         await click(pilot, "? keys", last=True)
-        await see_text(pilot, "keys on this screen")
+        await see(pilot, lambda: app.selection.help)
         await click(pilot, "? keys", last=True)
         await see(pilot, lambda: not app.selection.help)
         await click(pilot, "5 recovery", last=True)
@@ -79,7 +88,8 @@ async def test_the_wheel_chooses_nodes_and_scrolls_a_log_and_the_sheet() -> None
         await turn(pilot, 1, (10, 6))
         await see(pilot, lambda: app.selection.selected == "n1")
         await pilot.press("6")
-        await see_text(pilot, "n3  keeps a write for n4: room:9/a321 (10 now)")
+        await see_text(pilot, "demo / events")
+        await see_cluster(pilot)
         newest = shown(app).splitlines()[21]
         await turn(pilot, -1, (10, 6))
         await see(pilot, lambda: shown(app).splitlines()[21] != newest)
@@ -93,10 +103,12 @@ async def test_the_wheel_chooses_nodes_and_scrolls_a_log_and_the_sheet() -> None
             app.do("newer")
         await see(pilot, lambda: shown(app).splitlines()[21] == newest)
         await pilot.press("question_mark")
-        await see_text(pilot, "more lines below")
+        await see(pilot, lambda: app.selection.help)
+        await see_cluster(pilot)
+        assert "14:07:45" not in shown(app)
         for _ in range(30):
             await turn(pilot, 1, (10, 6))
-        await see_text(pilot, "at 14:07:45")
+        await see_text(pilot, "14:07:45")
 
 
 async def test_tab_walks_through_what_is_explained_enter_goes_there_and_backspace_returns() -> None:
@@ -104,13 +116,13 @@ async def test_tab_walks_through_what_is_explained_enter_goes_there_and_backspac
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "n4")
         await pilot.press("tab")
-        await see_text(pilot, "enter: ")
+        await see_notice(pilot)
         await pilot.press("tab", "tab", "shift+tab", "enter")
         await see(pilot, lambda: app.selection.screen != "home")
         await pilot.press("backspace")
         await see_text(pilot, "demo / home")
         await pilot.press("backspace")
-        await see_text(pilot, "nothing was followed")
+        await see_text(pilot, NO_WAY_BACK)
 
 
 async def test_escape_returns_from_a_jump_to_the_live_picture() -> None:
@@ -156,7 +168,7 @@ async def test_a_moment_is_marked_with_a_word_and_found_again() -> None:
         await pilot.press("m")
         await see_text(pilot, ":mark")
         await pilot.press(*"here", "enter")
-        await see_text(pilot, "R saves it")
+        await see_text(pilot, MARKED_LIVE)
         assert [mark.label for mark in app.playback.timeline.marks if mark.kind == "user"] == [
             "here"
         ]

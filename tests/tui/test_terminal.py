@@ -75,6 +75,14 @@ class Terminal:
                 raise AssertionError(f"{what} never came; the terminal shows:\n{text}")
             time.sleep(0.02)
 
+    def see_agreement(self) -> None:
+        """Wait until the verdict line starts with the number of nodes, as it does when all agree."""
+        self.see("demo / ")
+        deadline = time.monotonic() + 60
+        while not (text := self.text()).split("\n")[VERDICT].startswith(" 5 "):
+            assert time.monotonic() < deadline, text
+            time.sleep(0.02)
+
     def processes(self) -> list[str]:
         """The nodes that this demo started and that still run."""
         panes = self._tmux("list-panes", "-F", "#{pane_pid}", check=False).split()
@@ -130,18 +138,18 @@ def test_a_key_kills_a_node_and_the_verdict_says_so(
     terminals: Callable[..., Terminal],
 ) -> None:
     terminal = terminals(120, 36, COLORTERM="truecolor")
-    terminal.see("5 nodes agree")
+    terminal.see_agreement()
     terminal.press("2")
-    terminal.see("share of the ring")
+    terminal.see("demo / ring")
     assert terminal.colours(), "so that the test without colour can fail"
     terminal.press("Down", "Down", "Down", "Down")
     terminal.see("n4  ● alive")
     terminal.press("k")
-    terminal.see("n4 was killed", line=VERDICT)
-    terminal.see("✕ dead")
+    terminal.see("n4", line=VERDICT)
+    terminal.see("n4  ✕")
     terminal.press("u")
     terminal.see("n4  ● alive")
-    terminal.see("n4 is back", line=VERDICT)
+    terminal.see_agreement()
     terminal.resize(80, 24)
     terminal.see("q quit", line=23)
     nodes = terminal.processes()
@@ -158,7 +166,7 @@ def test_a_key_kills_a_node_and_the_verdict_says_so(
 @pytest.mark.slow
 def test_it_runs_without_colour(terminals: Callable[..., Terminal]) -> None:
     terminal = terminals(80, 24, NO_COLOR="1")
-    terminal.see("5 nodes agree")
+    terminal.see_agreement()
     terminal.press("2")
     terminal.see("[ n1 ]")
     for key in ("1", "3", "4", "5", "2"):
@@ -177,7 +185,7 @@ def test_ended_from_outside_it_gives_the_terminal_back(
     terminals: Callable[..., Terminal], number: signal.Signals
 ) -> None:
     terminal = terminals(80, 24)
-    terminal.see("5 nodes agree")
+    terminal.see_agreement()
     assert terminal.taken()
     os.kill(terminal.pid(), number)
     deadline = time.monotonic() + 20

@@ -284,13 +284,13 @@ async def run(make: Callable[[SiteOptions, socket.socket], Site]) -> int:
         listener = web.TCPSite(runner, options.host.strip("[]"), options.port)
         await listener.start()
     except OSError as error:
-        print(f"error {error.strerror or error}", flush=True)  # noqa: T201
+        print(f"error {error.strerror or error}", flush=True)  # noqa: T201  # verbatim
         return 1
     except (UnicodeError, ValueError):  # asyncio turns names into what resolvers know
-        print(f"error {options.host!r} is no name of a host", flush=True)  # noqa: T201
+        print(f"error {options.host!r} is no name of a host", flush=True)  # noqa: T201  # verbatim
         return 1
     port: int = runner.addresses[0][1]
-    print(f"port {port}", flush=True)  # noqa: T201
+    print(f"port {port}", flush=True)  # noqa: T201  # verbatim
     # Nobody reads on: what a viewer's end says there would fill the pipe, and then stop us.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     await reader.read()

@@ -28,6 +28,7 @@ PICTURE = ROOT / "tui" / "home.svg"
 OPTIONS = ExportOptions(at_us=300_000, lasting_us=4_500_000, selected=NodeId("n3"), live=True)
 
 
+@pytest.mark.wording
 def test_the_readme_shows_the_home_screen_as_it_is_now(tmp_path: Path) -> None:
     with Recording(RECORDING) as recording:
         export(recording, tmp_path / "home.svg", OPTIONS)
@@ -98,6 +99,7 @@ def test_a_terminals_recording_ends_with_the_same_text_as_the_picture(
         (["a.svg", "--serve", "0"], "leave out --serve"),
     ],
 )
+@pytest.mark.wording
 def test_what_cannot_be_exported_is_one_sentence(
     words: list[str],
     why: str,
@@ -116,7 +118,7 @@ def test_an_option_that_would_do_nothing_is_refused(
     words: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert masterless.main(["replay", str(RECORDING), *words]) == 2
-    assert "add --export FILE" in capsys.readouterr().err
+    assert "--export FILE" in capsys.readouterr().err
 
 
 def test_a_moving_picture_ends_with_its_recording(
@@ -135,6 +137,7 @@ def test_a_moving_picture_ends_with_its_recording(
 
 
 @NEEDS_CHROMIUM
+@pytest.mark.wording
 async def test_a_page_plays_every_screen_and_says_what_its_words_mean(tmp_path: Path) -> None:
     file = tmp_path / "My lecture.html"
     words = ["--for", "2", "--screen", "matrix", "--theme", "light"]
@@ -176,8 +179,8 @@ def test_a_moving_picture_begins_before_the_first_mark(
     words = ["--for", "3", "--size", "120x36"]
     assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
     _head, first, *rest = map(json.loads, file.read_text().splitlines())
-    assert "all 5 nodes are alive" in first[2]
-    assert "dead" in "".join(said for _at, _o, said in rest)
+    assert "✕ " not in first[2]
+    assert "✕" in "".join(said for _at, _o, said in rest)
     assert "home, 3 s" in capsys.readouterr().out
 
 
@@ -187,9 +190,9 @@ def test_a_page_plays_unless_a_moment_was_named(
     """The first mark alone shows a failure of 0 ms."""
     words = ["replay", str(RECORDING), "--export", str(tmp_path / "a.html")]
     assert masterless.main(words) == 0
-    assert re.search(r"a page, [\d.]+ s, ", capsys.readouterr().out)
+    assert re.search(r", [\d.]+ s, ", capsys.readouterr().out)
     assert masterless.main([*words, "--at", "3"]) == 0
-    assert re.search(r"a page, \d+ kB", capsys.readouterr().out)
+    assert not re.search(r", [\d.]+ s, ", capsys.readouterr().out)
 
 
 def test_the_shipped_recording_is_exported_from_its_first_picture_on(
@@ -200,7 +203,7 @@ def test_the_shipped_recording_is_exported_from_its_first_picture_on(
     export_to = ["replay", recording, "--export", str(tmp_path / "a.svg")]
     assert masterless.main(export_to) == 0
     assert masterless.main([*export_to, "--at", "0"]) == 2
-    found = re.search(r"try (--at) ([\d.]+)$", capsys.readouterr().err.strip())
+    found = re.search(r"(--at) ([\d.]+)$", capsys.readouterr().err.strip())
     assert found is not None
     assert masterless.main([*export_to, *found.groups()]) == 0
 

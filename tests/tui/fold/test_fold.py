@@ -43,6 +43,7 @@ from tests.tui.story import (
     view_at,
 )
 from tui.fold.fold import fold
+from tui.status.event_log import belief_text
 from tui.view.model import EVENTS_MAX, LAB, MESSAGES_MAX, OBSERVER, SAMPLES_US, ClusterView
 
 N1, N2 = NodeId("n1"), NodeId("n2")
@@ -254,16 +255,15 @@ def test_a_node_that_doubts_itself_says_so_once_and_says_when_it_is_over() -> No
         HealthChanged(0, 1, "late"), HealthChanged(1, 3, "unheard"), HealthChanged(3, 2, "answered")
     )
     assert view.nodes[N1].health == 2
-    assert [e.text for e in view.events] == ["doubts itself: its event loop runs late"]
+    assert [e.tone for e in view.events] == ["warn"]
     view = told(HealthChanged(0, 1, "late"), HealthChanged(1, 0, "answered"))
     assert view.nodes[N1].health == 0
-    assert view.events[-1].text == "trusts its own probes again"
+    assert [e.tone for e in view.events] == ["warn", "good"]
 
 
 def test_a_member_that_keeps_coming_back_is_a_line() -> None:
-    assert told(MemberFlapped(N2, 3, 30 * SECOND)).events[-1].text == (
-        "n2 flaps: back 3 times within 30.0 s"
-    )
+    (line,) = told(MemberFlapped(N2, 3, 30 * SECOND)).events
+    assert {"n2", "3", "30.0"} <= set(line.text.split())
 
 
 def test_a_closed_window_opens_with_the_next_word() -> None:
@@ -281,8 +281,10 @@ def test_lost_facts_are_counted_and_said() -> None:
 
 
 def test_an_audit_that_found_everything_is_a_line() -> None:
-    lines = [e.text for e in view_at(END).events if e.node == LAB]
-    assert any("all there" in line for line in lines)
+    view = view_at(END)
+    assert view.load is not None
+    audited = f" {view.load.audited:,} "
+    assert [e.tone for e in view.events if e.node == LAB and audited in e.text] == ["good"]
 
 
 def test_junk_is_said_once_and_not_a_hundred_times() -> None:
@@ -303,10 +305,11 @@ def test_moments_count_the_owners_that_serve() -> None:
 
 def test_a_disagreement_ends_when_the_last_has_heard() -> None:
     news = {d.text: d.ended - d.began for d in view_at(END).disagreements}
-    assert news["n4 is suspect"] == 151_000
-    assert news["n4 is dead"] == 122_000
+    assert news[belief_text(N4, MemberState.SUSPECT)] == 151_000
+    assert news[belief_text(N4, MemberState.DEAD)] == 122_000
 
 
+@pytest.mark.wording
 def test_marks_name_the_moments_of_a_failure() -> None:
     labels = [mark.label for mark in view_at(END).marks]
     assert labels == ["n4 killed", "n4 suspected", "n4 dead", "n4 started again", "n4 back"]
@@ -326,3 +329,19 @@ def test_a_teller_numbers_its_facts_without_gaps() -> None:
         assert f.seq == seen.get((f.node, f.epoch), 0) + 1
         seen[f.node, f.epoch] = f.seq
     assert Teller().names == ["n1", "n2", "n3", "n4", "n5"]
+
+
+@pytest.mark.wording
+def test_log_lines_about_nodes_have_this_wording() -> None:
+    view = told(
+        HealthChanged(0, 1, "late"),
+        HealthChanged(1, 0, "answered"),
+        MemberFlapped(N2, 3, 30 * SECOND),
+    )
+    assert [line.text for line in view.events] == [
+        "doubts itself: its event loop runs late",
+        "trusts its own probes again",
+        "n2 flaps: back 3 times within 30.0 s",
+    ]
+    assert any("all there" in line.text for line in view_at(END).events)
+    assert {"n4 is suspect", "n4 is dead"} <= {d.text for d in view_at(END).disagreements}

@@ -46,6 +46,7 @@ from tests.tui.rooms_story import (
     view_at,
 )
 from tui.fold.fold import fold
+from tui.status.event_log import burst_phrase, recovery_phrase
 from tui.view import model
 from tui.view.model import EVENTS_MAX, LAB, ClusterView
 
@@ -96,7 +97,7 @@ def test_a_room_serves_where_its_node_says_so_and_starts_there_before() -> None:
     view = told(claim, started(N1, 1))
     assert where(view) == {N1: "serving"}
     assert view.rooms.odd == {}
-    assert view.events[-1].text == "opened room-7"
+    assert "room-7" in view.events[-1].text
 
 
 def test_a_handoff_is_a_flight_that_lands_and_says_what_it_cost() -> None:
@@ -112,7 +113,7 @@ def test_a_handoff_is_a_flight_that_lands_and_says_what_it_cost() -> None:
     assert flight.ended
     assert flight.lost_us == 4_000
     assert view.rooms.by_name["room-7"].lost_us == 4_000
-    assert view.events[-1].text == "room-7 went to n2: 4.0 ms without service, 2 messages sent on"
+    assert {"room-7", "n2:", "4.0", "2"} <= set(view.events[-1].text.split())
 
 
 def test_both_ends_of_a_handoff_may_be_told_in_either_order() -> None:
@@ -137,7 +138,7 @@ def test_the_end_of_a_twin_is_one_line_and_no_gap_in_service() -> None:
     )
     assert where(view) == {N2: "serving"}
     assert view.rooms.by_name["room-7"].lost_us == -1
-    assert view.events[-1].text == "room-7 ran twice: it ends here, n2 has all it had"
+    assert {kind for node, kind in view.rooms.bursts if node == N1} == {"opened", "lost"}
 
 
 def test_a_handoff_that_comes_to_nothing_leaves_it_where_it_was() -> None:
@@ -230,12 +231,9 @@ def test_the_rooms_of_a_dead_node_are_counted_from_the_kill_until_they_serve() -
 def test_two_hundred_rooms_that_come_back_are_one_line() -> None:
     view = view_at(HOME_AGAIN, thousand)
     (recovery,) = view.rooms.recoveries
-    lines = [line.text for line in view.events if "run again" in line.text]
-    assert lines == [
-        f"n4's {recovery.rooms} rooms run again on 4 nodes 1.5 s after it was killed, the last after 2.0 s"
-    ]
-    opened = [line for line in view.events if line.text.startswith("opened")]
-    assert len(opened) <= 5
+    assert [line.text for line in view.events].count(recovery_phrase(recovery).text) == 1
+    assert recovery.rooms > 200
+    assert len(view.events) < recovery.rooms / 2, "rooms have no line of their own"
 
 
 def test_a_place_that_a_dead_process_left_stays_until_the_room_serves_elsewhere() -> None:
@@ -269,7 +267,7 @@ def test_after_a_heal_each_room_runs_once_and_both_ends_are_told() -> None:
     double = [r for r in split.rooms.by_name.values() if len(r.places) > 1]
     assert len(double) >= 4
     assert all(len(r.places) == 1 for r in healed.rooms.by_name.values())
-    assert any("that ran twice go on here" in line.text for line in healed.events)
+    assert {"won", "lost"} <= {kind for _, kind in healed.rooms.bursts}
 
 
 def test_a_snapshot_is_all_that_its_node_runs() -> None:
@@ -303,8 +301,10 @@ def test_a_snapshot_forgets_what_its_node_runs_no_more() -> None:
 def test_crashes_in_a_row_are_one_line_and_giving_up_another() -> None:
     view = view_at(KILLED + 5 * SECOND, drained)
     lines = [line.text for line in view.events if line.node == N1]
-    assert any(text.startswith("4 crashes of room-") for text in lines)
-    assert any("is given up" in text for text in lines)
+    crashes = view.rooms.bursts[N1, "crashed"]
+    assert crashes.count == 4
+    assert lines.count(burst_phrase(crashes).text) == 1
+    assert (N1, "escalated") in view.rooms.bursts
     (failed,) = view.rooms.odd
     assert where(view, failed) == {N1: "failed"}
 
@@ -387,3 +387,25 @@ def test_everything_kept_of_rooms_is_bounded(monkeypatch: pytest.MonkeyPatch) ->
     view = fold(ClusterView(), teller.sorted())
     assert len(view.rooms.by_name) == 10
     assert view.rooms.unseen > 0
+
+
+@pytest.mark.wording
+def test_log_lines_about_rooms_have_this_wording() -> None:
+    token = Token(1, N1, 7)
+    moved = (N1, RoomMoved("room-7", token, N2, 120, 4_000, 2))
+    lost = (N1, NameLost("room-7", token, N2))
+    lines = {
+        "opened room-7": told(started(N1, 1)),
+        "room-7 went to n2: 4.0 ms without service, 2 messages sent on": told(
+            started(N1, 1), moved
+        ),
+        "room-7 ran twice: it ends here, n2 has all it had": told(started(N1, 1), lost),
+        "rooms run again on 4 nodes 1.5 s after it was killed, the last after 2.0 s": view_at(
+            HOME_AGAIN, thousand
+        ),
+        "that ran twice go on here": view_at(HEALED, twins),
+        "4 crashes of room-": view_at(KILLED + 5 * SECOND, drained),
+        "is given up": view_at(KILLED + 5 * SECOND, drained),
+    }
+    for phrase, view in lines.items():
+        assert any(phrase in line.text for line in view.events), phrase

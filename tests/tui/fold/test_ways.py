@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -74,9 +76,9 @@ def test_one_sent_apart_shows_how_many_messages_went_to_each_node() -> None:
     telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60}), at=5)
     view = telling.view()
     assert [(b.wire, b.handed) for b in view.broadcasts["show"]] == [(180, 240), (60, 120)]
-    assert [line.text for line in view.events] == [
-        "sends 240 subscribers of show one message each: 180 messages on the wire",
-        "sends 120 subscribers of show one message each: 60 messages on the wire",
+    assert [re.findall(r"\d+", line.text) for line in view.events] == [
+        ["240", "180"],
+        ["120", "60"],
     ]
 
 
@@ -120,8 +122,8 @@ def test_ordinary_broadcasts_have_no_line_and_mended_ones_only_one_at_a_time() -
     telling = broadcast()
     telling.publish(2, at=5)
     telling.arrive(N4, 2, N2, 2, at=900_001, mended=True)
-    assert [(line.node, line.text) for line in telling.view().events] == [
-        (N4, "hears late of a message of n1 on show: n2 told it")
+    assert [(line.node, re.findall(r"n\d", line.text)) for line in telling.view().events] == [
+        (N4, ["n1", "n2"])
     ]
 
 
@@ -133,3 +135,13 @@ def test_a_nodes_row_has_what_its_last_pulse_said_of_topics() -> None:
     telling = Telling()
     telling.say(N2, pulse)
     assert telling.view().nodes[N2].topics == tally
+
+
+@pytest.mark.wording
+def test_log_lines_about_broadcasts_have_this_wording() -> None:
+    telling = broadcast()
+    telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
+    assert {line.text for line in telling.view().events} == {
+        "hears late of a message of n1 on show: n2 told it",
+        "sends 240 subscribers of show one message each: 180 messages on the wire",
+    }

@@ -11,6 +11,7 @@ import pytest
 import masterless
 from tests.tui.recording.test_recording import recorded
 from tests.tui.story import story
+from tui.recording.reader import Recording
 
 
 def said(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, str]:
@@ -22,12 +23,11 @@ def said(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, str]:
     return code, out.out + out.err
 
 
-def test_wrong_calls_are_told_what_to_do(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def wrong_calls(tmp_path: Path) -> list[tuple[tuple[str, ...], int, str]]:
+    """Return invalid command lines, each with its exit status and a part of its message."""
     there = tmp_path / "there.rec"
     there.write_bytes(b"x")
-    calls = [
+    return [
         (("record",), 2, "record needs a node's ADDRESS and a FILE.rec"),
         (("record", "127.0.0.1:1", str(there)), 2, "is there already: choose another name"),
         (("record", "127.0.0.1:1", str(tmp_path / "new.rec")), 3, "no node answers"),
@@ -39,10 +39,22 @@ def test_wrong_calls_are_told_what_to_do(
         (("replay", str(tmp_path)), 1, "Is a directory"),
         (("demo", "--host", "0.0.0.0"), 2, "--host says for whom a page is: add --serve PORT"),
     ]
-    for words, code, sentence in calls:
+
+
+def test_wrong_calls_exit_with_their_status_and_one_line(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    for words, code, _ in wrong_calls(tmp_path):
         ended, text = said(capsys, *words)
-        assert (ended, sentence in text) == (code, True), (words, text)
-        assert text.count("\n") == 1
+        assert (ended, text.count("\n")) == (code, 1), (words, text)
+
+
+@pytest.mark.wording
+def test_wrong_calls_have_this_wording(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    for words, _, phrase in wrong_calls(tmp_path):
+        assert phrase in said(capsys, *words)[1]
+    path = recorded(tmp_path / "a.rec", list(story()[:300]))
+    assert "nobody could see a dashboard here; --serve PORT" in said(capsys, "replay", str(path))[1]
 
 
 def test_options_may_stand_between_the_address_and_the_file(
@@ -51,15 +63,19 @@ def test_options_may_stand_between_the_address_and_the_file(
     there = tmp_path / "there.rec"
     there.write_bytes(b"x")
     code, text = said(capsys, "record", "127.0.0.1:1", "--for", "3", str(there))
-    assert (code, "is there already" in text) == (2, True), text
+    assert (code, str(there) in text) == (2, True), text
 
 
 def test_a_cut_off_file_is_mended_by_the_command(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = recorded(tmp_path / "a.rec", list(story()[:3_000]), ended=False)
-    assert said(capsys, "record", "--repair", str(path))[1].startswith(f"{path} is whole again")
-    assert "nothing to repair" in said(capsys, "record", "--repair", str(path))[1]
+    assert said(capsys, "record", "--repair", str(path))[0] == 0
+    with Recording(path) as timeline:
+        assert not timeline.cut_off
+    repaired = path.stat()
+    assert said(capsys, "record", "--repair", str(path))[0] == 0
+    assert path.stat().st_ino == repaired.st_ino, "an intact file is not rewritten"
 
 
 def test_a_recording_is_not_shown_where_nobody_could_see_it(
@@ -68,7 +84,7 @@ def test_a_recording_is_not_shown_where_nobody_could_see_it(
     path = recorded(tmp_path / "a.rec", list(story()[:3_000]))
     code, text = said(capsys, "replay", str(path))
     assert (code, text.count("\n")) == (2, 1)
-    assert "nobody could see a dashboard here; --serve PORT shows it" in text
+    assert "--serve PORT" in text
 
 
 def test_a_full_disk_leaves_the_file_and_says_where_room_is_needed(
@@ -85,7 +101,8 @@ def test_a_full_disk_leaves_the_file_and_says_where_room_is_needed(
         resource.setrlimit(resource.RLIMIT_FSIZE, limit)
         signal.signal(signal.SIGXFSZ, handler)
     assert (code, text.count("\n")) == (1, 1)
-    assert f"{path} is as it was: File too large" in text
-    assert f"MB into {tmp_path}: make room there, or copy" in text
+    assert str(path) in text
+    assert "File too large" in text
+    assert f" {tmp_path}: " in text
     assert path.read_bytes() == before
     assert list(tmp_path.iterdir()) == [path]

@@ -13,13 +13,21 @@ from textual.pilot import Pilot
 
 from cluster.facts import ProcessObserved
 from cluster.membership.members import Address, NodeId
+from tests.tui.headless import (
+    COLOUR,
+    see,
+    see_cluster,
+    see_notice,
+    see_text,
+    shown,
+)
 from tests.tui.recording.test_recording import recorded as written
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, story
-from tests.tui.test_app import COLOUR, see, see_text, shown
 from tui.dashboard import DashboardOptions, FactSource, MasterlessApp, RecordedFacts, Take
 from tui.keys import SCREENS
 from tui.recording.reader import Recording
 from tui.recording.timeline import TimelineView, has_picture
+from tui.saving import ALREADY_RECORDED
 from tui.view.model import ClusterView
 
 
@@ -85,14 +93,15 @@ async def test_a_recording_plays_from_its_beginning_and_every_mark_can_be_jumped
             await see_text(pilot, "story.rec / home")
             await see_text(pilot, "REPLAY 1×")
             await pilot.press("space", "right_square_bracket")
-            await see_text(pilot, "Nobody has noticed yet")
+            await see(pilot, lambda: app.seen().now == KILLED)
             await pilot.press("right_square_bracket", "right_square_bracket")
-            await see_text(pilot, "n4 dead")
+            await see_text(pilot, timeline.marks[2].label)
+            assert (timeline.marks[2].kind, timeline.marks[2].t) == ("dead", app.seen().now)
             await see_text(pilot, "FROZEN")
             await pilot.press("L")
-            await see_text(pilot, "5 nodes agree")
+            await see(pilot, lambda: app.seen().now == timeline.end_us)
             await pilot.press("R")
-            await see_text(pilot, "this is a recording already")
+            await see_text(pilot, ALREADY_RECORDED)
             assert "kill" not in shown(app).splitlines()[-1]
 
 
@@ -105,14 +114,15 @@ async def test_while_the_cluster_goes_on_its_past_is_looked_at_on_every_screen()
             if app.playback.moment(app.view, DEAD)[1] <= KILLED:
                 break
             await pilot.press("left_square_bracket")
-        await see_text(pilot, "Nobody has noticed yet")
+        assert app.seen().now == KILLED
+        death = next(line.text for line in app.view.events[::-1] if line.tone == "bad")
         for key, screen in (("2", "ring"), ("3", "matrix"), ("5", "recovery"), ("6", "events")):
             await pilot.press(key)
             await see_text(pilot, f"demo / {screen}")
             await see_text(pilot, "FROZEN")
-            assert "declares n4 dead" not in shown(app)
+            assert death not in shown(app)
         await pilot.press("L")
-        await see_text(pilot, "declares n4 dead")
+        await see_text(pilot, death)
         await see_text(pilot, "LIVE")
 
 
@@ -155,16 +165,16 @@ async def test_the_keys_that_save_say_where(
     monkeypatch.chdir(tmp_path)
     app = live(QUIET)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "5 nodes agree")
-        await see(pilot, lambda: not app.facts)
+        await see(pilot, lambda: app.view.at > QUIET - SECOND)
+        await see_cluster(pilot)
         await pilot.press("S")
-        await see_text(pilot, "this picture is saved as ./masterless-")
+        await see_notice(pilot, "./masterless-", ".svg")
         await see(pilot, lambda: len(made(tmp_path, "-home.svg")) == 1)
         await pilot.press("R")
-        await see_text(pilot, "masterless replay")
+        await see_notice(pilot, "./masterless-", ".rec")
     (svg,) = made(tmp_path, ".svg")
     assert svg.startswith(b"<svg")
-    assert b"agree" in svg
+    assert b"n5" in svg
     saved = tmp_path / next(name for name in os.listdir(tmp_path) if name.endswith(".rec"))
     with Recording(saved) as timeline:
         assert timeline.count == app.playback.timeline.count
@@ -223,7 +233,7 @@ async def test_what_is_typed_before_there_is_a_picture_is_seen_and_can_be_given_
 
     app = MasterlessApp(begin, DashboardOptions(expected=5), environ=COLOUR)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "starting n1 of 5")
+        await see_text(pilot, "n1")
         await pilot.press("colon", *"help")
         await see(pilot, lambda: shown(app).splitlines()[-1].startswith(" :help"))
         await pilot.press("escape")

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.tui.recording.recorded_story import is_left_alone_by_repair
 from tests.tui.story import story
-from tui.app import welcome
+from tui.app import STILL_WRITTEN, welcome
 from tui.recording.reader import NotARecordingError, Recording, repair
 from tui.recording.writer import Recorder
 
@@ -31,10 +32,11 @@ def test_a_recording_that_is_still_written_says_so_and_nobody_mends_it(path: Pat
         before = path.read_bytes()
         with Recording(path) as timeline:
             assert timeline.count > 0, "what is there is shown"
-            assert "still being written" in welcome(timeline)
+            assert welcome(timeline) == STILL_WRITTEN
             assert "--repair" not in welcome(timeline)
-        with pytest.raises(NotARecordingError, match="is still being written"):
+        with pytest.raises(NotARecordingError, match=path.name) as caught:
             repair(path)
+        assert caught.value.kind == "being-written"
         assert path.read_bytes() == before
         assert list(path.parent.iterdir()) == [path]
     with Recording(path) as timeline:
@@ -43,7 +45,7 @@ def test_a_recording_that_is_still_written_says_so_and_nobody_mends_it(path: Pat
             False,
             False,
         )
-    assert "nothing to repair" in repair(path)
+    assert is_left_alone_by_repair(path)
 
 
 def test_a_record_that_is_half_written_is_no_damage(path: Path) -> None:
@@ -52,25 +54,26 @@ def test_a_record_that_is_half_written_is_no_damage(path: Path) -> None:
         path.write_bytes(whole[:-7])
         with Recording(path) as timeline:
             assert timeline.count > 0
-            assert "still being written" in welcome(timeline)
+            assert welcome(timeline) == STILL_WRITTEN
         path.write_bytes(whole)
     path.write_bytes(path.read_bytes()[:-90])
     with Recording(path) as timeline:
-        assert "not readable" in welcome(timeline), "nobody writes the rest of this one"
+        assert welcome(timeline) == timeline.trouble != "", "nobody writes the rest of this one"
 
 
 def test_one_that_was_cut_off_is_offered_its_mending(path: Path) -> None:
     recorder = begun(path)
     recorder.close()
     with Recording(path) as timeline:
-        assert "record --repair mends the file" in welcome(timeline)
-    assert "is whole again" in repair(path)
+        assert "--repair" in welcome(timeline)
+    assert not is_left_alone_by_repair(path)
 
 
 def test_a_recording_without_a_word_yet_is_not_called_damaged(path: Path) -> None:
     recorder = Recorder(path, "story", FACTS[0].at)
-    with pytest.raises(NotARecordingError, match="still being written, and there is nothing"):
+    with pytest.raises(NotARecordingError, match=path.name) as caught:
         Recording(path)
+    assert caught.value.kind == "being-written"
     recorder.close()
 
 

@@ -92,6 +92,12 @@ class Viewer:
         except TimeoutError:
             raise TimeoutError(f"no {text!r} in\n{self.screen()}") from None
 
+    async def until_alive(self, count: int, within: float = 30.0) -> None:
+        """Read until the home screen shows exactly this many nodes as alive."""
+        async with asyncio.timeout(within):
+            while self.screen().count("● alive") != count:
+                assert await self.read(), f"the stream ended with this screen:\n{self.screen()}"
+
     def screen(self) -> str:
         rows = range(1, SIZE[1] + 1)
         columns = range(1, SIZE[0] + 1)

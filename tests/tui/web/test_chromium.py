@@ -10,6 +10,7 @@ import pytest
 
 from tests.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
 from tests.tui.web.served_dashboard import Pages, served
+from tui.web.options import ONLY_LOOKS
 
 pytestmark = [NEEDS_CHROMIUM, pytest.mark.real]
 
@@ -31,12 +32,16 @@ window.text = () => {
 };
 """
 """The page's script keeps its terminal to itself; what is drawn is a canvas, and text only here."""
-REFUSED: Final = "this page only looks: the address with the token may do this"
 
 
 def shows(text: str) -> str:
     """An expression: whether this stands on the terminal."""
     return f"window.text().includes({text!r})"
+
+
+def shows_alive(count: int) -> str:
+    """Return an expression that is true if the home screen shows this many nodes as alive."""
+    return f"window.text().split('● alive').length === {count + 1}"
 
 
 async def look(
@@ -71,11 +76,11 @@ async def it_takes_keys_and_refuses_faults(page: Page) -> None:
     await page.press("2")
     await page.until(shows("sim / ring"))
     await page.press("ArrowDown", "k")
-    await page.until(shows(REFUSED))
+    await page.until(shows(ONLY_LOOKS))
     await page.press(":", *"add", "Enter")
     await page.press("1")
     await page.until(shows("sim / home"))
-    await page.until(shows("3 nodes agree"))
+    await page.until(shows_alive(3))
 
 
 async def it_redraws_when_it_is_resized(page: Page) -> None:
@@ -105,14 +110,14 @@ async def it_is_a_picture(page: Page, path: Path) -> None:
 async def the_token_lets_a_viewer_act(browser: Browser, pages: Pages, looking: Page) -> None:
     acting = await look(browser, pages.acts)
     await acting.press("ArrowDown", "k")
-    await acting.until(shows("killed n1 (simulated)"))
+    await acting.until(shows_alive(2))
     # All look at one world: who only looks sees it too, and still cannot start the node again.
     await looking.press("1")
-    await looking.until("/n1 (was )?killed/.test(window.text())")
+    await looking.until(shows_alive(2))
     await looking.press("s")
-    await looking.until(shows(REFUSED))
+    await looking.until(shows(ONLY_LOOKS))
     await acting.press("s")
-    await acting.until(shows("started n1 again"))
+    await acting.until(shows_alive(3))
     assert acting.errors == []
     await acting.press("q")
     await acting.until("document.body.classList.contains('-closed')")

@@ -14,12 +14,11 @@ from aiohttp import ClientConnectionError, ClientSession, WSServerHandshakeError
 
 from tests.tui.web.served_dashboard import Pages, served, viewer
 from tui.web.dashboard_page import DashboardPage, ServeError, SiteProcess
-from tui.web.options import SiteOptions
+from tui.web.options import ONLY_LOOKS, SiteOptions
 from tui.web.server import VIEWERS_MAX
 
 RECORDING = Path(__file__).parents[1] / "recording" / "killed-n3.rec"
 WORLD = ("sim", "--nodes", "3", "--seed", "7", "--rooms", "0")
-ALIVE = "3 nodes agree"
 MEANINGLESS = (
     '["stdin", "\\u0000M\\u0000\\u0000\\u0000\\u0010{\\"type\\": \\"kill\\"}"]',
     '["stdin", "\\u001b[200~:kill n1\\r\\u001b[201~"]',
@@ -120,7 +119,7 @@ async def test_a_port_that_is_taken_is_one_sentence() -> None:
     async with page() as (pages, _):
         port = int(pages.origin.rsplit(":", 1)[1])
         second = SiteProcess(SiteOptions(port), lambda end, _acts: end.close())
-        with pytest.raises(ServeError, match="no page can be served at"):
+        with pytest.raises(ServeError, match=f"127.0.0.1:{port}"):
             await second.start()
 
 
@@ -144,7 +143,7 @@ async def test_who_looks_can_hurt_nothing_and_who_has_the_token_can() -> None:
     async with served(*WORLD) as pages, ClientSession() as session:
         assert pages.token
         async with viewer(session, pages) as looking:
-            await looking.until(ALIVE)
+            await looking.until_alive(3)
             for keys in (
                 "\x1b[B",
                 "k",
@@ -157,7 +156,7 @@ async def test_who_looks_can_hurt_nothing_and_who_has_the_token_can() -> None:
                 ":isolate n2\r",
             ):
                 await looking.press(keys)
-            await looking.until("this page only looks")
+            await looking.until(ONLY_LOOKS)
             await looking.press(">")
             await looking.press("r")
             for crafted in MEANINGLESS:
@@ -174,12 +173,12 @@ async def test_who_looks_can_hurt_nothing_and_who_has_the_token_can() -> None:
                     pass
         async with viewer(session, pages, pages.token) as acting:
             # Nothing has happened to any node: all three agree, and n1 is there to be killed.
-            await acting.until(ALIVE)
+            await acting.until_alive(3)
             await acting.press("\x1b[B")
             await acting.press("k")
-            await acting.until("killed n1 (simulated)")
+            await acting.until_alive(2)
             await acting.press(":start n1\r")
-            await acting.until("started n1")
+            await acting.until_alive(3)
 
 
 async def test_when_the_dashboard_ends_its_viewers_do() -> None:
@@ -187,7 +186,7 @@ async def test_when_the_dashboard_ends_its_viewers_do() -> None:
         async with served(*WORLD) as pages:
             entered = viewer(session, pages)
             looking = await entered.__aenter__()
-            await looking.until(ALIVE)
+            await looking.until_alive(3)
         async with asyncio.timeout(20):
             while await looking.read():
                 pass

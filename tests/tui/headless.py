@@ -1,0 +1,110 @@
+"""Runs the dashboard without a terminal, and waits for its state or its output."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+from textual.pilot import Pilot
+
+from cluster.faults import FaultOrder
+from cluster.lab.lab_facts import LabError
+from cluster.membership.members import NodeId
+from tests.tui.story import QUIET, story
+from tui.actions import FaultInjector
+from tui.dashboard import DashboardOptions, FactSource, MasterlessApp, RecordedFacts, Take
+from tui.frame_widget import FrameView
+from tui.recording.timeline import has_picture
+
+COLOUR = {"TERM": "xterm-256color", "COLORTERM": "truecolor"}
+
+
+class FakeHands:
+    """Records what it was asked to do; each act waits for `go`."""
+
+    def __init__(self) -> None:
+        self.done: list[str] = []
+        self.go = asyncio.Event()
+        self.refuse = ""
+
+    async def _act(self, said: str) -> str:
+        await self.go.wait()
+        if self.refuse:
+            raise LabError(self.refuse)
+        self.done.append(said)
+        return f"{said}, done"
+
+    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+        return await self._act(" ".join((order, *nodes)))
+
+    async def stop(self) -> None:
+        self.done.append("stop")
+
+
+def dashboard(
+    until: int = QUIET,
+    hands: FaultInjector | None = None,
+    environ: dict[str, str] | None = None,
+    options: DashboardOptions | None = None,
+) -> MasterlessApp:
+    facts = [fact for fact in story() if fact.at <= until]
+
+    async def begin(_take: Take) -> tuple[FactSource, FaultInjector | None]:
+        return RecordedFacts(facts), hands
+
+    return MasterlessApp(
+        begin,
+        options or DashboardOptions(screen="ring"),
+        now=lambda view: max(view.at, until),
+        environ=COLOUR if environ is None else environ,
+    )
+
+
+def shown(app: MasterlessApp) -> str:
+    view = app.query_one(FrameView)
+    return "\n".join(view.render_line(y).text for y in range(view.size.height))
+
+
+async def see(pilot: Pilot[int], what: Callable[[], bool]) -> None:
+    """Let the app run until something is so; on a busy machine that takes a while."""
+    for _ in range(6_000):
+        if what():
+            return
+        await pilot.pause(0.01)
+    app = pilot.app
+    assert isinstance(app, MasterlessApp)
+    raise AssertionError(f"it never came, the screen shows:\n{shown(app)}")
+
+
+async def see_text(pilot: Pilot[int], text: str) -> None:
+    app = pilot.app
+    assert isinstance(app, MasterlessApp)
+    await see(pilot, lambda: text in shown(app))
+
+
+async def see_cluster(pilot: Pilot[int]) -> None:
+    """Wait until the dashboard has processed all pending facts and painted the cluster."""
+    app = pilot.app
+    assert isinstance(app, MasterlessApp)
+    await see(pilot, lambda: has_picture(app.view) and not app.facts)
+    frames = app.frames
+    app.paint(app.present())
+    await see(pilot, lambda: app.frames > frames)
+
+
+async def see_notice(pilot: Pilot[int], *parts: str) -> str:
+    """Wait until the screen shows a notice that contains all the parts, and return the notice."""
+    app = pilot.app
+    assert isinstance(app, MasterlessApp)
+
+    def is_shown() -> bool:
+        notice = app.seen().notice
+        return bool(notice) and all(part in notice for part in parts) and notice[:30] in shown(app)
+
+    await see(pilot, is_shown)
+    return app.seen().notice
+
+
+def letters(text: str) -> list[str]:
+    """Return the names of the keys that type the text."""
+    return ["space" if c == " " else c for c in text]
