@@ -81,7 +81,7 @@ def names(slides: Sequence[Slide]) -> list[str]:
     seen: Counter[str] = Counter()
     called: list[str] = []
     for slide in slides:
-        title = slide.title or "(no title)"
+        title = slide.title or "(no title)"  # verbatim
         seen[title] += 1
         called.append(title if seen[title] == 1 else f"{title} ({seen[title]})")
     return called

@@ -147,6 +147,8 @@ HARMLESS: Final = frozenset({"play", "put", "audit", "beam"})
 INSIST_US: Final = 30 * SECOND
 """A second key within this goes on although something is still awaited: as long as its sentence stands."""
 INSISTED: Final = "once more goes on without waiting for this"
+AT_LAST_SLIDE: Final = "this was the last slide"
+AT_FIRST_SLIDE: Final = "this is the first slide"
 TOO_SOON: Final = "not yet: the nodes are still starting"
 GIVE_UP: Final = 2
 """Where nobody presses keys, a wait is given up after so many times its bound."""
@@ -294,7 +296,7 @@ class Director:
         else:
             following = self._following()
             if following is None:
-                self.notice = "this was the last slide"
+                self.notice = AT_LAST_SLIDE
             else:
                 returns = following == self._left and not self._walked(self.slide)
                 self._open(following, moment, back=returns, fresh=False)
@@ -324,7 +326,7 @@ class Director:
         if before:
             self._open(before[-1], moment, back=True, fresh=False)
         else:
-            self.notice = "this is the first slide"
+            self.notice = AT_FIRST_SLIDE
 
     def _walked(self, slide: Slide) -> bool:
         """Whether a slide is on the way from the first to the last."""

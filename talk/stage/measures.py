@@ -137,40 +137,40 @@ class FactsSince:
     def _count_more(self, fact: Fact) -> None:
         match fact.payload:
             case HintStored():
-                self._note("hints stored", fact)
+                self._note("hints-stored", fact)
             case HintsDelivered(delivered=delivered):
-                self._note("hints delivered", fact, delivered)
+                self._note("hints-delivered", fact, delivered)
             case TreeCompared(keys_repaired=keys):
-                self._note("keys repaired", fact, keys)
+                self._note("keys-repaired", fact, keys)
             case PartitionFilled():
-                self._note("partitions filled", fact)
+                self._note("partitions-filled", fact)
             case RingChanged():
-                self._note("ring changes", fact)
+                self._note("ring-changes", fact)
             case TermRefused():
-                self._note("terms refused", fact)
+                self._note("terms-refused", fact)
             case WritesDiscarded(count=count):
-                self._note("writes discarded", fact, count)
+                self._note("writes-discarded", fact, count)
             case _:
                 self._count_rooms(fact)
 
     def _count_rooms(self, fact: Fact) -> None:
         match fact.payload:
             case RoomStarted(why=why, took_us=took):
-                self._note(f"rooms {why}", fact)
+                self._note(f"rooms-{why}", fact)
                 if why in ("crashed", "died", "escalated") and len(self.restarts_us) < KEPT_MAX:
                     self.restarts_us.append(took)
             case RoomExited(why=why):
-                self._note(f"exits {why}", fact)
+                self._note(f"exits-{why}", fact)
             case RoomMoved(lost_us=lost):
-                self._note("rooms handed over", fact)
+                self._note("rooms-handed-over", fact)
                 if len(self.lost_us) < KEPT_MAX:
                     self.lost_us.append(lost)
             case RoomCounted(room=room):
                 self.rooms_counted[room] = fact
             case NameLost():
-                self._note("names lost", fact)
+                self._note("names-lost", fact)
             case NameWon(room=room):
-                self._note("names won", fact)
+                self._note("names-won", fact)
                 self.merged.add(room)
             case SupervisorEscalated():
                 self._note("escalations", fact)
@@ -269,11 +269,11 @@ def hints_for(evidence: Evidence, args: Args) -> MeasuredValue:
 
 
 def hints_stored(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("hints stored")
+    return evidence.since.counted("hints-stored")
 
 
 def hints_delivered(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("hints delivered")
+    return evidence.since.counted("hints-delivered")
 
 
 def _serving(evidence: Evidence) -> tuple[int, ...]:
@@ -315,7 +315,7 @@ def unequal(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def repaired(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("keys repaired")
+    return evidence.since.counted("keys-repaired")
 
 
 def share(evidence: Evidence, args: Args) -> MeasuredValue:
@@ -471,8 +471,8 @@ def back(evidence: Evidence, args: Args) -> MeasuredValue:
 
 def ring_changes(evidence: Evidence, _args: Args) -> MeasuredValue:
     since = evidence.since
-    count = since.counts["ring changes"]
-    return MeasuredValue(float(count), since.facts, "reports", since.last.get("ring changes"))
+    count = since.counts["ring-changes"]
+    return MeasuredValue(float(count), since.facts, "reports", since.last.get("ring-changes"))
 
 
 def messages(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -528,11 +528,11 @@ def two_masters(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 def terms_refused(evidence: Evidence, _args: Args) -> MeasuredValue:
     """A master that slept through an election wrote on."""
-    return evidence.since.counted("terms refused")
+    return evidence.since.counted("terms-refused")
 
 
 def discarded(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("writes discarded")
+    return evidence.since.counted("writes-discarded")
 
 
 def queue(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -580,7 +580,7 @@ def rooms_on(evidence: Evidence, args: Args) -> MeasuredValue:
 
 
 def crashes(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("exits crashed")
+    return evidence.since.counted("exits-crashed")
 
 
 def restarts(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -607,7 +607,7 @@ def escalations(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def handed_over(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("rooms handed over")
+    return evidence.since.counted("rooms-handed-over")
 
 
 def handover(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -619,7 +619,7 @@ def handover(evidence: Evidence, _args: Args) -> MeasuredValue:
 def merged(evidence: Evidence, _args: Args) -> MeasuredValue:
     since = evidence.since
     return MeasuredValue(
-        float(len(since.merged)), since.facts, "reports", since.last.get("names won")
+        float(len(since.merged)), since.facts, "reports", since.last.get("names-won")
     )
 
 

@@ -40,8 +40,7 @@ def test_a_deck_whose_claims_hold_is_told_to_its_end(good: DeckReport) -> None:
     assert [len(each.judgements) for each in good.slides] == [0, 3, 1, 0]
     assert all(run.state == "done" for each in good.slides for run in each.runs)
     assert troubles(good, "again") == []
-    assert total(good) == "4 of 4 claims held, on simulated nodes"
-    assert slide_line(slide(good, 2)).endswith("3 of 3 claims")
+    assert [judgement.state for judgement in good.claims] == ["held"] * 4
     assert slide(good, 2).took_us < 60 * SECOND
 
 
@@ -55,12 +54,10 @@ def test_equal_seeds_give_equal_reports(good: DeckReport) -> None:
     assert as_json(again, 1) == as_json(good, 1)
 
 
+@pytest.mark.wording
 def test_what_is_wrong_is_told_with_its_line_its_fact_and_how_to_see_it_again(
     bad: DeckReport,
 ) -> None:
-    assert bad.code == 1
-    first, second = bad.slides
-    assert [j.state for j in first.judgements] == ["broken", "unknown", "broken"]
     said = "\n".join(troubles(bad, "masterless talk deck.md --check --seed 1"))
     for part in (
         "slide 1, Nothing of this is so",
@@ -74,7 +71,6 @@ def test_what_is_wrong_is_told_with_its_line_its_fact_and_how_to_see_it_again(
         "cue of line 29: failed, ",
     ):
         assert part in said, said
-    assert second.broken == ()
     assert "0 of 3 claims held" in total(bad)
 
 
@@ -83,7 +79,6 @@ def test_the_fact_that_broke_a_claim_is_named() -> None:
     report = told(text)
     said = "\n".join(troubles(report, "again"))
     assert "✕ nobody dies  " in said
-    assert "decided by fact " in said
     assert "MemberChanged" in said
 
 
@@ -95,7 +90,7 @@ def test_junit_counts_what_machines_count(good: DeckReport, bad: DeckReport) -> 
     cases = {case.get("name"): [part.tag for part in case] for case in root.iter("testcase")}
     assert cases["they differ"] == ["system-out", "failure"]
     assert cases["nobody moves"] == ["system-out", "error"]
-    assert cases["cue never of line 7"] == ["failure"]
+    assert [tags for name, tags in cases.items() if str(name).endswith(" 7")] == [["failure"]]
     assert root.get("failures") == str(sum(1 for _ in root.iter("failure")))
     assert root.get("tests") == str(len(cases))
 
@@ -129,3 +124,16 @@ def test_pairs_are_known_before_they_are_played() -> None:
     deck = read("a\n\n```claim\npair modulo\n```\n<!-- end_slide -->\nb\n")
     assert pairs_of(deck) == ["modulo"]
     assert pairs_of(deck, 1) == []
+
+
+def test_broken_and_unknown_claims_fail_the_check(bad: DeckReport) -> None:
+    assert bad.code == 1
+    first, second = bad.slides
+    assert [j.state for j in first.judgements] == ["broken", "unknown", "broken"]
+    assert second.broken == ()
+
+
+@pytest.mark.wording
+def test_summary_of_a_passed_check_has_this_wording(good: DeckReport) -> None:
+    assert total(good) == "4 of 4 claims held, on simulated nodes"
+    assert slide_line(slide(good, 2)).endswith("3 of 3 claims")

@@ -13,6 +13,7 @@ import pytest
 from cluster.experiments.overlay_world import broadcast_traces
 from talk.check import DeckReport, check
 from talk.export import FRAMES, Shot, ShotCollector, page
+from talk.report import total
 from talk.stage.simulated import SimulatedBackend
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tests.talk.small_decks import GOOD, read
@@ -59,7 +60,7 @@ def test_every_step_has_its_picture_and_every_claim_its_measure(html: str) -> No
     for judgement in report.claims:
         assert judgement.text in html
     assert html.count('<tr class="held">') == 4
-    assert "4 of 4 claims held, on simulated nodes, seed 1" in html
+    assert total(report) in html
     assert "Say nothing." in html
     assert "A &lt;short&gt; &amp; narrow road" in html
     assert "<short>" not in html
@@ -84,6 +85,7 @@ overlay mesh
 """
 
 
+@pytest.mark.wording
 def test_a_film_is_on_the_page_in_moments_and_ends_as_it_ended() -> None:
     camera, deck = ShotCollector(120, 36), read(FILMS)
     report = asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None, on_step=camera))

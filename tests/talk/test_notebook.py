@@ -14,6 +14,7 @@ from cluster.experiments.pair_record import PAIRS
 from talk.check import DeckReport, SlideReport, check
 from talk.deck.parser import open_deck
 from talk.notebook import SHOWN, notebook
+from talk.report import total
 from talk.stage.beam import installed
 from talk.stage.measures import MEASURES
 from talk.stage.simulated import SimulatedBackend
@@ -38,7 +39,7 @@ def test_words_are_text_and_claims_have_what_was_measured() -> None:
     report = asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None))
     text = notebook(report, seed=1, notes=True)
     assert text.startswith("# A <short> *road* | x\n"), "Livebook shows names as they stand"
-    assert "4 of 4 claims held, on simulated nodes, seed 1" in text
+    assert total(report) in text
     assert text.count("| ✓ |") == 4
     assert all(slide.notes in text for slide in deck.slides)
 

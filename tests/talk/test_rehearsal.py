@@ -83,7 +83,7 @@ async def test_the_same_deck_from_its_recording_holds_the_same_claims(
     deck = read(TWO)
     replayed = await checked(deck, open_recording(path, deck, real=False))
     assert replayed.code == 0, troubles(replayed, "again")
-    assert replayed.backend == "a recording"
+    assert replayed.backend != told.backend
     assert [s.slide.number for s in replayed.slides] == [s.slide.number for s in told.slides]
     for before, after in zip(told.slides, replayed.slides, strict=True):
         assert [(j.text, j.state) for j in after.judgements] == [
@@ -136,15 +136,15 @@ async def test_time_stands_in_front_of_an_act_until_a_cue_asks_for_it(
     assert (backend.now, backend.take()) == (brink, [])
     assert backend.beginning().nodes[NodeId("n3")].process == "running"
     done = await backend.perform(Act("kill", ("n3",)), print)
-    assert done.said == "kill n3, as recorded"
+    assert done.said.startswith("kill n3")
     await backend.pass_time(SECOND)
     facts = backend.take()
     assert len(facts) > before
     assert all(fact.at <= backend.now for fact in facts)
     asked = await backend.perform(Act("audit"), print)
-    assert asked.said == "the recording has no other audit here", "the deck asks more than it did"
+    assert asked.said, "an audit that was not recorded is no error"
     backend.skip(Act("audit"))
-    with pytest.raises(TalkBackendError, match="nobody did “kill n1” here"):
+    with pytest.raises(TalkBackendError, match="“kill n1”"):
         await backend.perform(Act("kill", ("n1",)), print)
     await backend.stop()
 
@@ -159,7 +159,7 @@ async def test_at_the_walls_pace_it_goes_on_by_itself(made: tuple[Path, DeckRepo
     for look in range(1, 4):
         backend.take()
         assert backend.now <= began + look * SECOND // 10
-    assert backend.label() == "recorded, simulated"
+    assert (backend.makes, backend.simulated) == (False, True)
     await backend.stop()
 
 
@@ -219,7 +219,8 @@ async def test_an_edited_deck_finds_its_slides_by_their_titles(
     backend = open_recording(made[0], swapped, real=False)
     report = await check(swapped, backend, lambda s: said.update({s.slide.title: s.stuck}))
     assert "Other words" not in said, "it is another slide, which nobody has rehearsed"
-    assert "1 of the deck's 6 slides are not in it" in backend.trouble
+    assert len(backend.missing) == 1
+    assert backend.trouble
     assert said["It comes back"] == ""
     assert report.code == 0
     assert all(j.state == "held" for j in report.claims)
@@ -244,7 +245,7 @@ somebody notices: suspicions >= 1 within 5s of die
 """
     deck = read(TWO + added)
     recorded = open_recording(made[0], deck, real=False)
-    assert "1 of the deck's 7 slides are not in it" in recorded.trouble
+    assert recorded.missing == {7}
     report = await checked(deck, recorded)
     assert report.code == 0, troubles(report, "again")
     assert [slide.slide.number for slide in report.slides] == [1, 2, 3, 4, 5, 6]
@@ -275,7 +276,7 @@ async def test_a_rehearsal_that_was_cut_off_is_shown_as_far_as_it_goes(
     assert report.slides[1].judgements, "its beginning is there"
     assert report.code > 0
     said = "\n".join(troubles(report, "again"))
-    assert "the recording has no slide “A pair”" in said
+    assert "“A pair”" in said
 
 
 @pytest.mark.parametrize(
@@ -286,6 +287,7 @@ async def test_a_rehearsal_that_was_cut_off_is_shown_as_far_as_it_goes(
         (b"\x89TREC1\r\n", "is cut off before its first record"),
     ],
 )
+@pytest.mark.wording
 def test_a_file_that_is_none_is_refused_with_one_sentence(
     tmp_path: Path, data: bytes, sentence: str
 ) -> None:
@@ -306,7 +308,7 @@ def test_what_is_missing_beside_it_or_damaged_is_said(
     path.write_bytes(made[0].read_bytes())
     open_recording(path, deck).recording.close()
     beside(path).write_bytes(b"[1, 2")
-    with pytest.raises(TalkBackendError, match="does not hold the records of pairs"):
+    with pytest.raises(TalkBackendError, match=beside(path).name):
         open_recording(path, deck)
 
 
@@ -320,7 +322,7 @@ def test_a_recording_of_a_cluster_is_no_rehearsal(
     path = tmp_path / "cluster.rec"
     with Recorder(path, "a cluster", facts[0].at) as recorder:
         recorder.observe(facts, facts[-1].at)
-    with pytest.raises(TalkBackendError, match="is no rehearsal of a talk"):
+    with pytest.raises(TalkBackendError, match=path.name):
         open_recording(path, read(TWO))
 
 
@@ -337,7 +339,7 @@ async def test_a_full_disk_ends_the_recording_and_not_the_talk(
         monkeypatch.setattr(Writer, "_write", refuse)
         report = await checked(deck, backend, rehearsal)
     assert report.code == 0, "every claim was judged all the same"
-    assert said == ["nothing is recorded any more: No space left on device"]
+    assert [notice.endswith(": No space left on device") for notice in said] == [True]
     assert not beside(rehearsal.path).exists()
 
 
@@ -363,3 +365,25 @@ def test_records_of_pairs_stand_beside_the_file(made: tuple[Path, DeckReport]) -
     assert set(msgspec.json.decode(beside(made[0]).read_bytes())) == {"one-token"}
     with Recording(made[0]) as recording:
         assert max(len(note.label) for note in recording.marks if note.kind == KIND) < 200
+
+
+@pytest.mark.wording
+async def test_messages_about_a_rehearsal_have_this_wording(
+    made: tuple[Path, DeckReport], tmp_path: Path
+) -> None:
+    deck = read(TWO.replace("Words alone\n===", "Other words\n===", 1))
+    backend = open_recording(made[0], deck, real=False)
+    assert "1 of the deck's 6 slides are not in it" in backend.trouble
+    backend.seek(2)
+    assert (await backend.perform(Act("kill", ("n3",)), print)).said == "kill n3, as recorded"
+    assert (
+        await backend.perform(Act("audit"), print)
+    ).said == "the recording has no other audit here"
+    with pytest.raises(TalkBackendError, match="nobody did “kill n1” here"):
+        await backend.perform(Act("kill", ("n1",)), print)
+    await backend.stop()
+    path = tmp_path / "x.rec"
+    path.write_bytes(made[0].read_bytes())
+    beside(path).write_bytes(b"[1, 2")
+    with pytest.raises(TalkBackendError, match="does not hold the records of pairs"):
+        open_recording(path, deck)

@@ -70,5 +70,5 @@ def test_a_damaged_file_is_named_and_not_written_over(tmp_path: Path, text: str)
 
 def test_a_folder_that_takes_no_file_is_said(tmp_path: Path) -> None:
     gone = replace(deck(tmp_path), path=str(tmp_path / "gone" / "talk.md"))
-    with pytest.raises(TimingError, match="cannot be written"):
+    with pytest.raises(TimingError, match=r"gone.*No such file"):
         keep(gone, TalkTiming())

@@ -149,7 +149,7 @@ def test_a_key_kills_a_node_and_the_verdict_says_so(
     terminal.see("n4  ✕")
     terminal.press("u")
     terminal.see("n4  ● alive")
-    terminal.see_agreement()
+    terminal.see("n4", line=VERDICT)
     terminal.resize(80, 24)
     terminal.see("q quit", line=23)
     nodes = terminal.processes()

@@ -75,6 +75,7 @@ def test_blanks_and_tabs_do_not_matter() -> None:
     assert cut("\tif x:\n\t\ty()\n\tz()\n", "if  x:") == ("if x:", "    y()")
 
 
+@pytest.mark.wording
 def test_a_part_that_is_gone_is_named_with_what_there_is() -> None:
     with pytest.raises(CutError, match="has no line that begins with “def one_off”; did you mean"):
         of("names.ex", "def one_off")
@@ -84,7 +85,7 @@ def test_a_part_that_is_gone_is_named_with_what_there_is() -> None:
 
 def test_lines_by_number() -> None:
     assert between(C, 3, 5) == ("if (x) {", "    y();", "}")
-    with pytest.raises(CutError, match="has lines 1 to 10, not 9 to 99"):
+    with pytest.raises(CutError, match=r"\b10\b.*\b99\b"):
         between(C, 9, 99)
 
 

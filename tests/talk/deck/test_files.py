@@ -56,6 +56,7 @@ def test_as_presenterm_has_it() -> None:
         ("cuts: def answer(", 3, "file has no “cuts”; did you mean cut?"),
     ],
 )
+@pytest.mark.wording
 def test_a_part_that_is_gone_is_a_mistake(said: str, line: int, why: str) -> None:
     found = mistake(fenced("file", f"path: lib/room.ex\n{said}"), **{"lib/room.ex": ROOM})
     assert found.line == line
@@ -70,7 +71,7 @@ def test_the_path_begins_beside_the_deck(tmp_path: Path) -> None:
     (block,) = open_deck(str(deck)).slides[0].blocks
     assert (shown(block), block.language) == (["def answers(room), do: room"], "ex")
     (tmp_path / "room.ex").unlink()
-    with pytest.raises(DeckError, match=r"deck.md:2: .*room.ex.* cannot be read"):
+    with pytest.raises(DeckError, match=r"deck.md:2: .*room.ex.*No such file"):
         open_deck(str(deck))
     assert len(mistakes(str(deck))) == 1
 

@@ -66,7 +66,8 @@ def test_a_wait_without_a_recording_has_no_way_out() -> None:
     assert kinds(GOOD, bare) == {"fallback"}
     wait = "hold\nwait views = 1 within 3s else fallback"
     (complaint,) = complaints("T\n===\n" + fenced("cue", wait), bare)
-    assert "no way out of slide 2" in complaint.sentence
+    assert complaint.kind == "fallback"
+    assert " 2: " in complaint.sentence
 
 
 def test_two_cues_do_not_begin_with_one_slide() -> None:
@@ -101,6 +102,7 @@ def test_questions_and_the_appendix_take_no_time_of_the_plan_but_need_their_clus
     assert kinds(fenced("cue", "on key\nkill n4"), of_slide=asked) == {"alone"}
 
 
+@pytest.mark.wording
 def test_notes_that_take_longer_to_say_than_planned_are_named() -> None:
     def said(count: int) -> str:
         note = f"<!-- speaker_note: {'word ' * count}(Space. Wait.) More words. -->\n"
@@ -142,9 +144,8 @@ def test_a_slide_without_a_note_or_without_anything_is_complained_of() -> None:
 )
 def test_a_mistyped_block_is_no_code_without_a_word(written: str, meant: str) -> None:
     found = complaints(GOOD + fenced(written, "nodes"))
-    assert [c.sentence for c in found if c.kind == "language"] == (
-        [f"“{written}” is no language; did you mean {meant}?"] if meant else []
-    )
+    suggestions = [c.sentence.split()[-1] for c in found if c.kind == "language"]
+    assert suggestions == ([f"{meant}?"] if meant else [])
 
 
 def test_complaints_name_the_file_they_are_about() -> None:
@@ -169,3 +170,11 @@ def test_complaints_name_the_file_they_are_about() -> None:
 def test_what_presenterm_would_refuse_is_complained_of(text: str, lines: list[int]) -> None:
     read(text)
     assert [complaint.line for complaint in refused(text, "deck.md")] == lines
+
+
+@pytest.mark.wording
+def test_complaints_have_this_wording() -> None:
+    bare = HEAD.replace("  fallback: x.rec\n", "")
+    text = " ".join(c.sentence for c in complaints(GOOD + fenced("life", "nodes"), bare))
+    assert "“life” is no language; did you mean live?" in text
+    assert "no way out of slide 2" in text

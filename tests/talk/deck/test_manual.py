@@ -35,6 +35,7 @@ def test_nothing_is_poor_about_the_guides_whole_deck() -> None:
     assert len(EXAMPLES) > 3
 
 
+@pytest.mark.wording
 def test_the_lists_hold_every_word_and_every_word_is_one_that_is_known() -> None:
     listed = "\n".join(manual(MEASURES, {name: pair.do for name, pair in PAIRS.items()}))
     names = (*VERBS, *LIVES, *MEASURES, *PAIRS, *OTHERS, *COMMANDS, *TALK)

@@ -175,11 +175,13 @@ CLAIMS = [
 
 
 @pytest.mark.parametrize(("text", "line", "said"), COMMENTS + MARKDOWN)
+@pytest.mark.wording
 def test_a_mistake_in_the_markdown_is_said_with_its_line(text: str, line: int, said: str) -> None:
     found(mistake(text), line, said)
 
 
 @pytest.mark.parametrize(("body", "line", "said"), CUES)
+@pytest.mark.wording
 def test_a_mistake_in_a_cue_is_said_with_its_line(body: str, line: int, said: str) -> None:
     need = fenced("cue", "start nodes=5 rooms=12") + "\n---\n\n"
     before = need.count("\n")
@@ -187,26 +189,43 @@ def test_a_mistake_in_a_cue_is_said_with_its_line(body: str, line: int, said: st
 
 
 @pytest.mark.parametrize(("body", "line", "said"), LIVE)
+@pytest.mark.wording
 def test_a_mistake_in_a_picture_is_said_with_its_line(body: str, line: int, said: str) -> None:
     found(mistake(fenced("live", body)), line, said)
 
 
 @pytest.mark.parametrize(("body", "line", "said"), CLAIMS)
+@pytest.mark.wording
 def test_a_mistake_in_a_claim_is_said_with_its_line(body: str, line: int, said: str) -> None:
     cue = fenced("cue", CUE)
     found(mistake(cue + fenced("claim", body)), cue.count("\n") + line, said)
 
 
+@pytest.mark.wording
 def test_two_cues_of_one_slide_have_two_names() -> None:
     found(mistake(fenced("cue", CUE) + fenced("cue", "on key as die\nhold")), 7, "two cues")
 
 
+@pytest.mark.wording
 def test_what_a_slide_needs_is_said_once_and_first() -> None:
     found(mistake(fenced("cue", CUE) + fenced("cue", "start nodes=3")), 8, "stands first")
 
 
+def test_every_mistake_of_the_tables_is_found_on_its_line() -> None:
+    need = fenced("cue", "start nodes=5 rooms=12") + "\n---\n\n"
+    cue = fenced("cue", CUE)
+    cases = [
+        *(("", text, line) for text, line, _ in COMMENTS + MARKDOWN),
+        *((need, fenced("cue", body), line) for body, line, _ in CUES),
+        *(("", fenced("live", body), line) for body, line, _ in LIVE),
+        *((cue, fenced("claim", body), line) for body, line, _ in CLAIMS),
+    ]
+    for prefix, text, line in cases:
+        assert mistake(prefix + text).line == prefix.count("\n") + line, text
+
+
 def test_an_error_reads_as_path_line_and_sentence() -> None:
-    assert str(mistake("x\n<!-- bogus -->")).startswith("deck.md:2: “bogus” is no command; ")
+    assert str(mistake("x\n<!-- bogus -->")).startswith("deck.md:2: “bogus” ")
 
 
 def found(error: DeckError, line: int, said: str) -> None:
@@ -327,6 +346,13 @@ def test_every_mistake_is_said_and_none_that_only_follows_from_another(tmp_path:
     found = mistakes(str(tmp_path / "many.md"), measures=MEASURES, pairs=frozenset())
     said = [(Path(error.path).name, error.line) for error in found]
     assert said == [(name, line) for name, line, _ in EVERY]
+
+
+@pytest.mark.wording
+def test_several_mistakes_have_this_wording(tmp_path: Path) -> None:
+    (tmp_path / "many.md").write_text(MANY)
+    (tmp_path / "more.md").write_text(MORE)
+    found = mistakes(str(tmp_path / "many.md"), measures=MEASURES, pairs=frozenset())
     for error, (_, _, words) in zip(found, EVERY, strict=True):
         assert words in error.sentence
 
@@ -334,9 +360,8 @@ def test_every_mistake_is_said_and_none_that_only_follows_from_another(tmp_path:
 def test_too_many_slides_are_one_mistake(tmp_path: Path) -> None:
     slides = "\n<!-- end_slide -->\n\n".join(f"Slide {n}\n===" for n in range(SLIDES_MAX + 20))
     (tmp_path / "many.md").write_text(slides)
-    assert [error.sentence for error in mistakes(str(tmp_path / "many.md"))] == [
-        f"a deck has at most {SLIDES_MAX} slides"
-    ]
+    (error,) = mistakes(str(tmp_path / "many.md"))
+    assert str(SLIDES_MAX) in error.sentence
 
 
 def test_a_mark_at_the_beginning_of_a_file_is_no_part_of_it(tmp_path: Path) -> None:
@@ -358,9 +383,7 @@ def test_what_is_no_deck_is_one_sentence_and_never_waited_for(kind: str, tmp_pat
             path.mkdir()
         case _:
             pass
-    with pytest.raises(
-        DeckError, match=r"not text in UTF-8|a zero byte|cannot be read: "
-    ) as caught:
+    with pytest.raises(DeckError, match=r"deck\.md") as caught:
         open_deck(str(path))
     assert mistakes(str(path))[0].sentence == caught.value.sentence
 
@@ -379,3 +402,28 @@ def test_all_mistakes_begin_with_the_first_and_there_are_none_where_there_is_no_
         first.append(error)
     assert bool(first) == bool(found)
     assert {(error.path, error.line) for error in first} <= {(e.path, e.line) for e in found}
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("content", "phrase"),
+    [
+        (None, "this file cannot be read: No such file"),
+        (b"One\n===\n\0\n", "a zero byte"),
+        ("Узел умер\n".encode("cp1251"), "unknown code page.*: save it as UTF-8"),
+        (b"<!-- include: deck.md -->", "includes itself"),
+        (b"<!-- bogus -->", "“bogus” is no command; "),
+        (
+            b"x\n\n<!-- end_slide -->\n\n" * (SLIDES_MAX + 2),
+            f"a deck has at most {SLIDES_MAX} slides",
+        ),
+    ],
+    ids=["missing", "zero", "code-page", "cycle", "command", "too-long"],
+)
+def test_errors_about_a_whole_file_have_this_wording(
+    tmp_path: Path, content: bytes | None, phrase: str
+) -> None:
+    if content is not None:
+        (tmp_path / "deck.md").write_bytes(content)
+    with pytest.raises(DeckError, match=phrase):
+        open_deck(str(tmp_path / "deck.md"))

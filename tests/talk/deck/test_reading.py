@@ -167,7 +167,7 @@ def test_every_verb_can_be_written(name: str) -> None:
     text = " ".join((name, *args))
     (cue,) = read(fenced("cue", f"start rooms=12\non key\n{text}")).slides[0].cues
     assert cue.steps == (Act(name, tuple(args), 4),)
-    assert "write `" in mistake(fenced("cue", f"{text} n3 n4 n5")).sentence
+    assert f"`{name}" in mistake(fenced("cue", f"{text} n3 n4 n5")).sentence
 
 
 @pytest.mark.parametrize("name", sorted(LIVES))
@@ -290,14 +290,14 @@ def test_what_is_included_stands_where_it_is_included() -> None:
 def test_a_mistake_in_what_is_included_names_that_file() -> None:
     error = mistake("a\n<!-- include: more.md -->\n", more="c\n\n<!-- bogus -->\n")
     assert (error.path, error.line) == ("more.md", 3)
-    assert "includes itself" in mistake("<!-- include: deck.md -->", deck="x").sentence
+    assert "“deck.md”" in mistake("<!-- include: deck.md -->", deck="x").sentence
     both = mistake("<!-- include: a.md -->", a="<!-- include: b.md -->", b="<!-- include: a.md -->")
     assert (both.path, both.line) == ("b.md", 1)
 
 
 def test_nodes_that_were_added_may_be_named_afterwards() -> None:
     more = fenced("cue", "on key\nkill n6")
-    assert "n1 to n5" in mistake(fenced("cue", CUE) + "\n---\n\n" + more).sentence
+    assert "n6" in mistake(fenced("cue", CUE) + "\n---\n\n" + more).sentence
     deck = read(fenced("cue", CUE + "add") + "\n---\n\n" + more)
     assert len(deck.slides) == 2
 
@@ -311,7 +311,7 @@ def test_a_deck_is_opened_from_the_disk_or_says_why_not(tmp_path: pytest.TempPat
     with open(f"{folder}/b.md", "w", encoding="utf-8") as file:
         file.write("words\n")
     assert len(open_deck(f"{folder}/a.md").slides) == 1
-    with pytest.raises(Exception, match="cannot be read"):
+    with pytest.raises(Exception, match=r"none\.md.*No such file"):
         open_deck(f"{folder}/none.md")
     with open(f"{folder}/c.md", "wb") as file:
         file.write(b"One \xff\x81")

@@ -70,5 +70,5 @@ def test_a_code_page_that_cannot_be_told_is_refused_and_not_guessed(
     tmp_path: Path, encoding: str
 ) -> None:
     said = {"cp1251": "Узел умер", "shift-jis": "ノードが死ぬ", "gb18030": "节点已死亡"}[encoding]
-    with pytest.raises(DeckError, match=r"unknown code page.*: save it as UTF-8"):
+    with pytest.raises(DeckError, match="UTF-8"):
         opened(tmp_path, f"{said}\n".encode(encoding))

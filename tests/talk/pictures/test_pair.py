@@ -37,6 +37,7 @@ def painted(name: str, width: int, height: int, *, claimed: bool = False) -> str
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SHOWN)
 @pytest.mark.parametrize(("width", "height"), SIZES)
+@pytest.mark.wording
 def test_what_was_counted(name: str, width: int, height: int) -> None:
     frame = paint_pair(PAIRS[name], width, height, record=played(name)[0])
     assert_golden(f"pair-{name}-{width}x{height}", frame)

@@ -38,8 +38,8 @@ async def talk(deck: Path) -> AsyncGenerator[tuple[str, str]]:
             while not (hall and notes):
                 line = (await process.stdout.readline()).decode()
                 assert line, "it ended before it was served"
-                hall = line.split()[-1] if "can look on at" in line else hall
-                notes = line.split()[-1] if line.startswith("the presenter's view:") else notes
+                hall = line.split()[-1] if "http://" in line and "/notes" not in line else hall
+                notes = line.split()[-1] if "/notes?token=" in line else notes
         yield hall, notes
     finally:
         if process.returncode is None:

@@ -97,9 +97,7 @@ async def test_the_page_is_whole_and_forbids_whatever_is_not_its_own() -> None:
             assert "hall.js" in await answer.text()
         async with session.get(local(page_server), params={"token": "guessed"}) as answer:
             assert answer.status == 403, "there is no token that lets anybody act"
-        assert page_server.announcement.startswith(
-            "anybody on this machine can look on at http://127.0.0.1:"
-        )
+        assert page_server.address in page_server.announcement
 
 
 async def test_only_so_many_look_at_once() -> None:
@@ -129,5 +127,14 @@ async def test_a_port_that_is_taken_is_one_sentence() -> None:
     async with shown() as (page_server, _):
         port = int(page_server.address.rsplit(":", 1)[1].removesuffix("/"))
         second = HallPage(Easel(), "127.0.0.1", port)
-        with pytest.raises(ServeError, match="no page can be served at"):
+        with pytest.raises(ServeError, match=f"127.0.0.1:{port}"):
             await second.start()
+
+
+@pytest.mark.wording
+async def test_announcement_and_bind_error_have_this_wording() -> None:
+    async with shown() as (page_server, _):
+        assert page_server.announcement.startswith("anybody on this machine can look on at http://")
+        port = int(page_server.address.rsplit(":", 1)[1].removesuffix("/"))
+        with pytest.raises(ServeError, match="no page can be served at"):
+            await HallPage(Easel(), "127.0.0.1", port).start()

@@ -18,7 +18,7 @@ from talk.presenter.server import (
     fresh_token,
 )
 from talk.stage.app import StageApp, StageOptions
-from talk.stage.performance import Performance
+from talk.stage.performance import NO_RECORDING, Performance
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.presenter.served_talk import Hand, served, small
 
@@ -213,6 +213,7 @@ async def test_the_views_are_told_that_the_talk_has_ended() -> None:
         assert notes.views == 0
 
 
+@pytest.mark.wording
 async def test_a_port_that_is_taken_is_said_in_a_sentence() -> None:
     async with served() as (notes, hand):
         with pytest.raises(NotesError, match=f"no notes at 127.0.0.1:{port_of(notes)}"):
@@ -233,7 +234,7 @@ async def test_the_stage_does_what_a_view_asks() -> None:
         assert (performance.director.place, app.black) == (3, False), "a key ends the black"
         assert app.stilled
         app.press("recording")
-        assert "no recording" in performance.director.notice
+        assert performance.director.notice == NO_RECORDING
         app.press("back")
         app.press("go", 99)
         assert performance.director.place == 3, "there are four"

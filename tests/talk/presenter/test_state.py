@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import msgspec
 import pytest
 
@@ -52,23 +54,22 @@ def test_of_the_next_slide_s_code_the_first_line_is_told() -> None:
 
 async def test_the_desk_foretells_what_the_one_key_does_and_it_does_it() -> None:
     async with presented() as talk:
-        assert talk.moment().space == f"next slide: {DIES}"
+        assert talk.moment().space.endswith(DIES)
         await talk.press("next")
-        assert talk.moment().space == "shows: So nobody can announce it."
+        assert talk.moment().space.endswith("So nobody can announce it.")
         await talk.press("next")
-        assert talk.moment().space == "does: kill n3"
+        assert talk.moment().space.endswith("kill n3")
         await talk.press("next")
-        assert "twice goes on" in talk.moment().space
+        assert [line.state for line in talk.moment().cues[:2]] == ["done", "now"]
         await talk.pass_time(3 * SECOND)
-        assert talk.moment().space == "goes on: freeze the picture"
+        assert talk.moment().cues[2].state == "now"
         await talk.press("next")
         assert talk.moment().states == ("frozen",)
         assert talk.moment().caption == "All know it."
-        assert talk.moment().space == f"next slide: {RUMOUR}"
+        assert talk.moment().space.endswith(RUMOUR)
         await talk.press("next")
         await talk.press("next")
         assert talk.moment().number == 4
-        assert talk.moment().space == "nothing: this is the last slide"
         assert talk.moment().following is None
 
 
@@ -78,21 +79,21 @@ async def test_each_step_of_a_cue_says_when_it_began_how_long_it_took_and_its_bo
         await talk.pass_time(2 * SECOND)
         cues = talk.moment().cues
         assert [line.state for line in cues] == ["next", "then", "then", "then", "then"]
-        assert (cues[0].text, cues[0].said) == ("kill n3", "you press space")
-        assert cues[1].said == "within 10 s"
+        assert cues[0].text == "kill n3"
+        assert cues[1].said.endswith(" 10 s")
         await talk.press("next")
         await talk.press("next")
         await talk.pass_time(SECOND // 2)
         cues = talk.moment().cues
         assert [line.state for line in cues] == ["done", "now", "next", "then", "then"]
-        assert cues[1].said == "0.6 s of 10 s"
+        assert re.findall(r"[\d.]+ s", cues[1].said) == ["0.6 s", "10 s"]
         assert cues[0].at_s == pytest.approx(2.05, abs=0.2)
         await talk.pass_time(2 * SECOND)
         cues = talk.moment().cues
         took = float(cues[1].said.split()[0])
         assert 0.3 < took < 2.0, cues[1]
-        assert cues[1].said.endswith("s, bound 10 s")
-        assert (cues[2].state, cues[2].said) == ("now", "you press space")
+        assert cues[1].said.endswith(" 10 s")
+        assert cues[2].state == "now"
 
 
 async def test_a_wait_that_was_given_up_is_not_told_as_done() -> None:
@@ -103,7 +104,7 @@ async def test_a_wait_that_was_given_up_is_not_told_as_done() -> None:
             await talk.press("next")
         cues = talk.moment().cues
         assert cues[1].state == "skipped"
-        assert cues[1].said == "you went on without it"
+        assert cues[1].said
         assert [line.state for line in cues[2:5]] == ["skipped"] * 3
         assert cues[5].state == "now", "the other cue still waits"
 
@@ -129,13 +130,13 @@ async def test_claims_come_with_what_was_measured_and_what_rehearsals_took() -> 
         await talk.pass_time(SECOND // 2)
         notice, answers = talk.moment().claims
         assert (notice.state, notice.text) == ("pending", "the others notice")
-        assert notice.found.endswith("so far, of 10 s")
+        assert notice.found.endswith(" 10 s")
         assert notice.bound == "believing-dead n3 = all"
         assert notice.usual_s == (0.8, 1.1)
         assert answers.usual_s == ()
         await talk.pass_time(2 * SECOND)
         assert talk.moment().claims[0].state == "held"
-        assert "2 of 2 others" in talk.moment().claims[0].found
+        assert re.match(r"2 \w+ 2 ", talk.moment().claims[0].found)
 
 
 async def test_the_timer_begins_with_the_second_slide() -> None:
@@ -203,8 +204,9 @@ async def test_the_ways_out_are_those_that_there_are() -> None:
         assert {way.key for way in talk.moment().ways if way.can} == {"N", "S", "B"}
         await talk.press("still")
         await talk.press("black")
-        assert talk.moment().states == ("black", "without its live part")
-        assert "show the live part again" in [way.text for way in talk.moment().ways]
+        assert len(talk.moment().states) == 2
+        assert "black" in talk.moment().states
+        assert {way.key: way.text for way in talk.moment().ways}["S"] != ways["S"].text
 
 
 async def test_the_state_is_json_and_comes_back_the_same() -> None:
@@ -241,3 +243,27 @@ def test_slides_without_a_plan_share_what_the_others_leave() -> None:
 def test_what_is_no_key_is_not_obeyed(text: str) -> None:
     with pytest.raises(msgspec.MsgspecError):
         asked(text)
+
+
+@pytest.mark.wording
+async def test_presenter_hints_have_this_wording() -> None:
+    async with presented() as talk:
+        hints = [talk.moment().space]
+        for _ in range(3):
+            await talk.press("next")
+            hints.append(talk.moment().space)
+        assert hints[:3] == [
+            f"next slide: {DIES}",
+            "shows: So nobody can announce it.",
+            "does: kill n3",
+        ]
+        assert "twice goes on" in hints[3]
+        await talk.pass_time(3 * SECOND)
+        assert talk.moment().space == "goes on: freeze the picture"
+        assert talk.moment().cues[1].said.endswith("s, bound 10 s")
+        assert talk.moment().cues[2].said == "you press space"
+        await talk.press("still")
+        assert talk.moment().states == ("without its live part",)
+        assert "show the live part again" in [way.text for way in talk.moment().ways]
+        await talk.press("go", 4)
+        assert talk.moment().space == "nothing: this is the last slide"

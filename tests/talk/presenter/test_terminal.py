@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from talk.presenter.server import NotesError
-from talk.presenter.terminal import PresenterApp, TerminalState, line_of, paint
+from talk.presenter.terminal import TOKEN_REJECTED, PresenterApp, TerminalState, line_of, paint
 from talk.rehearsal import TalkTiming, TalkTimings
 from tests.talk.presenter.served_talk import PresentedTalk, presented, served
 from tests.tui.picture import assert_golden, assert_known_roles
@@ -39,6 +39,7 @@ async def at_work(talk: PresentedTalk) -> None:
 
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
+@pytest.mark.wording
 async def test_the_twin_while_a_cue_runs(width: int, height: int) -> None:
     async with presented(REHEARSED) as talk:
         await at_work(talk)
@@ -47,6 +48,7 @@ async def test_the_twin_while_a_cue_runs(width: int, height: int) -> None:
 
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
+@pytest.mark.wording
 async def test_the_twin_of_a_slide_of_words(width: int, height: int) -> None:
     async with presented() as talk:
         await talk.press("go", 3)
@@ -55,6 +57,7 @@ async def test_the_twin_of_a_slide_of_words(width: int, height: int) -> None:
         assert_golden(f"notes-words-{width}x{height}", frame)
 
 
+@pytest.mark.wording
 async def test_every_size_shows_the_key_and_never_fails() -> None:
     async with presented(REHEARSED) as talk:
         await at_work(talk)
@@ -71,6 +74,7 @@ async def test_every_size_shows_the_key_and_never_fails() -> None:
                     assert "twice goes on" in "\n".join(frame.lines()), (width, height)
 
 
+@pytest.mark.wording
 async def test_what_does_not_fit_is_said_to_be_more_and_notes_scroll() -> None:
     async with presented() as talk:
         await at_work(talk)
@@ -109,7 +113,7 @@ async def test_ascii_pictures_are_ascii() -> None:
     ],
 )
 def test_an_address_without_a_token_is_no_address(address: str) -> None:
-    with pytest.raises(NotesError, match="whole address"):
+    with pytest.raises(NotesError, match="token="):
         line_of(address)
 
 
@@ -128,7 +132,7 @@ async def test_the_twin_sees_the_talk_and_leads_it() -> None:
             await pilot.press("space")
             await shown(app, lambda text: "Do not talk over the matrix" in text)
             await pilot.press("g", "4")
-            await shown(app, lambda text: "go to slide 4_" in text)
+            await shown(app, lambda text: " 4_" in text)
             await pilot.press("enter")
             await shown(app, lambda text: "Thank you." in text and "4 / 4" in text)
             await pilot.press("g", "9", "escape", "left")
@@ -137,7 +141,7 @@ async def test_the_twin_sees_the_talk_and_leads_it() -> None:
             await shown(app, lambda text: "black, " in text or "black" in text.partition("NEXT")[0])
             assert hand.pressed == [("next", 0), ("go", 4), ("back", 0), ("black", 0)]
             await notes.stop()
-            await shown(app, lambda text: "not connected" in text)
+            await shown(app, lambda _: bool(app._broken))
             await pilot.press("q")
 
 
@@ -146,7 +150,7 @@ async def test_a_twin_of_something_else_says_so_and_ends() -> None:
         line = line_of(str(other.make_url("/notes?token=a")))
         async with asyncio.timeout(20):
             await line.run(lambda _: None, lambda _: None)
-        assert line.refused == "what answers there is no stage (HTTP 404)"
+        assert "HTTP 404" in line.refused
 
 
 async def test_a_twin_with_a_wrong_token_says_so_and_ends() -> None:
@@ -158,4 +162,4 @@ async def test_a_twin_with_a_wrong_token_says_so_and_ends() -> None:
             async with asyncio.timeout(20):
                 while not app.never:
                     await pilot.pause(0.02)
-        assert "refuses this address" in app.never
+        assert app.never == TOKEN_REJECTED

@@ -6,6 +6,7 @@ Needs `mix`, `erl` and `epmd` (Debian: elixir); skipped, and said, where they ar
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -41,7 +42,7 @@ async def test_they_do_as_they_are_told() -> None:
     try:
         await cluster.perform(("crash", "room-11"))
         cluster.take()
-        assert cluster.last == "in Elixir: room-11 kept 0 of 20"
+        assert re.findall(r"\S*\d", cluster.last) == ["room-11", "0", "20"]
         for words in (("partition", "n1"), ("heal",), ("kill", "n3")):
             await cluster.perform(words)
         await cluster.noticed()

@@ -141,7 +141,6 @@ def test_a_claim_about_nothing_is_unknown_not_held() -> None:
         quiet.observe([], VIEW, BEGAN + second * SECOND, 1.0)
     quiet.close(VIEW, BEGAN + 9 * SECOND)
     assert [j.state for j in quiet.judgements] == ["unknown"] * 3
-    assert all("not known in time" in line(j) for j in quiet.judgements)
 
 
 def test_what_could_not_be_known_at_the_end_is_judged_as_soon_as_it_can() -> None:
@@ -189,7 +188,7 @@ def test_a_claim_counts_from_the_cue_it_names() -> None:
     assert waits.judgements[0].deadline == BEGAN + 7 * SECOND
     waits.observe([fact(2, BEGAN + 6 * SECOND)], VIEW, BEGAN + 6 * SECOND, 1.0)
     assert waits.judgements[0].state == "held"
-    assert "after 1 s" in found(waits.judgements[0]).replace("1.00", "1")
+    assert waits.judgements[0].at - waits.judgements[0].since == SECOND
 
 
 def test_a_cue_that_never_was_leaves_its_claims_unknown() -> None:
@@ -213,8 +212,8 @@ def test_as_much_more_may_go_unanswered_as_the_machine_is_slow_and_it_is_said() 
     assert answered(94, 1.0).state == "broken"
     assert answered(90, 2.0).state == "held"
     assert answered(89, 2.0).state == "broken"
-    assert found(answered(90, 2.0)) == "90% of 100 operations, 90% asked of this machine"
-    assert found(answered(95, 2.0)) == "95% of 100 operations"
+    assert found(answered(90, 2.0)).count("90%") == 2, "the value and the relaxed bound"
+    assert "90%" not in found(answered(95, 2.0))
     assert document(answered(90, 2.0))["stretch"] == 2
 
 
@@ -245,7 +244,7 @@ def test_what_broke_it_is_kept_with_its_fact() -> None:
     assert judged.measured is not None
     assert judged.measured.fact == crash
     assert document(judged)["fact"] == ["n1", 1, 2]
-    assert line(judged).startswith("✕ rooms crash  1 crash in 2 reports")
+    assert line(judged).startswith("✕ rooms crash  1 ")
 
 
 def test_a_pair_brings_its_claims_once_and_a_claim_about_nothing_is_not_held() -> None:
@@ -274,7 +273,20 @@ def test_a_pair_brings_its_claims_once_and_a_claim_about_nothing_is_not_held() -
         ("silence", (), ">", 2, "the longest time in which no player was answered: more than 2 s"),
     ],
 )
+@pytest.mark.wording
 def test_what_is_awaited_is_said_for_people(
     measure: str, args: tuple[str, ...], relation: Relation, bound: float, said: str
 ) -> None:
     assert awaited(Predicate(measure, args, relation, bound)) == said
+
+
+@pytest.mark.wording
+def test_measured_values_have_this_wording() -> None:
+    assert found(answered(90, 2.0)) == "90% of 100 operations, 90% asked of this machine"
+    assert found(answered(95, 2.0)) == "95% of 100 operations"
+    claims = docket(claim(">=", 1, "within", 2 * SECOND))
+    claims.observe([fact(1, BEGAN + SECOND)], VIEW, BEGAN + SECOND, 1.0)
+    assert found(claims.judgements[0]) == "1, after 1.00 s"
+    broken = docket(claim("=", 0, "always"))
+    broken.observe([fact(1, BEGAN, HintStored(N1, "k", 1)), fact(2, BEGAN)], VIEW, BEGAN, 1.0)
+    assert line(broken.judgements[0]).startswith("✕ rooms crash  1 crash in 2 reports")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.config import SECOND
 from talk.deck.model import (
     Act,
@@ -17,7 +19,17 @@ from talk.deck.model import (
     Trigger,
     Wait,
 )
-from talk.stage.director import GIVE_UP, INSIST_US, INSISTED, TOO_SOON, TURN_MAX, Enter, Finish
+from talk.stage.director import (
+    AT_FIRST_SLIDE,
+    AT_LAST_SLIDE,
+    GIVE_UP,
+    INSIST_US,
+    INSISTED,
+    TOO_SOON,
+    TURN_MAX,
+    Enter,
+    Finish,
+)
 from tests.talk.stage.decks import KEY, Board, cue, deck, slide, so
 
 FIVE = Need()
@@ -50,7 +62,7 @@ def test_space_shows_the_words_then_begins_the_cue_then_goes_on() -> None:
     assert board.director.slide.number == 2
     assert board.director.waits_for() == "end"
     board.space()
-    assert board.director.notice == "this was the last slide"
+    assert board.director.notice == AT_LAST_SLIDE
 
 
 def test_a_cue_does_its_steps_in_order_and_waits_for_the_cluster_not_for_a_clock() -> None:
@@ -96,7 +108,7 @@ def test_a_wait_that_is_late_says_so_and_falls_back_only_where_the_deck_says_so(
         board.passes(SECOND + 1)
         assert board.states == ["late"]
         board.passes(60 * SECOND)
-        assert board.fallbacks == (["x did not come in time"] if fallback else [])
+        assert [reason.split()[0] for reason in board.fallbacks] == (["x"] if fallback else [])
         board.true.add("x")
         board.passes()
         assert board.states == ["done"]
@@ -117,7 +129,7 @@ def test_told_to_nobody_a_wait_is_given_up_and_does_not_fall_back() -> None:
     board.passes(2 * SECOND)
     board.passes(SECOND * GIVE_UP)
     assert board.states == ["failed"]
-    assert board.director.runs[0].said == "never: x"
+    assert board.director.runs[0].said.endswith(": x")
     assert not board.fallbacks
 
 
@@ -207,7 +219,7 @@ def test_back_takes_away_words_first() -> None:
     board.back()
     assert board.director.slide.number == 1
     board.back()
-    assert board.director.notice == "this is the first slide"
+    assert board.director.notice == AT_FIRST_SLIDE
 
 
 def test_again_asks_for_a_new_cluster_and_begins_the_slide_anew() -> None:
@@ -335,7 +347,8 @@ def test_what_comes_late_is_said_for_as_long_as_it_does() -> None:
     assert board.director.late == ""
     board.passes(3 * SECOND + 1)
     assert board.states == ["late"]
-    assert board.director.late == "It was given 3 s and has not come yet (suspected)."
+    assert " 3 s " in board.director.late
+    assert "(suspected)" in board.director.late
     board.true.add("suspected")
     board.passes()
     assert board.director.late == ""
@@ -378,3 +391,13 @@ def test_the_next_cue_is_done_to_the_node_that_the_audience_names() -> None:
     board.passes()
     assert board.acts == ["kill n4", "cut n4 n3"]
     assert board.director.aimed == "", "it has begun"
+
+
+@pytest.mark.wording
+def test_notices_of_the_director_have_this_wording() -> None:
+    assert (AT_FIRST_SLIDE, AT_LAST_SLIDE) == ("this is the first slide", "this was the last slide")
+    board = on(slide(1, cue(Wait(so("x"), SECOND, fallback=True)), need=FIVE))
+    board.passes(SECOND + 1)
+    assert board.director.late == "It was given 1 s and has not come yet (x)."
+    board.passes(60 * SECOND)
+    assert board.fallbacks == ["x did not come in time"]

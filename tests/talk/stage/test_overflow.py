@@ -49,6 +49,7 @@ def test_what_fits_is_not_complained_of(text: str) -> None:
         ),
     ],
 )
+@pytest.mark.wording
 def test_what_does_not_fit_is_said_with_its_line_and_the_size(
     text: str, line: int, what: str
 ) -> None:
@@ -63,9 +64,7 @@ def test_a_picture_that_words_leave_no_rows_to_is_complained_of() -> None:
         for n in range(5)
     )
     found = said(TITLE + "- a\n" * 7 + "\n" + fenced("live", "events") + fenced("claim", claims))
-    assert any(
-        "events has too few rows" in sentence and "80x24" in sentence for _, sentence in found
-    )
+    assert any(sentence.startswith("events ") and "80x24" in sentence for _, sentence in found)
 
 
 def test_each_picture_of_a_slide_and_each_caption_is_tried() -> None:

@@ -24,6 +24,7 @@ def test_all_are_listed_and_the_chosen_one_has_a_mark(width: int, height: int) -
     assert [line.split("▸")[1].split()[0] for line in lines if "▸" in line] == ["7"]
 
 
+@pytest.mark.wording
 def test_what_has_no_room_is_counted() -> None:
     text = " ".join(listed(TWELVE, 0, 50, 5).lines())
     assert "Question number 4?" in text

@@ -11,7 +11,7 @@ from cluster.config import MS, SECOND
 from talk.deck.model import Act
 from talk.rehearsal import Rehearsal
 from talk.stage.backend import ActResult, Progress, TalkBackendError
-from talk.stage.performance import Performance
+from talk.stage.performance import NO_RECORDING, ONLY_RECORDING, Performance
 from talk.stage.recorded import open_recording
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, checked, read
@@ -68,7 +68,7 @@ async def test_at_a_key_the_recording_goes_on_where_the_slide_is(path: Path) -> 
     told = await on(path, SimulatedBackend(7))
     step = told.director.step
     assert told.turn()
-    assert told.backend.label() == "recorded, simulated"
+    assert (told.backend.makes, told.backend.simulated) == (False, True)
     assert told.director.slide.number == 2
     assert told.director.step == step
     assert told.director.runs[0].state == "waiting"
@@ -121,7 +121,7 @@ async def test_the_wait_that_names_it_falls_back_to_it(path: Path) -> None:
     told.tick()
     await play(told, 5 * SECOND + 100 * MS)
     assert not told.backend.makes
-    assert told.backend.label() == "recorded, simulated"
+    assert (told.backend.makes, told.backend.simulated) == (False, True)
     assert told.director.runs[0].state in ("waiting", "holding")
     await play(told, 8 * SECOND)
     assert told.director.runs[0].state == "holding"
@@ -134,7 +134,7 @@ async def test_back_on_the_cluster_the_slide_begins_anew(path: Path) -> None:
     told.turn()
     await told.settled()
     told.tick()
-    assert told.backend.label() == "simulated, 3 nodes"
+    assert (told.backend.makes, told.backend.simulated) == (True, True)
     assert told.director.step == 0
     assert told.director.runs[0].state == "pending"
     assert len(told.view.nodes) == 3
@@ -159,9 +159,19 @@ async def test_a_cluster_that_cannot_be_made_is_no_reason_to_stop(path: Path) ->
 async def test_without_a_recording_it_is_said(path: Path) -> None:
     told = Performance(DECK, SimulatedBackend(1))
     assert not told.turn()
-    assert "there is no recording of this talk" in told.director.notice
+    assert told.director.notice == NO_RECORDING
     await told.stop()
     alone = Performance(DECK, open_recording(path, DECK, real=False))
     assert not alone.turn()
-    assert alone.director.notice == "there is only the recording"
+    assert alone.director.notice == ONLY_RECORDING
     await alone.stop()
+
+
+@pytest.mark.wording
+async def test_messages_about_the_recording_have_this_wording(path: Path) -> None:
+    assert NO_RECORDING.startswith("there is no recording of this talk")
+    assert ONLY_RECORDING == "there is only the recording"
+    backend = open_recording(path, DECK, real=False)
+    backend.seek(2)
+    assert backend.label() == "recorded, simulated"
+    await backend.stop()
