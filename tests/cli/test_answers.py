@@ -16,6 +16,7 @@ import masterless
 from cluster.api import http_client
 from cluster.api.routes_kv import update_from
 from cluster.membership.members import NodeId
+from tests.cli.scenarios import run_failing
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, removed_story, view_at
 from tui.cli import asking
 from tui.cli.argument_types import address
@@ -97,7 +98,7 @@ def test_a_terminal_obeys_no_value(capsys: pytest.CaptureFixture[str]) -> None:
     show(["n1", "\x1b[2J"])
     told = capsys.readouterr()
     assert "\x1b" not in told.out + told.err
-    assert kv_notes(HELLO) == ['proof: {"outcome":"ok"}', "context: ga1u"]
+    assert [note.split()[-1] for note in kv_notes(HELLO)] == ['{"outcome":"ok"}', "ga1u"]
 
 
 def test_values_side_by_side_are_text_for_people_and_json_for_programs() -> None:
@@ -125,18 +126,17 @@ def test_values_side_by_side_are_text_for_people_and_json_for_programs() -> None
 
 
 @pytest.mark.parametrize(
-    ("verb", "values", "says"),
+    ("verb", "values", "has_note"),
     [
-        ("put", 1, ""),
-        ("put", 2, "beside the older value"),
-        ("delete", 0, ""),
-        ("delete", 1, "the value stays"),
+        ("put", 1, False),
+        ("put", 2, True),
+        ("delete", 0, False),
+        ("delete", 1, True),
     ],
 )
-def test_a_write_that_replaced_nothing_says_so(verb: str, values: int, says: str) -> None:
+def test_a_write_that_replaced_nothing_says_so(verb: str, values: int, has_note: bool) -> None:
     notes = kv_notes(KvAnswer(verb, 200, "", "", json.dumps({"siblings": values}).encode()))
-    assert says in "".join(notes)
-    assert bool(notes) == bool(says)
+    assert bool(notes) == has_note
 
 
 def update(*words: str) -> list[str]:
@@ -178,6 +178,7 @@ def test_what_is_typed_as_a_number_is_the_number_that_the_window_takes(
         (["--type", "map", "--field", "f", "--set", "a"], "a field that holds a counter (--field-type)"),
     ],
 )  # fmt: skip
+@pytest.mark.wording
 def test_an_update_that_makes_no_sense_is_one_sentence(
     words: list[str], says: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -198,7 +199,7 @@ def test_the_command_has_the_name_it_was_called_by(
     assert "usage: ./demo.sh" in said
     assert "  ./demo.sh up 3" in said
     assert masterless.main(["status", stranger]) == 3
-    assert capsys.readouterr().err.startswith("./demo.sh: something answers at")
+    assert capsys.readouterr().err.startswith("./demo.sh: ")
 
 
 @pytest.mark.parametrize(
@@ -229,10 +230,10 @@ def test_the_command_has_the_name_it_was_called_by(
 def test_a_server_that_is_no_node_is_said_to_be_none(
     words: str, stranger: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert masterless.main(words.replace("AT", stranger).split()) == 3
+    assert run_failing(words.replace("AT", stranger).split()) == (3, "no-node")
     said = capsys.readouterr()
     assert said.out == ""
-    assert f"something answers at {stranger} that is no node's window" in said.err
+    assert stranger in said.err
 
 
 def test_a_status_of_nobody_says_why_in_a_document_too(
@@ -271,9 +272,9 @@ def test_whoever_keeps_status_from_being_fine_is_named() -> None:
     told = status(replace(view, nodes={**view.nodes, n9: NodeView(n9)}), QUIET)
     assert told.agree
     assert not told.fine
-    assert told.verdict.startswith("5 nodes agree. Every key has 3 of 3 owners.")
-    assert told.verdict.endswith(" n9 is silent.")
-    assert "silent" not in status(view, QUIET).verdict
+    assert [reason.nodes for reason in told.reasons] == [[n9]]
+    assert "n9" in told.verdict
+    assert status(view, QUIET).reasons == []
 
 
 def test_keys_without_a_quorum_are_not_fine_though_all_agree() -> None:
@@ -300,7 +301,7 @@ def test_faults_in_force_are_shown_and_are_no_trouble() -> None:
     said = status(replace(view, nodes={**view.nodes, n2: hurt}), QUIET)
     assert said.fine
     assert said.nodes[1].faults == ["cut from n1"]
-    assert "faults in force at n2: cut from n1" in status_text(said)
+    assert any(line.endswith(" n2: cut from n1") for line in status_text(said))
 
 
 def test_share_is_rounded_as_on_the_dashboard() -> None:
@@ -322,6 +323,7 @@ def test_watch_is_silent_while_only_seconds_count() -> None:
     assert watch.block(changed, DEAD)[0] == ""
 
 
+@pytest.mark.wording
 def test_wrong_clocks_are_named_and_if_it_is_most_of_them_it_is_ours() -> None:
     view, day = view_at(QUIET), 86_400 * SECOND
 

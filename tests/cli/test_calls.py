@@ -149,6 +149,7 @@ def test_after_two_dashes_no_word_is_an_option(words: str, taken: dict[str, obje
         (["overlay"], "nobody could see it here"),
     ],
 )
+@pytest.mark.wording
 def test_with_closed_streams_a_sentence_says_what_is_missing(words: list[str], said: str) -> None:
     """As started by cron and some managers of services."""
     closed = ["sh", "-c", 'exec "$@" <&-', "sh", sys.executable, str(ROOT / "masterless.py")]
@@ -161,7 +162,7 @@ def test_options_without_a_command_are_the_demos(capsys: pytest.CaptureFixture[s
     """It is what runs without a command."""
     with pytest.raises(SystemExit):
         masterless.main(["--nodes", "31"])
-    assert "masterless demo: argument --nodes: '31' is" in capsys.readouterr().err
+    assert "masterless demo: argument --nodes: '31'" in capsys.readouterr().err
     with pytest.raises(SystemExit, match="0"):
         masterless.main(["--help"])
     assert "COMMAND" in capsys.readouterr().out
@@ -185,7 +186,8 @@ def test_an_address_where_nothing_answers_is_one_sentence_and_3(words: list[str]
     ran = run(*words)
     assert ran.returncode == 3
     assert ran.stdout == ""
-    assert ran.stderr.startswith(f"masterless: no node answers at {NOBODY}")
+    assert ran.stderr.startswith("masterless: ")
+    assert NOBODY in ran.stderr
     assert len(ran.stderr.splitlines()) == 1
 
 
@@ -196,15 +198,14 @@ def test_a_change_that_was_sent_and_not_answered_may_still_take_effect() -> None
         with pytest.raises(CommandError) as refused:
             ask(at, method, "/kv/k", b"v", patience_s=0.1)
         assert refused.value.code == 3
-        return str(refused.value)
+        assert at in str(refused.value)
+        return refused.value.kind
 
     with socket.create_server(("127.0.0.1", 0)) as stopped:
         at = f"127.0.0.1:{stopped.getsockname()[1]}"
-        assert told("PUT", at) == (
-            f"no answer from {at} (timed out), but it was sent: it may still take effect"
-        )
-        assert told("GET", at).startswith(f"{at} takes connections and does not answer")
-    assert told("PUT", NOBODY).startswith(f"no node answers at {NOBODY}")
+        assert told("PUT", at) == "outcome-unknown"
+        assert told("GET", at) == "hangs"
+    assert told("PUT", NOBODY) == "connection-refused"
 
 
 @pytest.mark.parametrize("begun", [b"HTTP/1.1 200 OK\r\nX: ", b"HTTP/1.1 200 OK\r\n\r\n{"])
@@ -221,8 +222,9 @@ def test_an_answer_that_trickles_in_is_given_up_like_silence(begun: bytes) -> No
         threading.Thread(target=trickle, daemon=True).start()
         watchdog = threading.Timer(10, given_up.set)
         watchdog.start()
-        with pytest.raises(CommandError, match="does not answer"):
+        with pytest.raises(CommandError) as failure:
             ask(f"127.0.0.1:{server.getsockname()[1]}", "GET", "/snapshot", patience_s=0.2)
+        assert failure.value.kind == "hangs"
         assert not given_up.is_set()
         given_up.set()
         watchdog.cancel()
@@ -271,10 +273,10 @@ def test_an_answer_without_end_is_given_up_however_quickly_it_comes(
     with socket.create_server(("127.0.0.1", 0)) as server:
         streaming = threading.Thread(target=stream, daemon=True)
         streaming.start()
-        with pytest.raises(CommandError, match="sends without end") as refused:
+        with pytest.raises(CommandError) as refused:
             ask(f"127.0.0.1:{server.getsockname()[1]}", "GET", "/snapshot")
         streaming.join(10)
-    assert refused.value.code == 3
+    assert (refused.value.code, refused.value.kind) == (3, "no-answer")
 
 
 class NotANode(BaseHTTPRequestHandler):
@@ -297,7 +299,7 @@ def test_a_stranger_at_the_address_is_one_sentence_and_3(word: str) -> None:
         ran = run(word, f"127.0.0.1:{server.server_port}")
         server.shutdown()
     assert ran.returncode == 3
-    assert "no node's window" in ran.stderr
+    assert f"127.0.0.1:{server.server_port}" in ran.stderr
     assert len(ran.stderr.splitlines()) == 1
 
 
@@ -314,7 +316,7 @@ def test_an_address_that_cannot_be_one_is_a_wrong_call_in_one_sentence(text: str
         )
         assert done.returncode == 2
         assert "Traceback" not in done.stderr
-        assert "write HOST:PORT" in done.stderr
+        assert "HOST:PORT" in done.stderr
 
 
 def test_who_sits_at_a_terminal_is_told_whom_a_command_waits_for(
@@ -326,7 +328,7 @@ def test_who_sits_at_a_terminal_is_told_whom_a_command_waits_for(
         where = f"127.0.0.1:{deaf.getsockname()[1]}"
         with asking.announcing_a_wait(where), pytest.raises(CommandError):
             ask(where, "GET", "/rooms", patience_s=0.3)
-        assert capsys.readouterr().err.count(f"asking {where}, no answer after") == 1
+        assert capsys.readouterr().err.count(where) == 1
         with pytest.raises(CommandError):
             ask(where, "GET", "/rooms", patience_s=0.3)
-        assert capsys.readouterr().err.count(f"asking {where}, no answer after") == 1
+        assert capsys.readouterr().err.count(where) == 1

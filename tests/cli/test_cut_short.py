@@ -14,6 +14,8 @@ from pathlib import Path
 
 import pytest
 
+from tui.recording.reader import Recording
+
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
 
 ROOT = Path(__file__).parents[2]
@@ -65,7 +67,6 @@ def test_a_full_disk_ends_a_recording_in_one_sentence_and_the_file_is_mended(
     assert ran.returncode == 1, ran
     assert "Traceback" not in ran.stderr
     assert str(path) in ran.stderr
-    assert "facts are kept" in ran.stderr
     assert path.stat().st_size <= FILE_BYTES_MAX
     mended = subprocess.run(
         [*COMMAND, "record", "--repair", str(path)],
@@ -75,7 +76,9 @@ def test_a_full_disk_ends_a_recording_in_one_sentence_and_the_file_is_mended(
         check=False,
     )
     assert mended.returncode == 0, mended
-    assert "is whole again" in mended.stdout + mended.stderr
+    with Recording(path) as recording:
+        assert recording.count > 0
+        assert not recording.cut_off
 
 
 @pytest.mark.skipif(not Path("/proc/self/task").exists(), reason="children are found in /proc")

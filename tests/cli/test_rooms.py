@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 from msgspec.structs import replace
@@ -11,13 +12,13 @@ from cluster.api.routes_rooms import rooms_shown
 from cluster.effects import ClusterRooms
 from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import ROOM_NAME_PATTERN, Token
-from cluster.snapshot import RoomRow, RoomState
+from cluster.snapshot import RoomRow
+from tests.cli.scenarios import N1, N2, N10, judged, missing, place
 from tests.cli.test_calls import run
 from tui.cli.argument_types import ROOM_NAME
 from tui.cli.rooms import ROOM_ENDS
 from tui.cli.rooms_text import (
     RoomReply,
-    RoomsReport,
     read_rooms,
     reply_json,
     reply_note,
@@ -28,36 +29,17 @@ from tui.cli.rooms_text import (
 )
 from tui.cli.status_text import to_json
 
-N1, N2, N10 = NodeId("n1"), NodeId("n2"), NodeId("n10")
-Place = tuple[NodeId, RoomRow]
-
-
-def place(
-    name: str, node: NodeId = N1, state: RoomState = "serving", queue: int = 0, to: str = ""
-) -> Place:
-    return node, RoomRow(name, "quiz", Token(3, node, 1), state, 100, queue, 7, NodeId(to))
-
-
-def judged(*places: Place, silent: tuple[NodeId, ...] = ()) -> RoomsReport:
-    return rooms(rooms_shown(ClusterRooms(places, silent)))
-
-
-def missing(
-    *places: Place, dead: tuple[NodeId, ...], removed: tuple[NodeId, ...] = ()
-) -> RoomsReport:
-    return rooms(rooms_shown(ClusterRooms(places, (), dead, removed)))
-
 
 def test_no_room_is_fine_and_said() -> None:
     said = judged()
-    assert (said.sentence, said.fine) == ("No room is open.", True)
-    assert rooms_text(said) == ["No room is open."]
+    assert (said.names, said.fine) == (0, True)
+    assert rooms_text(said) == [said.sentence]
 
 
 def test_many_rooms_that_run_once_are_one_sentence() -> None:
     places = [place(f"room-{i:04}", (N1, N2)[i % 2]) for i in range(1_000)]
     said = judged(*places)
-    assert said.sentence == "1,000 rooms on 2 nodes, each runs once."
+    assert said.names == 1_000
     assert said.fine
     assert [(node.node, node.rooms, node.serving) for node in said.nodes] == [
         ("n1", 500, 500),
@@ -67,21 +49,20 @@ def test_many_rooms_that_run_once_are_one_sentence() -> None:
 
 def test_a_name_that_runs_twice_is_not_fine() -> None:
     said = judged(place("a"), place("b", N1), place("b", N2))
-    assert said.sentence == "2 rooms on 2 nodes, b runs TWICE."
     assert (said.fine, said.twice, said.names) == (False, ["b"], 2)
 
 
 def test_a_room_that_moves_is_on_two_lists_and_runs_once() -> None:
     said = judged(place("b", N1, "moving", to="n2"), place("b", N2, "starting"))
-    assert said.sentence == "1 room on 2 nodes, 1 starts or moves just now."
+    assert (said.names, said.twice) == (1, [])
     assert said.fine
-    assert "moving to n2" in "\n".join(rooms_text(said))
+    assert [(node.moving, node.starting) for node in said.nodes] == [(1, 0), (0, 1)]
 
 
 def test_a_name_that_somebody_asks_for_is_no_room_yet() -> None:
     asked = (N2, RoomRow("typo", "", Token(), "starting", 0, 1, 7))
     said = judged(place("a"), asked)
-    assert (said.sentence, said.names) == ("1 room on 1 node, it runs once.", 1)
+    assert said.names == 1
     assert [row.room for row in said.rooms] == ["a", "typo"]
 
 
@@ -93,36 +74,30 @@ def test_what_ran_twice_for_a_moment_only_is_not_twice() -> None:
 
 def test_rooms_that_were_given_up_are_named_and_many_are_counted() -> None:
     one = judged(place("a"), place("b", N2, "failed"))
-    assert one.sentence == "2 rooms on 1 node, b was given up after too many crashes."
     assert (one.fine, one.failed) == (False, ["b"])
     many = judged(*(place(name, N1, "failed") for name in "abcd"))
-    assert many.sentence == "4 rooms, 4 rooms were given up after too many crashes."
+    assert many.failed == list("abcd")
 
 
 def test_a_node_that_did_not_answer_may_have_rooms() -> None:
     said = judged(place("a"), silent=(N2, N10))
-    wanted = "1 room on 1 node, it runs once; n2 n10 did not answer, so rooms may be missing here."
-    assert said.sentence == wanted
+    assert said.silent == ["n2", "n10"]
     assert not said.fine
 
 
 def test_who_is_believed_dead_may_run_rooms_on_the_other_side_of_a_split() -> None:
     said = missing(place("a"), place("b", N2), dead=(NodeId("n3"), NodeId("n4")))
-    assert said.sentence == (
-        "2 rooms on 2 nodes, each runs once there; "
-        "n3 and n4 cannot be asked: what they run is unknown here."
-    )
     assert (said.fine, said.unasked) == (False, ["n3", "n4"])
-    alone = missing(dead=(N2,)).sentence
-    assert alone == "No room is known of, n2 cannot be asked: what it runs is unknown here."
+    alone = missing(dead=(N2,))
+    assert (alone.fine, alone.unasked, alone.names) == (False, ["n2"], 0)
 
 
 def test_who_was_removed_is_mentioned_and_no_fault() -> None:
     said = missing(place("a"), dead=(), removed=(N2,))
-    assert said.sentence == "1 room on 1 node, it runs once; n2 was removed and not asked."
     assert (said.fine, said.removed) == (True, ["n2"])
 
 
+@pytest.mark.wording
 def test_the_table_has_a_row_for_each_node_in_order_and_for_each_room() -> None:
     said = judged(place("a", N10, queue=2), place("b", N2, queue=5), place("c", N2, queue=1))
     assert rooms_text(said) == [
@@ -152,18 +127,14 @@ def test_a_node_without_rooms_has_a_row_and_one_that_is_none_is_refused_with_tho
     roll = rooms_shown(ClusterRooms((place("a", N1),), (), (NodeId("n3"),), (), (N1, N2)))
     assert [(node.node, node.rooms) for node in rooms(roll).nodes] == [("n1", 1), ("n2", 0)]
     assert why_no_rooms(roll, "n2") == ""
-    assert why_no_rooms(roll, "n99") == "n99 is no member; there are n1 n2"
-    assert why_no_rooms(roll, "n3") == "n3 cannot be asked: it is believed dead"
+    assert re.findall(r"n\d+", why_no_rooms(roll, "n99")) == ["n99", "n1", "n2"]
+    assert re.findall(r"n\d+", why_no_rooms(roll, "n3")) == ["n3"]
 
 
 def test_a_room_that_can_write_nothing_is_said_to_wait_for_disks() -> None:
     node, row = place("a")
     said = judged((node, replace(row, keep="checkpoint", blocked=True)), place("b"))
-    assert said.sentence == "2 rooms on 1 node, a waits for disks that cannot be reached."
     assert (said.fine, said.blocked) == (False, ["a"])
-    assert "a     n1    3 of n1  checkpoint  serving, waits for disks" in "\n".join(
-        rooms_text(said)
-    )
 
 
 def test_the_document_has_the_promised_names() -> None:
@@ -194,6 +165,7 @@ def test_what_is_no_roll_is_none(body: bytes) -> None:
 TOKEN = '{"number":3,"node":"n2","epoch":1}'
 
 
+@pytest.mark.wording
 def test_the_note_says_who_answered_under_which_token() -> None:
     call = RoomReply("r", "call", 200, "n2", TOKEN, b'{"players":3}')
     assert reply_note(call) == "r on n2 answered (token 3 of n2)"
@@ -241,6 +213,7 @@ def test_the_answer_as_a_document(body: bytes, reply: object) -> None:
         (["rooms"], 2, "ADDRESS"),
     ],
 )
+@pytest.mark.wording
 def test_a_wrong_call_is_one_sentence(words: list[str], code: int, sentence: str) -> None:
     ran = run(*words)
     assert ran.returncode == code

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,8 @@ import masterless
 from talk.deck.vocabulary import VERBS
 from tui.recording.writer import Recorder
 
+ALL_HELD = r"(?m)^1 \w+ 1 "
+"""Matches the summary of a check in which the only claim held."""
 POOR = "One\n===\n\nsome words\n"
 
 
@@ -26,16 +29,16 @@ def test_a_deck_is_fine_or_poor_or_wrong(
     deck = tmp_path / "deck.md"
     deck.write_text(POOR)
     assert masterless.main(["talk", str(deck), "--lint"]) == 1
-    assert f"{deck}:1: how long is this slide?" in capsys.readouterr().out
+    assert f"{deck}:1: " in capsys.readouterr().out
     deck.write_text(
         "<!--\ntalk:\n  duration: 5min\n-->\n" + POOR + "<!--\ntalk:\n  plan: 9s\n-->\n"
     )
     assert masterless.main(["talk", str(deck), "--lint"]) == 0
-    assert "nothing to complain of" in capsys.readouterr().out
+    assert f"{deck}:1: " not in capsys.readouterr().out
     deck.write_text("x\n\n```cue\nkil n4\n```\n")
     assert masterless.main(["talk", str(deck), "--lint"]) == 3
     error = capsys.readouterr().err
-    assert f"{deck}:4: “kil” is no step; did you mean kill?" in error
+    assert f"{deck}:4: “kil” " in error
 
 
 TALK = """\
@@ -67,30 +70,29 @@ def test_a_deck_is_checked_recorded_exported_and_told_again_from_the_recording(
     asked += ["--junit", str(files["xml"]), "--json", str(files["json"])]
     assert masterless.main(["talk", str(deck), "--check", *asked]) == 0
     said = capsys.readouterr().out
-    assert "1 of 1 claims held, on simulated nodes" in said
     assert f"{rec}: " in said
     assert all(path.stat().st_size > 200 for path in files.values())
     assert masterless.main(["talk", str(deck), "--check", "--from", str(rec)]) == 0
-    assert "1 of 1 claims held, on a recording" in capsys.readouterr().out
+    assert re.search(ALL_HELD, capsys.readouterr().out)
     assert masterless.main(["talk", str(deck), "--check", "--rehearse", str(rec)]) == 1
-    assert "is there already" in capsys.readouterr().err
+    assert str(rec) in capsys.readouterr().err
     assert masterless.main(["talk", str(deck), "--check", "--from", str(deck)]) == 1
-    assert "is no recording" in capsys.readouterr().err
+    assert str(deck) in capsys.readouterr().err
     whole = rec.read_bytes()
     rec.write_bytes(whole[:-100])
     masterless.main(["talk", str(deck), "--check", "--from", str(rec)])
     said = capsys.readouterr().err
-    assert f"{rec}: it was cut off" in said
-    assert "--rehearse FILE.rec records the talk anew" in said
+    assert f"{rec}: " in said
+    assert "--rehearse FILE.rec" in said
     rec.write_bytes(whole)
     deck.write_text(f"<!--\ntalk:\n  fallback: {rec.name}\n-->\n{TALK}")
     assert masterless.main(["talk", str(deck), "--check", "--recorded"]) == 0
-    assert "1 of 1 claims held, on a recording" in capsys.readouterr().out
+    assert re.search(ALL_HELD, capsys.readouterr().out)
     deck.write_text(TALK.replace("A death", "Another talk"))
     assert masterless.main(["talk", str(deck), "--check", "--recorded"]) == 2
-    assert "--recorded: this deck names none" in capsys.readouterr().err
+    assert "--recorded: " in capsys.readouterr().err
     assert masterless.main(["talk", str(deck), "--check", "--from", str(rec)]) == 1
-    assert "is a rehearsal of another deck" in capsys.readouterr().err
+    assert str(rec) in capsys.readouterr().err
 
 
 def test_where_the_stage_cannot_be_drawn_the_slides_are_text(
@@ -122,8 +124,8 @@ def test_a_recording_that_is_not_whole_is_no_success(
     deck.write_text(TALK)
     assert masterless.main(["talk", str(deck), "--check", "--rehearse", str(rec)]) == 1
     said = capsys.readouterr()
-    assert "1 of 1 claims held" in said.out
-    assert "No space left on device: the talk is not in it to its end" in said.err
+    assert re.search(ALL_HELD, said.out)
+    assert "No space left on device" in said.err
 
 
 def refused(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, str]:
@@ -134,16 +136,15 @@ def refused(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, str]:
     return code, said.err.strip()
 
 
-def test_files_that_could_not_be_written_in_the_end_are_refused_at_the_start(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def unwritable_outputs(tmp_path: Path) -> tuple[tuple[tuple[str, ...], str], ...]:
+    """Create a deck, and return options with unusable files, each with a part of its message."""
     deck, there = tmp_path / "deck.md", tmp_path / "there.rec"
     deck.write_text(TALK)
     there.write_bytes(b"kept")
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     missing, fine = str(tmp_path / "none" / "x"), str(tmp_path / "fine")
-    for words, sentence in (
+    return (
         (("--json", missing), "cannot be written: No such file or directory; name another"),
         (("--junit", str(tmp_path)), "cannot be written: Is a directory; name another"),
         (("--export", missing), "cannot be written"),
@@ -153,16 +154,31 @@ def test_files_that_could_not_be_written_in_the_end_are_refused_at_the_start(
         (("--export", str(deck)), "would overwrite the deck's"),
         (("--json", fine, "--junit", fine), "would overwrite what --json writes"),
         (("--from", str(there), "--json", str(there)), "would overwrite the recording"),
-    ):
+    )
+
+
+def test_files_that_could_not_be_written_in_the_end_are_refused_at_the_start(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    deck = tmp_path / "deck.md"
+    for words, _ in unwritable_outputs(tmp_path):
         code, said = refused(capsys, str(deck), "--check", *words)
         assert code in (1, 2)
-        assert sentence in said
         assert "\n" not in said
-    assert there.read_bytes() == b"kept"
+    assert (tmp_path / "there.rec").read_bytes() == b"kept"
     assert deck.read_text() == TALK
-    assert not Path(fine).exists(), "what was tried leaves nothing behind"
+    assert not (tmp_path / "fine").exists(), "what was tried leaves nothing behind"
 
 
+@pytest.mark.wording
+def test_errors_about_output_files_have_this_wording(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    for words, phrase in unwritable_outputs(tmp_path):
+        assert phrase in refused(capsys, str(tmp_path / "deck.md"), "--check", *words)[1]
+
+
+@pytest.mark.wording
 def test_options_that_would_be_passed_over_say_what_they_belong_to(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 
 import pytest
 from msgspec.structs import replace
@@ -11,6 +12,7 @@ from tests.tui.story import DEAD, QUIET, view_at
 from tui.cli import look
 from tui.cli.asking import Watched
 from tui.cli.errors import NO_ANSWER, CommandError, NoAnswerError
+from tui.cli.status_text import status
 
 
 def test_another_node_is_asked_when_the_named_one_is_silent() -> None:
@@ -61,7 +63,7 @@ def test_the_watch_ends_with_ctrl_c_and_not_with_the_nodes(
     with pytest.raises(KeyboardInterrupt):
         look.status(argparse.Namespace(address="n1", json=False, watch=True, wait=None))
     said = capsys.readouterr().out
-    assert "5 nodes agree" in said
+    assert status(view_at(QUIET), QUIET).verdict in said
     assert said.count("no node answers at n1") == 1
 
 
@@ -106,13 +108,10 @@ def test_a_rolling_restart_waits_until_the_last_node_has_its_places_and_copies(
     monkeypatch.setattr(look, "wait_a_second", lambda: None)
     code, said, meanwhile = waited(capsys)
     assert (code, next(views, None)) == (0, None)
-    assert said.startswith("5 nodes agree")
-    reasons = [line.partition("waits: ")[2] for line in meanwhile.splitlines()]
+    assert said.startswith(status(quiet, quiet.at).verdict)
+    reasons = [line.partition(": ")[2] for line in meanwhile.splitlines()]
     assert reasons[0] == "no node answers at n1"
-    assert "dead" in reasons[1]
-    assert reasons[2:] == [
-        f"{first} has yet to take places on the ring.",
-        f"{first} is still copying 7 partitions.",
-    ]
+    assert "n4" in reasons[1]
+    assert [re.findall(r"n?\d+", reason) for reason in reasons[2:]] == [[first], [first, "7"]]
     views = iter([replace(quiet, nodes=copying)])
     assert waited(capsys, 1e-9)[0] == 1, "the time is over"

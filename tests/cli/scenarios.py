@@ -1,0 +1,105 @@
+"""Builds the inputs that the behaviour tests and the wording tests of the commands share."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+from typing import Any
+from unittest.mock import patch
+
+import msgspec
+
+import masterless
+from cluster.api.routes_rooms import rooms_shown
+from cluster.effects import ClusterRooms
+from cluster.facts import Fact
+from cluster.inputs import SnapshotQuery
+from cluster.membership.members import NodeId
+from cluster.rooms.behaviour import Token
+from cluster.snapshot import RoomRow, RoomState
+from cluster.streams.pipeline import FlowSpec
+from tests.tui.story import story
+from tests.world import World
+from tui.cli.errors import CommandError, CommandErrorKind
+from tui.cli.flow import declared
+from tui.cli.incidents_text import IncidentsDocument, incidents
+from tui.cli.rooms_text import (
+    RoomsReport,
+    rooms,
+)
+from tui.cli.windows import NodeRecords
+from tui.fold.fold import fold
+from tui.view.model import LAB, OBSERVER, ClusterView
+
+N1, N2, N10 = NodeId("n1"), NodeId("n2"), NodeId("n10")
+
+
+Place = tuple[NodeId, RoomRow]
+
+
+def place(
+    name: str, node: NodeId = N1, state: RoomState = "serving", queue: int = 0, to: str = ""
+) -> Place:
+    return node, RoomRow(name, "quiz", Token(3, node, 1), state, 100, queue, 7, NodeId(to))
+
+
+def judged(*places: Place, silent: tuple[NodeId, ...] = ()) -> RoomsReport:
+    return rooms(rooms_shown(ClusterRooms(places, silent)))
+
+
+def missing(
+    *places: Place, dead: tuple[NodeId, ...], removed: tuple[NodeId, ...] = ()
+) -> RoomsReport:
+    return rooms(rooms_shown(ClusterRooms(places, (), dead, removed)))
+
+
+def called(*words: str) -> argparse.Namespace:
+    line = ["flow", "127.0.0.1:7400", *words]
+    return masterless.parser(line, "masterless").parse_args(line)
+
+
+def stage_reply(spec: FlowSpec, node: str, index: int, **row: int) -> dict[str, Any]:
+    """The window of the node of one stage."""
+    figures = dict.fromkeys(
+        ["queue", "longest", "limit", "entered", "left", "refused", "lost", "waiting", "waited_us", "asked", "granted", "p50_us", "p99_us"], 0
+    )  # fmt: skip
+    flow = {**msgspec.to_builtins(spec), "by": "n1", "version": 1, "stopped": False}
+    stage = {"flow": spec.name, "stage": spec.stages[index].name, **figures, **row}
+    return {"node": node, "flows": [flow], "stages": [stage]}
+
+
+def quiz(*words: str) -> FlowSpec:
+    args = called("start", "quiz", "--on", "n1", "n2", "n3", *words)
+    return msgspec.convert(declared(args), FlowSpec)
+
+
+FIVE = [NodeId(f"n{i}") for i in range(1, 6)]
+
+
+def incidents_at(at: int, tell: Callable[[], tuple[Fact, ...]] = story) -> IncidentsDocument:
+    """What would be said at a moment of a story by nodes that know of no lab."""
+    facts = [f for f in tell() if f.at <= at and f.node not in (LAB, OBSERVER)]
+    return incidents(NodeRecords(facts, FIVE, [], {}), at)
+
+
+def view_of(world: World) -> ClusterView:
+    facts: list[Fact] = []
+    for node in world.live():
+        answer = world.call(node.name, SnapshotQuery())
+        assert isinstance(answer, Fact)
+        facts.append(answer)
+    return fold(ClusterView(), facts)
+
+
+def run_failing(words: list[str]) -> tuple[int, CommandErrorKind | None]:
+    """Run a command, and return its exit status and the kind of the last CommandError that it created."""
+    errors: list[CommandError] = []
+    initialize = CommandError.__init__
+
+    def record(error: CommandError, *args: Any, **options: Any) -> None:
+        initialize(error, *args, **options)
+        errors.append(error)
+
+    with patch.object(CommandError, "__init__", record):
+        status = masterless.main(words)
+    return status, errors[-1].kind if errors else None

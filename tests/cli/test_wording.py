@@ -1,0 +1,264 @@
+"""Pins the wording of the commands' output. Each row has a scenario and phrases of its text."""
+
+from __future__ import annotations
+
+import json
+import socket
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.api.http_client import HANGS, REFUSES
+from cluster.api.routes_rooms import rooms_shown
+from cluster.effects import ClusterRooms
+from cluster.inputs import DrainCommand
+from cluster.membership.members import NodeId
+from cluster.store.ring import PlanError
+from tests.cli.scenarios import (
+    N1,
+    N2,
+    N10,
+    incidents_at,
+    judged,
+    missing,
+    place,
+    quiz,
+    stage_reply,
+    view_of,
+)
+from tests.store.test_transfers import loaded, slow
+from tests.tui.story import (
+    DEAD,
+    QUIET,
+    story,
+    view_at,
+)
+from tui.cli.asking import ask
+from tui.cli.errors import CommandError
+from tui.cli.flow_text import PipelineWatch, flows
+from tui.cli.incidents_text import incidents, incidents_text
+from tui.cli.kv import KvAnswer, kv_notes
+from tui.cli.places_text import (
+    farewell_for,
+    plan_for,
+    plan_text,
+    transfers,
+    transfers_text,
+)
+from tui.cli.rooms_text import (
+    rooms_text,
+    why_no_rooms,
+)
+from tui.cli.status_text import status, status_text
+from tui.cli.windows import NodeRecords
+from tui.status.restarts import waits_for
+from tui.view.model import NodeView
+
+pytestmark = pytest.mark.wording
+
+N3, N4 = NodeId("n3"), NodeId("n4")
+
+
+def blocked_room() -> list[str]:
+    node, row = place("a")
+    return rooms_text(judged((node, replace(row, keep="checkpoint", blocked=True)), place("b")))
+
+
+def nodes_without_rooms() -> list[str]:
+    roll = rooms_shown(ClusterRooms((place("a"),), (), (N3,), (), (N1, N2)))
+    return [why_no_rooms(roll, "n99"), why_no_rooms(roll, "n3")]
+
+
+def flow_text(last_stage: dict[str, Any] | None) -> list[str]:
+    spec = quiz("--max-demand", "100")
+    replies = {
+        "n1": stage_reply(spec, "n1", 0, waiting=1_234, waited_us=2_000_000),
+        "n2": stage_reply(spec, "n2", 1, queue=57, limit=100),
+        "n3": last_stage,
+    }
+    return PipelineWatch().text(flows(replies), 1_000_000)
+
+
+def ended_flow() -> list[str]:
+    spec = quiz("--way", "shed", "--lasting-s", "2")
+    replies: dict[str, Any] = {
+        "n1": stage_reply(spec, "n1", 0, entered=2_000, left=2_000),
+        "n2": stage_reply(spec, "n2", 1, entered=900, left=800, refused=1_100),
+        "n3": stage_reply(spec, "n3", 2, entered=800, left=800),
+    }
+    return PipelineWatch().text(flows(replies), 1)
+
+
+def status_with(at: int, name: NodeId, **changes: Any) -> list[str]:
+    view = view_at(at)
+    node = replace(view.nodes.get(name, NodeView(name)), **changes)
+    return status_text(status(replace(view, nodes={**view.nodes, name: node}), at))
+
+
+def restart_wait() -> list[str]:
+    view = view_at(QUIET)
+    nodes = {**view.nodes, N1: replace(view.nodes[N1], filling=7)}
+    return [waits_for(replace(view, nodes=nodes), QUIET)]
+
+
+def write_notes(verb: str, siblings: int) -> list[str]:
+    return kv_notes(KvAnswer(verb, 200, "", "", json.dumps({"siblings": siblings}).encode()))
+
+
+def request_errors() -> list[str]:
+    messages: list[str] = []
+    with socket.create_server(("127.0.0.1", 0)) as stopped:
+        address = f"127.0.0.1:{stopped.getsockname()[1]}"
+        for method in ("PUT", "GET"):
+            with pytest.raises(CommandError) as failure:
+                ask(address, method, "/kv/k", b"v", patience_s=0.05)
+            messages.append(str(failure.value))
+    with pytest.raises(CommandError) as failure:
+        ask(address, "GET", "/kv/k")
+    return [*messages, str(failure.value)]
+
+
+def plans_and_drain() -> list[str]:
+    world = loaded(slow())
+    view = view_of(world)
+    lines = plan_text(plan_for(view, world.now, (N4,), ()))
+    lines += plan_text(plan_for(view, world.now, (), (N3,)))
+    for rejected in (
+        lambda: plan_for(view, world.now, (), (N4,)),
+        lambda: farewell_for(view, world.now, (N3,)),
+        lambda: farewell_for(view, world.now, (N4,)),
+    ):
+        with pytest.raises(PlanError) as failure:
+            rejected()
+        lines.append(str(failure.value))
+    world.call("n3", DrainCommand(on=True))
+    world.run(0.2)
+    return lines + transfers_text(transfers(view_of(world), world.now))
+
+
+WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
+    "rooms-none": (lambda: rooms_text(judged()), ["No room is open."]),
+    "rooms-twice": (
+        lambda: rooms_text(judged(place("a"), place("b"), place("b", N2))),
+        ["2 rooms on 2 nodes, b runs TWICE."],
+    ),
+    "rooms-moving": (
+        lambda: rooms_text(judged(place("b", N1, "moving", to="n2"), place("b", N2, "starting"))),
+        ["1 room on 2 nodes, 1 starts or moves just now.", "moving to n2"],
+    ),
+    "rooms-one-failed": (
+        lambda: rooms_text(judged(place("a"), place("b", N2, "failed"))),
+        ["2 rooms on 1 node, b was given up after too many crashes."],
+    ),
+    "rooms-many-failed": (
+        lambda: rooms_text(judged(*(place(name, N1, "failed") for name in "abcd"))),
+        ["4 rooms, 4 rooms were given up after too many crashes."],
+    ),
+    "rooms-silent": (
+        lambda: rooms_text(judged(place("a"), silent=(N2, N10))),
+        ["1 room on 1 node, it runs once; n2 n10 did not answer, so rooms may be missing here."],
+    ),
+    "rooms-dead": (
+        lambda: rooms_text(missing(place("a"), place("b", N2), dead=(N3, N4))),
+        ["each runs once there; n3 and n4 cannot be asked: what they run is unknown here."],
+    ),
+    "rooms-only-dead": (
+        lambda: rooms_text(missing(dead=(N2,))),
+        ["No room is known of, n2 cannot be asked: what it runs is unknown here."],
+    ),
+    "rooms-removed": (
+        lambda: rooms_text(missing(place("a"), dead=(), removed=(N2,))),
+        ["it runs once; n2 was removed and not asked."],
+    ),
+    "rooms-blocked": (
+        blocked_room,
+        ["a waits for disks that cannot be reached.", "serving, waits for disks"],
+    ),
+    "rooms-node": (
+        nodes_without_rooms,
+        ["n99 is no member; there are n1 n2", "n3 cannot be asked: it is believed dead"],
+    ),
+    "flow-stalled": (
+        lambda: flow_text(None),
+        [
+            "n3 does not answer.",
+            "quiz  demand: stages ask  STALLED: n3 does not answer, so nothing gets past",
+            "1,234 items at the source, for 2.0 s",
+            "queue      57 of 100",
+        ],
+    ),
+    "flow-untold": (
+        lambda: flow_text({"node": "n3", "flows": [], "stages": []}),
+        ["n3     has not heard of it yet"],
+    ),
+    "flow-ended": (
+        ended_flow,
+        ["quiz  shed: full queues refuse  ENDED: 800 of 2,000 items done, 1,100 refused"],
+    ),
+    "flow-none": (lambda: PipelineWatch().text(flows({}), 1), ["No pipeline runs."]),
+    "incidents-none": (lambda: incidents_text(incidents_at(QUIET)), ["No failure is on record."]),
+    "incidents-open": (
+        lambda: incidents_text(incidents_at(DEAD)),
+        ["waits for 60 kept for n4 at n1 n3 n5", "Not over: 1 of 1 failure."],
+    ),
+    "incidents-over": (
+        lambda: [incidents_at(story()[-1].at).incidents[0].summary],
+        ["126 writes delivered, whole again after"],
+    ),
+    "incidents-incomplete": (
+        lambda: incidents_text(incidents(NodeRecords([], [N1], [N4], {N1: 1_200}), QUIET)),
+        ["n4 does not answer; what it remembers is missing.", "n1 had to forget 1,200 older facts"],
+    ),
+    "transfers-none": (lambda: transfers_text([]), ["Nothing is being filled and no hint waits."]),
+    "plans": (
+        plans_and_drain,
+        [
+            "When n4 joins:",
+            "4 partitions would have fewer than 3 owners: too few nodes would be left.",
+            "n4 is not on the ring",
+            "n3 is not lost",
+            "nobody knows n4",
+            "n3  gives up its places",
+        ],
+    ),
+    "status-silent": (
+        lambda: status_with(QUIET, NodeId("n9")),
+        ["5 nodes agree. Every key has 3 of 3 owners.", " n9 is silent."],
+    ),
+    "status-faults": (
+        lambda: status_with(QUIET, N2, faults=("cut from n1",)),
+        ["faults in force at n2: cut from n1"],
+    ),
+    "status-http": (
+        lambda: status_with(QUIET, N2, window_fails=REFUSES),
+        [f"n2 answers no clients: its window {REFUSES}"],
+    ),
+    "status-hung": (
+        lambda: status_with(DEAD, N4, window_fails=HANGS),
+        ["n4 is paused or stuck: kill -CONT its process"],
+    ),
+    "status-ended": (
+        lambda: status_with(DEAD, N4, window_fails=REFUSES),
+        ["n4 can return: start what has ended again"],
+    ),
+    "status-wait": (restart_wait, ["n1 is still copying 7 partitions."]),
+    "kv-put": (lambda: write_notes("put", 2), ["beside the older value"]),
+    "kv-delete": (lambda: write_notes("delete", 1), ["the value stays"]),
+    "requests": (
+        request_errors,
+        [
+            "(timed out), but it was sent: it may still take effect",
+            "takes connections and does not answer",
+            "no node answers at 127.0.0.1:",
+        ],
+    ),
+}
+
+
+@pytest.mark.parametrize("scenario", WORDING)
+def test_output_contains_its_phrases(scenario: str) -> None:
+    render, phrases = WORDING[scenario]
+    text = "\n".join(render())
+    assert [phrase for phrase in phrases if phrase not in text] == [], text
