@@ -10,7 +10,7 @@ from tui.engines.erlang.dist.handshake import epmd_timeout
 from tui.sources.polled import ForeignError, open_adapter
 
 pytestmark = pytest.mark.wording
-TEXT_FIELDS = ("impact", "cause", "next_step", "short_cause", "short_step")
+TEXT_FIELDS = ("impact", "cause", "next_step", "short_cause", "short_step", "first_step")
 FINDINGS = {
     "mnesia split": [
         {
@@ -102,6 +102,7 @@ FINDINGS = {
             "impact": "Reads and writes of quiz are refused",
             "next_step": "end c@h and start it again, as it hangs; kill -CONT would split Mnesia",
             "short_step": "end c@h and start it again",
+            "first_step": "end c@h and start it again, as it hangs",
         }
     ],
     "newest copy stopped": [
@@ -115,6 +116,7 @@ FINDINGS = {
         {
             "impact": "Reads and writes of quiz are refused",
             "next_step": "start d@h, start Mnesia on c@h",
+            "short_step": "start d@h",
         }
     ],
     "table loading": [

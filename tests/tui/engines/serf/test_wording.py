@@ -144,7 +144,7 @@ async def test_error_for_a_recording_whose_file_is_lost(replace_file, message, t
     path, other = tmp_path / "a.rec", tmp_path / "b.rec"
     other.touch()
     async with Agent("n1", "n1").up() as address:
-        recording = asyncio.create_task(record_cluster(address, path, 0.3, "masterless"))
+        recording = asyncio.create_task(record_cluster(address, path, 30.0, "masterless"))
         while not path.exists():  # noqa: ASYNC110 (no event signals that a file was created)
             await asyncio.sleep(0.01)
         if replace_file:
