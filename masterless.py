@@ -120,6 +120,10 @@ def _import_name(name: str) -> object:
     """Import a name of the public API."""
     if name == "__version__":
         return _import_name("VERSION")
+    if name == "MODULES":  # A name of an earlier release. The error names its replacement.
+        from cluster.compat.shim import old_name
+
+        return old_name("masterless", name, sys._getframe(1))
     if name not in _MODULE_OF:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from importlib import import_module

@@ -56,7 +56,7 @@ def own_token() -> str:
 
 def token_header() -> dict[str, str]:
     token = own_token()
-    return {"Authorization": f"Bearer {token}"} if token else {}
+    return {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
 
 
 def speak_tls() -> None:

@@ -47,6 +47,7 @@ class AsyncClient:
         self._token = token
         self._timeout_s = timeout
         self._transport: AsyncTransport | None = None
+        self._closed = False
         self._nodes = Failover(self.addresses, retry_for, monotonic)
 
     async def __aenter__(self) -> Self:
@@ -60,9 +61,9 @@ class AsyncClient:
 
     async def close(self) -> None:
         """Close the client's connections. Close its subscriptions first."""
-        transport, self._transport = self._transport, None
-        if transport is not None:
-            await transport.close()
+        self._closed = True
+        if self._transport is not None:
+            await self._transport.close()
 
     # --- keys ------------------------------------------------------------------------------------
 
@@ -189,6 +190,8 @@ class AsyncClient:
 
     def _get_transport(self) -> AsyncTransport:
         """Create the transport on first use, because it needs a running event loop."""
+        if self._closed:
+            raise RuntimeError("the client is closed")
         if self._transport is None:
             self._transport = AsyncTransport(self._timeout_s, token=self._token, tls=self._tls)
         return self._transport
@@ -222,13 +225,9 @@ class AsyncSubscription:
 
     async def __anext__(self) -> Message:
         while not self._closed:
-            line = b""
-            try:
-                line = await (self._stream or await self._connect()).read_line(self._timeout_s)
-            finally:
-                if not line:
-                    self._disconnect()
+            line = await (self._stream or await self._connect()).read_line(self._timeout_s)
             if not line:
+                self._disconnect()
                 await asyncio.sleep(FIRST_PAUSE_S)
             elif (message := self._reader.decode(line)) is not None:
                 return message

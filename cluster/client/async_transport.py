@@ -23,15 +23,25 @@ class AsyncLineStream:
 
     def __init__(self, response: aiohttp.ClientResponse) -> None:
         self._response = response
+        self._buffer = bytearray()
 
     async def read_line(self, timeout_s: float | None) -> bytes:
-        """Return the next line, or b"" if the connection has ended. Raises TimeoutError."""
+        """Return the next line, or b"" if the connection has ended.
+
+        Raises TimeoutError. The stream remains usable after a timeout or a cancellation.
+        """
         async with asyncio.timeout(timeout_s):
-            try:
-                line = await self._response.content.readline()
-            except FAILURES:
-                return b""
-        return line if line.endswith(b"\n") else b""
+            while (end := self._buffer.find(b"\n") + 1) == 0:
+                try:
+                    data = await self._response.content.readany()
+                except FAILURES:
+                    return b""
+                if not data or len(self._buffer) > LINE_BYTES_MAX:
+                    return b""
+                self._buffer += data
+        line = bytes(self._buffer[:end])
+        del self._buffer[:end]
+        return line
 
     def close(self) -> None:
         self._response.close()
@@ -45,10 +55,11 @@ class AsyncTransport:
     ) -> None:
         self._timeout_s = timeout_s
         self._scheme = "https" if tls else "http"
+        headers = {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
         self.session = aiohttp.ClientSession(
             connector=aiohttp.TCPConnector(ssl=tls or True),
             timeout=aiohttp.ClientTimeout(total=timeout_s, connect=timeout_s * CONNECT_SHARE),
-            headers={"Authorization": f"Bearer {token}"} if token else {},
+            headers=headers,
         )
 
     def url(self, address: str, path: str) -> URL:
@@ -89,7 +100,6 @@ class AsyncTransport:
                     self.url(address, request.path),
                     timeout=aiohttp.ClientTimeout(),
                     allow_redirects=False,
-                    read_bufsize=LINE_BYTES_MAX,
                 )
                 if response.status == 200:
                     return HttpReply(200, dict(response.headers), b""), AsyncLineStream(response)

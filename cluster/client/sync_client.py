@@ -176,7 +176,7 @@ class Client:
 
         With `history`, the subscription starts with the messages that the node still retains, and
         catches up in the same way after a failover. Waiting for a message raises TimeoutError after
-        `timeout` seconds.
+        `timeout` seconds, and the subscription then remains usable.
         """
         return Subscription(self._transport, TopicReader(self._nodes, topic, history), timeout)
 
@@ -225,13 +225,9 @@ class Subscription:
 
     def __next__(self) -> Message:
         while not self._closed:
-            line = b""
-            try:
-                line = (self._stream or self._connect()).read_line(self._timeout_s)
-            finally:
-                if not line:
-                    self._disconnect()
+            line = (self._stream or self._connect()).read_line(self._timeout_s)
             if not line:
+                self._disconnect()
                 self._transport.sleep(FIRST_PAUSE_S)
             elif (message := self._reader.decode(line)) is not None:
                 return message

@@ -70,21 +70,39 @@ class AnswerInTime(RawIOBase):
 class LineStream:
     """A response that consists of lines and has no end."""
 
-    def __init__(self, connection: HTTPConnection, response: HTTPResponse) -> None:
+    def __init__(
+        self, connection: HTTPConnection, sock: socket.socket, response: HTTPResponse
+    ) -> None:
         self._connection = connection
+        self._socket = sock
         self._response = response
 
     def read_line(self, timeout_s: float | None) -> bytes:
-        """Return the next line, or b"" if the connection has ended. Raises TimeoutError."""
+        """Return the next line, or b"" if the connection has ended.
+
+        Raises TimeoutError if no line begins in time. The stream then remains usable, which it would
+        not be if the timeout occurred inside `http.client`.
+        """
+        if not self._has_buffered_data() and not _is_readable(self._socket, timeout_s):
+            raise TimeoutError(f"no message arrived within {timeout_s} seconds")
         try:
-            if self._connection.sock is not None:
-                self._connection.sock.settimeout(timeout_s)
             line = self._response.readline(ANSWER_BYTES_MAX)
-        except TimeoutError:
-            raise
         except (OSError, HTTPException):
             return b""
         return line if line.endswith(b"\n") else b""
+
+    def _has_buffered_data(self) -> bool:
+        if self._response.isclosed() or (
+            isinstance(self._socket, ssl.SSLSocket) and self._socket.pending()
+        ):
+            return True
+        self._socket.setblocking(False)
+        try:
+            return self._response.fp.peek(1) not in (b"", b"\r\n")  # CRLF ends the previous chunk.
+        except OSError as error:
+            return not isinstance(error, ssl.SSLWantReadError)
+        finally:
+            self._socket.settimeout(self._connection.timeout)
 
     def close(self) -> None:
         self._response.close()
@@ -101,7 +119,7 @@ class Transport:
         self._busy: set[HTTPConnection] = set()
         self._closed = False
         self._timeout_s = timeout_s
-        self._headers = {"Authorization": f"Bearer {token}"} if token else {}
+        self._headers = {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
         self._tls = ssl.create_default_context() if tls is True else tls or None
 
         class TimedResponse(HTTPResponse):
@@ -147,12 +165,12 @@ class Transport:
     def open_stream(self, address: str, request: Request) -> tuple[HttpReply, LineStream | None]:
         """Send a request for a stream, which exists if the status is 200. Raises TransportError."""
         connection = self._connect(address)
-        stream = None
+        sock, stream = connection.sock, None
         try:
             response = self._exchange(connection, request)
             headers = dict(response.getheaders())
             if response.status == 200:
-                stream = LineStream(connection, response)
+                stream = LineStream(connection, sock, response)
                 return HttpReply(200, headers, b""), stream
             with response:
                 return HttpReply(response.status, headers, response.read(ANSWER_BYTES_MAX)), None
@@ -204,11 +222,16 @@ class Transport:
                 connection = self._idle[address].pop()
             except LookupError:
                 return None
-            poller = select.poll()
-            poller.register(connection.sock, select.POLLIN)
-            if not poller.poll(0):
+            if not _is_readable(connection.sock, 0):
                 return connection
             connection.close()
+
+
+def _is_readable(sock: socket.socket, timeout_s: float | None) -> bool:
+    """Wait until the socket has data or is closed."""
+    poller = select.poll()
+    poller.register(sock, select.POLLIN)
+    return bool(poller.poll(None if timeout_s is None else timeout_s * 1_000))
 
 
 def _classify(address: str, error: Exception, *, sent: bool) -> TransportError:

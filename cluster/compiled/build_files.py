@@ -21,9 +21,8 @@ def make_stub(source: str) -> str:
     for node in ast.parse(source).body:
         match node:
             case ast.If(test=ast.Name(id="TYPE_CHECKING")):
-                lines += [
-                    ast.unparse(each) for each in node.body if isinstance(each, ast.ImportFrom)
-                ]
+                imports = [each for each in node.body if isinstance(each, ast.ImportFrom)]
+                lines += [ast.unparse(each) for each in imports if each.module != "cluster.version"]
             case ast.Assign(targets=[ast.Name(id="__all__")]):
                 lines.append(ast.unparse(node))
             case ast.FunctionDef(name=name) if not name.startswith("_"):
@@ -31,7 +30,7 @@ def make_stub(source: str) -> str:
                 lines.append(ast.unparse(node))
             case _:
                 pass
-    lines += ["from cluster.version import VERSION as VERSION", "__version__: str"]
+    lines += ["VERSION: str", "__version__: str"]
     return "\n".join(lines) + "\n"
 
 

@@ -126,7 +126,7 @@ async def test_nobody_there_is_surely_not_written() -> None:
     client = PeerClient(node.address)
     answer = await client.put(b"k", b"v")
     assert isinstance(answer, Refusal)
-    assert "nothing was written" in answer.detail
+    assert (answer.status, answer.error) == (503, "unreachable")
     await client.close()
 
 

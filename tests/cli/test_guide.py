@@ -37,12 +37,14 @@ def test_each_page_of_the_manual_is_shown_in_the_terminal(
     assert "usage: masterless status" in said(capsys, "help", "status")
 
 
+@pytest.mark.wording
 def test_links_between_pages_name_what_shows_the_other_page() -> None:
     text = "As [the dashboard](../../tui/DASHBOARD.md#keys) says; [here](#x), `./demo.sh up`."
     shown = "As the dashboard (`masterless help dashboard`) says; here, `masterless up`."
     assert as_called(text, "masterless") == shown
 
 
+@pytest.mark.wording
 def test_a_misspelled_word_is_answered_with_the_right_one(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

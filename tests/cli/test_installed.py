@@ -151,6 +151,7 @@ with masterless.LocalCluster(5) as cluster:
     assert_type(masterless.inspect(cluster.addresses).findings, tuple[masterless.Finding, ...])
     client.put("cat", 5)
 masterless.Clinet
+assert_type(masterless.VERSION, str)
 """
 
 

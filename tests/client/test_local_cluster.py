@@ -76,8 +76,6 @@ def test_faults_can_be_injected_and_healed() -> None:
         cluster.heal()
         assert cluster.add() == "n4"
         cluster.wait_until_ready()
-        with client.subscribe("t", timeout=0.1) as messages, pytest.raises(TimeoutError):
-            next(messages)
         with pytest.raises(masterless.ClusterError) as raised:
             cluster.kill("n9")
         assert raised.value.kind == "unknown-node"

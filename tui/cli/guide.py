@@ -50,7 +50,7 @@ FUNCTION_words() {
     FUNCTION "$1" "$word" "$3"
     [[ $word != *:* ]] || COMPREPLY=("${COMPREPLY[@]#"${word%:*}:"}")
 }
-"""
+"""  # verbatim
 
 
 def add(words: Commands) -> None:
@@ -177,7 +177,8 @@ def completion(args: argparse.Namespace) -> int:
 
 def _with_whole_words(script: str) -> str:
     """shtab's function for bash, called with the words that a user sees."""
-    functions, registered, name = script.rstrip().rpartition("complete -o bashdefault -F ")
+    registration = "complete -o bashdefault -F "  # verbatim
+    functions, registered, name = script.rstrip().rpartition(registration)
     function, _, command = name.partition(" ")
     around = BASH_WORDS.replace("FUNCTION", function)
     return f"{functions.rstrip()}\n{around}\n{registered}{function}_words {command}"

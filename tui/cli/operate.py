@@ -25,6 +25,10 @@ if TYPE_CHECKING:
 # `partition` and `heal --everywhere` find every node through one window, and send each its part.
 
 
+LINK_FAULT_HELP = {"loss": "lose so many of all packets", "delay": "hold up all it sends"}
+"""Help for the faults whose general description mentions the syntax of the dashboard."""
+
+
 def add_fault(words: Commands) -> None:
     from cluster.faults import offered
 
@@ -36,7 +40,7 @@ def add_fault(words: Commands) -> None:
     for each in faults:
         if "node" not in each.by:
             continue
-        sub = verbs.add_parser(each.kind, help=each.help.partition(",")[0])
+        sub = verbs.add_parser(each.kind, help=LINK_FAULT_HELP.get(each.kind, each.help))
         sub.add_argument("peers", nargs="*", metavar="NODE", help="to whom (none: everyone)")
         sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help="whose links")
         if each.kind == "cut":

@@ -1,0 +1,78 @@
+"""Subscriptions of both clients survive a timeout and the loss of their node."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cluster.client.results import Message
+from cluster.messages import BroadcastItem
+from masterless import AsyncClient, Client
+from tests.api.certificates import certificate
+from tests.api.fake_node import N1, FakeNode, window
+
+
+@asynccontextmanager
+async def subscribe(
+    client_class: type, addresses: list[str], tls: Any
+) -> AsyncGenerator[Callable[[], Awaitable[Message]]]:
+    """Provide a function that returns the next message of the topic "t"."""
+    if client_class is AsyncClient:
+        async with (
+            AsyncClient(addresses, tls=tls) as client,
+            client.subscribe("t", timeout=0.05) as messages,
+        ):
+            yield messages.__anext__
+    else:
+        with (
+            Client(addresses, tls=tls) as client,
+            await asyncio.to_thread(client.subscribe, "t", timeout=0.05) as messages,
+        ):
+            yield lambda: asyncio.to_thread(next, messages)
+
+
+def publish(node: FakeNode, number: int) -> None:
+    node.listeners.hand(BroadcastItem("t", N1, 1, number, b"%d" % number, 0), 0)
+
+
+@pytest.mark.parametrize("secure", [False, True])
+@pytest.mark.parametrize("client_class", [Client, AsyncClient])
+async def test_subscription_continues(client_class: type, secure: bool, tmp_path: Path) -> None:
+    server_context, tls = None, False
+    if secure:
+        chain, key = certificate(tmp_path)
+        server_context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        server_context.load_cert_chain(chain, key)
+        tls = ssl.create_default_context(cafile=chain)
+    first, second = FakeNode(), FakeNode()
+    async with AsyncExitStack() as first_server, window(second, tls=server_context) as b:
+        a = await first_server.enter_async_context(window(first, tls=server_context))
+        async with subscribe(client_class, [a, b], tls) as receive:
+
+            async def receive_eventually() -> tuple[bytes, bool]:
+                async with asyncio.timeout(10):
+                    while True:
+                        try:
+                            message = await receive()
+                        except TimeoutError:
+                            continue
+                        return message.payload, message.gap
+
+            for number in (1, 3):
+                with pytest.raises(TimeoutError):
+                    await receive()
+                publish(first, number)
+                publish(first, number + 1)
+                assert await receive_eventually() == (b"%d" % number, False)
+                assert await receive_eventually() == (b"%d" % (number + 1), False)
+            await first_server.aclose()
+            with pytest.raises(TimeoutError):
+                await receive()
+            publish(second, 5)
+            assert await receive_eventually() == (b"5", True)
