@@ -20,9 +20,11 @@ import pytest
 from aiohttp import web
 
 from tests.tui.engines.redis.servers import free_port
+from tests.tui.engines.scenario import Observation
 from tui.cli.status_text import Status, status
 from tui.engines.etcd import adapter as etcd
 from tui.engines.etcd import client as etcd_member
+from tui.engines.etcd.replies import is_read
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer
 from tui.view.model import ClusterView
@@ -51,6 +53,7 @@ class Recorded:
         self.paused: set[str] = set()
         """Recorded ports that take connections and say nothing."""
         self.at = START
+        self.observations: list[Observation] = []
         self.view = ClusterView()
         self.unsettled = False
         self._ports: dict[str, int] = {}
@@ -110,11 +113,13 @@ class Recorded:
             self.adapter = etcd.open_engine("etcd", places, None)
         for _ in range(max(1, round(seconds / every))):
             self.at += round(every * 1e6)
-            found = await self.adapter.look(250_000)
+            self._poll = await self.adapter.look(250_000)
             await self._reads_end()
-            self.view = fold(self.view, self._differ.diff(found))
-            self.unsettled = found.unsettled
-        return status(self.view, self.at)
+            self.view = fold(self.view, self._differ.diff(self._poll))
+            self.unsettled = self._poll.unsettled
+        result = status(self.view, self.at)
+        self.observations.append(Observation(result, self.view, self._poll, self.adapter.failure))
+        return result
 
     async def _reads_end(self) -> None:
         """They go on between two looks, and would seem to take as long as our time jumps."""
@@ -145,7 +150,7 @@ def record(ports: list[str]) -> Answers:
                     said = reply.read().decode()
             except OSError:  # a member that waits for the others takes connections
                 continue
-            kept = [line for line in said.splitlines() if etcd_member.is_read(line)]
+            kept = [line for line in said.splitlines() if is_read(line)]
             found[port][path] = "\n".join(kept) if body is None else said
     return found
 

@@ -1,0 +1,115 @@
+"""Scenarios that the behaviour tests and the wording tests of an adapter share.
+
+A scenario changes the replies of a recorded cluster and polls it. Each call of `look` adds one
+`Observation`. A scenario runs once per process, however many tests read its observations.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+import pytest
+
+from cluster.findings import Finding
+from tui.cli.status_text import Status
+from tui.engines.errors import PollError
+from tui.engines.poll import Poll
+from tui.scene import Scene
+from tui.screens import home
+from tui.status.finding_text import describe
+from tui.view.model import ClusterView
+
+
+def diagnoses_of(view: ClusterView) -> list[str]:
+    """Return the adapter's findings as `CODE/SUBCODE`."""
+    return [f"{finding.code}/{finding.subcode}" for finding in view.troubles]
+
+
+class Observation(NamedTuple):
+    """The state of the inspector after a series of polls."""
+
+    status: Status
+    view: ClusterView
+    poll: Poll
+    """The last poll."""
+    failure: PollError | None
+    """The adapter's error, if it could poll no node."""
+
+    @property
+    def finding(self) -> Finding:
+        """The adapter's most important finding."""
+        return self.view.troubles[0]
+
+    @property
+    def diagnoses(self) -> list[str]:
+        return diagnoses_of(self.view)
+
+    @property
+    def codes(self) -> list[str]:
+        """The reason codes of `status --json`."""
+        return [reason.word for reason in self.status.reasons]
+
+    @property
+    def text(self) -> str:
+        """The verdict and all reasons, in which tests look for names, numbers and commands."""
+        return "\n".join((self.status.verdict, *(reason.text for reason in self.status.reasons)))
+
+    @property
+    def scene(self) -> Scene:
+        return Scene(self.view, self.poll.at)
+
+    def home(self, width: int = 80) -> list[str]:
+        """Return the lines of the home screen. The verdict has the index 1."""
+        return home.paint(self.scene, width, 24 if width <= 80 else 36).lines()
+
+    def expect(self, diagnosis: str, nodes: str, *data: str, must_start: str = "") -> None:
+        """Assert the first finding's diagnosis and nodes, and the data in its message."""
+        actual = self.diagnoses[0], " ".join(self.finding.nodes), " ".join(self.finding.must_start)
+        assert actual == (diagnosis, nodes, must_start), actual
+        assert self.codes[:1] == ([self.finding.code] if self.finding.alarm else []), self.codes
+        assert self.status.fine != self.finding.alarm
+        message = describe(self.finding)
+        assert all(datum in message for datum in data), message
+
+
+@dataclass
+class Session:
+    """The resources of one run of a scenario."""
+
+    patch: pytest.MonkeyPatch
+    cleanup: AsyncExitStack
+    observations: list[Observation] = field(default_factory=list[Observation])
+
+
+Steps = Callable[..., Awaitable[None]]
+
+
+class Scenario:
+    """A function that takes a `Session`, and the further arguments of each of its variants."""
+
+    def __init__(self, steps: Steps, variants: dict[str, tuple[object, ...]]) -> None:
+        self._steps = steps
+        self.variants = variants or {"": ()}
+        self._cache: dict[str, list[Observation]] = {}
+
+    async def run(self, variant: str = "") -> Sequence[Observation]:
+        """Return the observations of a variant, in order."""
+        if variant not in self._cache:
+            with pytest.MonkeyPatch.context() as patch:
+                async with AsyncExitStack() as cleanup:
+                    session = Session(patch, cleanup)
+                    await self._steps(session, *self.variants[variant])
+            self._cache[variant] = session.observations
+        return self._cache[variant]
+
+    async def last(self, variant: str = "") -> Observation:
+        """Return the last observation of a variant."""
+        return (await self.run(variant))[-1]
+
+
+def scenario(**variants: tuple[object, ...]) -> Callable[[Steps], Scenario]:
+    """Declare a scenario. Each keyword names a variant and gives its arguments."""
+    return lambda steps: Scenario(steps, variants)
