@@ -11,37 +11,19 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from cluster.membership.members import Address, MemberState, NodeId
-from tests.tui.draw.every_screen import SCREENS, SIZES, paint
+from tests.tui.engines.etcd import scenarios
 from tests.tui.engines.etcd.recorded import START, Recorded
+from tests.tui.engines.etcd.scenarios import AT_N3, shorten
 from tests.tui.engines.etcd.servers import MISSING, SERVER, Members
 from tests.tui.engines.redis.servers import free_port
-from tests.tui.engines.redis.test_redis import now, watching
-from tests.tui.test_explanations import SENTENCES, labels
+from tests.tui.engines.watcher import now, watching
 from tui.cli.status_text import status
 from tui.engines.etcd import adapter as etcd
 from tui.engines.etcd import client as etcd_member
-from tui.scene import Scene
-from tui.screens import home, ring
-from tui.screens.explanation import words_of
-from tui.sources.polled import ForeignError, open_adapter, poll_once
-from tui.status.verdict import verdict
+from tui.sources.polled import ForeignError, open_adapter
 
 N1, N2, N3 = (NodeId(f"n{number}") for number in (1, 2, 3))
-AT_N1, AT_N2, AT_N3 = "12379", "22379", "32379"
-REFUSED = "Every write and linearizable read is refused"
-ALARMS = {
-    "dead": ("no-spare", "All is answered; one more failure ends every write: n3 is away."),
-    "lost": ("queries-refused", f"{REFUSED}: 1 of 3 members is there, 2 must be; start n2 or n3."),
-    "nospace": ("writes-refused", "Every write is refused (NOSPACE): n2's database is full"),
-}
 Play = Callable[..., Recorded]
-
-
-def shorten(patch: pytest.MonkeyPatch, seconds: float, *limits: str) -> None:
-    """How long members and the look as a whole wait for answers."""
-    for limit in limits:
-        patch.setattr(etcd_member, limit, seconds)
-        patch.setattr(etcd, limit, seconds)
 
 
 @pytest.fixture
@@ -57,244 +39,200 @@ async def play(monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Play]:
         await each.close()
 
 
-def scene_of(cluster: Recorded) -> Scene:
-    return Scene(cluster.view, cluster.at, source="etcd://10.0.0.1:2379", selected=N1)
+@pytest.mark.parametrize(
+    ("case", "diagnosis", "nodes", "must_start"),
+    [
+        ("dead", "no-spare/member-down", "n3", ""),
+        ("lost", "queries-refused/no-majority", "n2 n3", "n2 n3"),
+        ("nospace", "writes-refused/full-compact", "n2", ""),
+    ],
+)
+async def test_first_finding_is_the_effect_on_clients(
+    case: str, diagnosis: str, nodes: str, must_start: str
+) -> None:
+    seen = await scenarios.recording.last(case)
+    seen.expect(diagnosis, nodes, must_start=must_start)
+    assert seen.finding.clients_served == (case == "dead")
+    assert all(seen.finding.impact[1:] in seen.home(width)[1] for width in (120, 80))
 
 
-def id_of(cluster: Recorded, port: str) -> int:
-    return etcd_member.read(
-        cluster.answers[port][etcd_member.STATUS].encode(), etcd_member.Status
-    ).header.member_id
-
-
-def elect(cluster: Recorded, port: str, term: int) -> None:
-    """From now on all say that this member leads."""
-    leader = id_of(cluster, port)
-    for answer in cluster.answers.values():
-        said = re.sub(r'"leader":"\d+"', f'"leader":"{leader}"', answer[etcd_member.STATUS])
-        answer[etcd_member.STATUS] = re.sub(r'"raftTerm":"\d+"', f'"raftTerm":"{term}"', said)
-
-
-def kill(cluster: Recorded, port: str) -> None:
-    """It refuses connections, and the others have lost theirs."""
-    gone = f'Remote="{id_of(cluster, port):x}"'
-    del cluster.answers[port]
-    for answer in cluster.answers.values():
-        lines = answer[etcd_member.METRICS].splitlines()
-        answer[etcd_member.METRICS] = "\n".join(line for line in lines if gone not in line)
-
-
-async def test_a_quiet_cluster_names_its_leader_and_is_fine(play: Play) -> None:
+async def test_healthy_cluster_names_its_leader(play: Play) -> None:
     cluster = play("quiet")
-    told = await cluster.look()
-    assert (told.verdict, told.fine, told.ring) == ("3 nodes agree.", True, None)
-    assert not cluster.unsettled
-    assert [node.name for node in told.nodes if node.rule is not None and node.rule.leads] == [N2]
+    result = await cluster.look()
+    assert (result.fine, result.agree, result.ring, cluster.unsettled) == (True, True, None, False)
+    assert [node.name for node in result.nodes if node.rule is not None and node.rule.leads] == [N2]
     assert set(cluster.asked) <= etcd_member.ALLOWED
 
 
-@pytest.mark.parametrize("case", ALARMS)
-async def test_the_first_clause_is_what_clients_suffer(case: str, play: Play) -> None:
-    word, said = ALARMS[case]
-    cluster = play(case)
-    told = await cluster.look()
-    assert told.verdict.startswith(said)
-    assert (told.fine, told.reasons[0].word) == (False, word)
-    for size in SIZES:
-        drawn = "\n".join(home.paint(scene_of(cluster), *size).lines())
-        assert said.partition(":")[0] in drawn, "the dashboard says the same"
-
-
-async def test_a_leader_that_dies_is_replaced_and_it_is_told_for_how_long_nobody_led(
-    play: Play,
-) -> None:
-    cluster = play("quiet")
-    await cluster.look(1)
-    kill(cluster, AT_N2)
-    await cluster.play()
-    told = await cluster.look()
-    assert told.verdict.startswith(f"{REFUSED}: n2 is away, and no leader is elected yet.")
-    assert cluster.unsettled, "who looks once waits for the election"
-    await cluster.look(0.75)
-    elect(cluster, AT_N3, 9)
-    told = await cluster.look()
-    assert told.verdict.startswith(
-        "All is answered; one more failure ends every write: n2 is away; n3 leads, after at most 1.2 s without a leader."
-    )
-    (record,) = cluster.view.incidents
+async def test_dead_leader_is_replaced_and_the_gap_is_reported() -> None:
+    _, electing, _, elected = await scenarios.leader_dies.run()
+    electing.expect("queries-refused/no-leader", "n2")
+    assert (electing.poll.unsettled, electing.poll.failures) == (True, {N2: "refused"})
+    elected.expect("no-spare/leader-replaced", "n2", "n3", "1.2 s")
+    assert len(elected.diagnoses) == 1, "the new leader is reported once"
+    (record,) = elected.view.incidents
     assert (record.stage("promoted").witness, bool(record.stage("covered").ended)) == (N3, True)
 
 
-async def test_of_a_paused_leader_it_is_said_what_clients_feel_until_another_leads_and_after(
-    play: Play, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    shorten(monkeypatch, 0.2, "WITHIN_S")
-    cluster = play("quiet")
-    await cluster.look(1)
-    cluster.paused = {AT_N2}
-    told = await cluster.look(0.5)
-    assert told.verdict.startswith(
-        "No write or linearizable read is answered: n2 led and is paused"
-    )
-    assert (told.reasons[0].word, cluster.unsettled) == ("queries-refused", True)
-    elect(cluster, AT_N3, 9)
-    told = await cluster.look()
-    assert told.verdict.startswith(
-        "Requests to n2 hang: it is paused or stuck; n1 and n3 answer. n3 leads, after at most 0.75 s without"
-    )
-    assert told.reasons[0].word == "member-away"
-    cluster.paused = {AT_N2, AT_N1}
-    told = await cluster.look(0.5)
-    assert told.verdict.startswith(
-        "No write or linearizable read is answered: n1 and n2 take connections and do not answer"
-    )
+async def test_hung_leader_blocks_all_clients_until_it_is_replaced() -> None:
+    _, hung, replaced, two_hung = await scenarios.leader_hangs.run()
+    hung.expect("queries-refused/leader-hung", "n2")
+    assert (hung.poll.unsettled, hung.poll.failures) == (True, {N2: "timeout"})
+    replaced.expect("member-away/member-hung", "n2", "n1", "n3")
+    assert "leader-changed/new-leader" in replaced.diagnoses
+    two_hung.expect("queries-refused/majority-hung", "n1 n2")
 
 
-async def test_who_hangs_alone_in_the_address_may_wait_for_the_others(
-    play: Play, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    shorten(monkeypatch, 0.2, "WITHIN_S", "FIRST_S")
-    cluster = play("quiet")
-    cluster.paused = {*cluster.answers}
-    await cluster.look()
-    assert cluster.adapter is not None
-    assert "and does not answer: it waits for most members (start the" in cluster.adapter.trouble
-    assert cluster.adapter.trouble.endswith("try another member's address")
+async def test_only_listed_member_that_hangs_is_a_timeout() -> None:
+    seen = await scenarios.all_hang_from_the_start.last()
+    assert seen.failure is not None
+    assert seen.failure.kind == "timeout"
 
 
-async def test_when_none_answers_any_more_it_is_said_whom_to_start(
-    play: Play, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    shorten(monkeypatch, 0.2, "WITHIN_S", "FIRST_S")
-    cluster = play("quiet")
-    await cluster.look(1)
-    del cluster.answers[AT_N2], cluster.answers[AT_N3]
-    cluster.paused = {AT_N1}
-    await cluster.play()
-    said = "No read or write is answered: n1 waits for most members, or is paused or stuck; start n2 and n3."
-    assert (await cluster.look(1)).verdict.startswith(said)
-    assert cluster.adapter is not None
-    n1, n2, n3 = (f"127.0.0.1:{cluster.port(port)}" for port in (AT_N1, AT_N2, AT_N3))
-    assert cluster.adapter.trouble.startswith(f"{n1} takes connections and does not answer")
-    assert cluster.adapter.trouble.endswith(f"start {' and '.join(sorted((n2, n3)))}")
+async def test_stopped_members_are_to_be_started_when_none_responds() -> None:
+    seen = await scenarios.all_fail.last()
+    seen.expect("queries-refused/all-silent", "n1 n2 n3")
+    assert re.findall(r"n\d", seen.finding.next_step) == [N2, N3]
+    assert seen.poll.failures == {N1: "timeout", N2: "refused", N3: "refused"}
+    assert seen.failure is not None
+    assert seen.failure.detail.startswith(seen.poll.silent[N1])
+    assert seen.failure.detail.count("127.0.0.1:") == 3
 
 
-async def test_a_paused_member_is_named_once_also_when_the_others_have_noticed(
-    play: Play, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    shorten(monkeypatch, 0.2, "WITHIN_S", "FIRST_S")
-    cluster = play("quiet")
-    gone = f'Remote="{id_of(cluster, AT_N3):x}"'
-    for answer in cluster.answers.values():
-        lines = answer[etcd_member.METRICS].splitlines()
-        answer[etcd_member.METRICS] = "\n".join(line for line in lines if gone not in line)
-    cluster.paused = {AT_N3}
-    told = await cluster.look(1)
-    assert told.verdict.startswith(
-        "Requests to n3 hang: it is paused or stuck; n1 and n2 answer. One more failure ends every write."
-    )
-    assert told.verdict.count("n3") == 1
-    assert {"member-away", "no-spare"} <= {reason.word for reason in told.reasons}
+async def test_hung_member_is_named_once_even_if_its_peers_have_noticed() -> None:
+    seen = await scenarios.follower_hangs.last()
+    assert seen.diagnoses == ["member-away/member-hung", "no-spare/member-hung"]
+    assert {"member-away", "no-spare"} <= {*seen.codes}
+    assert seen.status.verdict.count("n3") == 1
 
 
 @pytest.mark.parametrize(
-    ("stored", "used", "compacted", "said"),
+    ("variant", "subcode", "size"),
     [
-        (970, 500, 9, "Writes will be refused soon: n1 stores 970 kB of 1.0 MB; compact, defragment."),
-        (1100, 500, 9, "One more write, and all are refused: n1 stores 1.1 MB of 1.0 MB; compact"),
-        (1100, 1050, 5, "One more write, and all are refused: n1 stores 1.1 MB of 1.0 MB; compact, defragment, or raise"),
-        (1100, 1050, 9, "One more write, and all are refused: n1 stores 1.1 MB of 1.0 MB; raise --quota-backend-bytes, or"),
+        ("nearly_full", "nearly-full-defragment", "970 kB"),
+        ("fragmented", "at-quota-defragment", "1.1 MB"),
+        ("uncompacted", "at-quota-compact", "1.1 MB"),
+        ("compacted", "at-quota-raise-quota", "1.1 MB"),
     ],
-)  # fmt: skip
-async def test_of_a_full_database_it_is_said_what_helps(
-    stored: int, used: int, compacted: int, said: str, play: Play
+)
+async def test_advice_for_a_full_database_depends_on_its_content(
+    variant: str, subcode: str, size: str
 ) -> None:
-    cluster = play("quiet")
-    own = cluster.answers[AT_N1]
-    own[etcd_member.STATUS] = re.sub(
-        r'"dbSize":"\d+"', f'"dbSize":"{stored}000"', own[etcd_member.STATUS]
+    seen = await scenarios.database_fills.last(variant)
+    seen.expect(f"space-short/{subcode}", "n1", size, "1.0 MB")
+
+
+async def test_leadership_transfer_is_reported_briefly_and_is_no_alarm() -> None:
+    _, transferred, later = await scenarios.leadership_transfer.run()
+    transferred.expect("leader-changed/new-leader", "n1", "0.25 s")
+    assert later.diagnoses == []
+
+
+async def test_election_that_does_not_end_is_an_alarm() -> None:
+    seen = await scenarios.no_leader.last()
+    seen.expect("queries-refused/no-leader", "")
+    assert not seen.poll.unsettled
+
+
+async def test_member_that_accepts_no_peer_connection_is_alive_and_an_alarm() -> None:
+    seen = await scenarios.no_inbound_links.last()
+    seen.expect("links-missing/no-inbound-link", "e2", "e1", "e3", "--listen-peer-urls")
+    assert (seen.codes, seen.finding.clients_served) == (["links-missing"], True)
+    assert {node.state for node in seen.status.nodes} == {"alive"}
+
+
+async def test_two_unconnected_members_depend_on_the_third() -> None:
+    seen = await scenarios.missing_link.last()
+    seen.expect("no-spare/depends-on-member", "n2")
+    assert (seen.codes, seen.finding.clients_served) == (["no-spare", "links-missing"], True)
+    assert (seen.view.troubles[1].subcode, seen.view.troubles[1].nodes) == ("no-link", (N1, N3))
+
+
+async def test_member_that_waits_for_a_majority_is_not_to_be_started() -> None:
+    seen = await scenarios.member_waits_for_majority.last()
+    assert (seen.diagnoses, seen.finding.must_start) == (["queries-refused/no-majority"], ("e3",))
+    assert re.findall(r"\d", seen.finding.cause) == ["2", "4", "3"]
+
+
+async def test_reads_are_an_alarm_only_if_they_stay_slow() -> None:
+    first, later = await scenarios.slow_reads.run()
+    assert (first.status.fine, first.poll.unsettled) == (True, True)
+    later.expect("answers-slow/slow-reads", "n1 n2 n3", " 2 s")
+    assert later.codes == ["answers-slow"]
+
+
+async def test_added_member_must_be_started_if_the_majority_needs_it() -> None:
+    seen = await scenarios.added_member_never_started.last()
+    seen.expect("queries-refused/no-majority", "5", "127.0.0.2:2380", must_start="5")
+
+
+async def test_member_that_is_cut_off_rejects_its_clients() -> None:
+    (await scenarios.member_cut_off.last()).expect("queries-refused/cut-off", "n3")
+
+
+async def test_member_is_behind_only_if_it_lacks_old_entries() -> None:
+    observations = await scenarios.members_fall_behind.run()
+    assert all(seen.status.fine for seen in observations[:8])
+    observations[-1].expect("copies-missing/log-behind", "n1 n3", "8,900")
+    assert observations[-1].finding.clients_served
+
+
+async def test_mixed_versions_are_no_alarm() -> None:
+    seen = await scenarios.mixed_versions.last()
+    seen.expect("versions-differ/members", "n1 n2 n3", "3.4.16", "3.6.5")
+
+
+async def test_alarm_names_the_member_that_raised_it() -> None:
+    (await scenarios.corruption_alarm.last()).expect("writes-refused/corrupt", "n3", "CORRUPT")
+
+
+async def test_removed_member_has_left_and_two_members_are_no_alarm() -> None:
+    seen = await scenarios.member_removed.last()
+    seen.expect("no-spare/two-members", "")
+    assert seen.status.fine
+    assert {node.name: node.state for node in seen.status.nodes}[N3] == "left"
+
+
+async def test_listed_members_are_missed_after_a_forced_new_cluster() -> None:
+    one_listed, three_listed = await scenarios.forced_new_cluster.run()
+    assert one_listed.status.fine
+    three_listed.expect("member-away/unknown-address-alone", "", "e1")
+    assert three_listed.finding.impact.count("127.0.0.1:") == 2
+
+
+async def test_unknown_address_is_reported_unless_it_may_be_a_stopped_member() -> None:
+    healthy, one_stopped = await scenarios.unknown_address.run()
+    (address,) = healthy.poll.silent
+    healthy.expect("member-away/unknown-address", "", address)
+    assert one_stopped.diagnoses == ["no-spare/member-down"]
+    assert one_stopped.codes == ["no-spare", "member-away"]
+
+
+@pytest.mark.parametrize("variant", scenarios.two_clusters.variants)
+async def test_two_clusters_in_one_address_are_told_apart(variant: str) -> None:
+    seen = await scenarios.two_clusters.last(variant)
+    seen.expect("data-diverges/two-clusters", "e1 e2 e3")
+    assert "no-spare" in seen.codes
+    assert "member-away" not in seen.codes
+    assert {n.name: n.state for n in seen.status.nodes} == dict.fromkeys(
+        ("e1", "e2", "e3"), "alive"
     )
-    own[etcd_member.STATUS] = re.sub(
-        r'InUse":"\d+"', f'InUse":"{used}000"', own[etcd_member.STATUS]
-    )
-    kept = [line for line in own[etcd_member.METRICS].splitlines() if "quota" not in line]
-    kept += [
-        "etcd_server_quota_backend_bytes 1e+06",
-        "etcd_debugging_mvcc_current_revision 9",
-        f"etcd_debugging_mvcc_compact_revision {compacted}",
-    ]
-    own[etcd_member.METRICS] = "\n".join(kept)
-    assert (await cluster.look()).verdict.startswith(said)
 
 
-async def test_a_leader_that_hands_over_is_news_and_no_alarm(play: Play) -> None:
-    cluster = play("quiet")
-    await cluster.look(1)
-    elect(cluster, AT_N1, 9)
-    told = await cluster.look()
-    assert told.fine
-    assert told.verdict == "3 nodes agree. n1 leads, after at most 0.25 s without a leader."
-    assert "leads" not in (await cluster.look(16, 4)).verdict
+async def test_remaining_member_of_an_old_cluster_rejects_writes() -> None:
+    seen = await scenarios.remains_of_old_cluster.last()
+    seen.expect("queries-refused/other-cluster", "e2 e1")
 
 
-async def test_members_that_elect_nobody_are_an_alarm_that_lasts(play: Play) -> None:
-    cluster = play("quiet")
-    for answer in cluster.answers.values():
-        answer[etcd_member.STATUS] = re.sub(r'"leader":"\d+",', "", answer[etcd_member.STATUS])
-    told = await cluster.look(4, 1)
-    assert told.verdict.startswith(f"{REFUSED}: all members are there, and no leader")
-    assert not cluster.unsettled
+async def test_missing_user_is_an_authentication_error() -> None:
+    error = (await scenarios.user_required.last()).failure
+    assert isinstance(error, etcd_member.EtcdError)
+    assert (error.kind, error.subcode) == ("auth", "user-required")
 
 
-def part(cluster: Recorded, one: str, other: str) -> None:
-    """Neither is connected with the other any more."""
-    for port, gone in ((one, other), (other, one)):
-        answer, mark = cluster.answers[port], f'Remote="{id_of(cluster, gone):x}"'
-        lines = answer[etcd_member.METRICS].splitlines()
-        answer[etcd_member.METRICS] = "\n".join(line for line in lines if mark not in line)
-
-
-async def test_a_member_that_others_cannot_connect_to_is_alive_and_an_alarm(play: Play) -> None:
-    cluster = play("unreachable")
-    cluster.named = ["27901"]
-    told = await cluster.look(3)
-    assert told.verdict.startswith("All is answered; e1 and e3 cannot connect to e2: check e2's --")
-    assert [reason.word for reason in told.reasons] == ["links-missing"]
-    assert {node.state for node in told.nodes} == {"alive"}
-    drawn = "\n".join(home.paint(scene_of(cluster), 120, 36).lines())
-    assert "Yes, but not all of them reach each other." in drawn
-
-
-async def test_two_members_that_are_not_connected_depend_on_the_third(play: Play) -> None:
-    cluster = play("quiet")
-    part(cluster, AT_N1, AT_N3)
-    told = await cluster.look(3)
-    assert told.verdict.startswith(
-        "All is answered; one failure ends every write, if it is that of n2"
-    )
-    assert [reason.word for reason in told.reasons] == ["no-spare", "links-missing"]
-    assert told.reasons[1].text.startswith("n1 and n3 are not connected")
-
-
-async def test_who_waits_for_a_majority_is_there_and_it_is_said_whom_to_start(
-    play: Play, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    shorten(monkeypatch, 0.2, "WITHIN_S", "FIRST_S")
-    cluster = play("waits_for_majority")
-    cluster.paused = {"27902"}
-    told = await cluster.look(1)
-    assert told.verdict == f"{REFUSED}: 2 of 4 members are there, 3 must be; start e3."
-
-
-async def test_reads_that_stay_slow_are_an_alarm_though_all_members_answer(play: Play) -> None:
-    cluster = play("quiet")
-    cluster.slow = {etcd_member.RANGE: 60}
-    told = await cluster.look(2)
-    assert (told.fine, cluster.unsettled) == (True, True), "it may be a hiccup"
-    told = await cluster.look(2)
-    assert told.verdict.startswith("Writes and linearizable reads are slow")
-    assert "they take over 2 s" in told.verdict
-    assert [reason.word for reason in told.reasons] == ["answers-slow"]
+async def test_member_whose_metrics_hang_still_responds() -> None:
+    seen = await scenarios.metrics_hang.last()
+    assert (seen.status.fine, seen.status.agree, len(seen.poll.rows)) == (True, True, 3)
 
 
 async def test_one_slow_read_between_quick_ones_is_none_that_lasts(
@@ -318,84 +256,6 @@ async def test_one_slow_read_between_quick_ones_is_none_that_lasts(
         assert member.slowness(now) == (lasts_s * 1_000_000, longest_s * 1_000_000)
 
 
-async def test_one_that_was_added_and_never_started_is_asked_for_where_it_alone_is_missing(
-    play: Play,
-) -> None:
-    cluster = play("forced_new_cluster")
-    (answer,) = cluster.answers.values()
-    answer[etcd_member.STATUS] = re.sub(r'"leader":"\d+",', "", answer[etcd_member.STATUS])
-    added = '{"ID":"5","peerURLs":["http://127.0.0.2:2380"]}]'
-    answer[etcd_member.MEMBERS] = answer[etcd_member.MEMBERS].replace("]}]", f"]}},{added}")
-    told = await cluster.look()
-    assert (
-        told.verdict == f"{REFUSED}: 1 of 2 members is there, 2 must be; start 5 at 127.0.0.2:2380."
-    )
-
-
-async def test_a_member_that_is_cut_off_refuses_its_clients(play: Play) -> None:
-    cluster = play("quiet")
-    own = cluster.answers[AT_N3]
-    own[etcd_member.STATUS] = re.sub(r'"leader":"\d+",', "", own[etcd_member.STATUS])
-    told = await cluster.look(4, 1)
-    assert told.verdict.startswith("n3 refuses every write and linearizable read")
-    assert told.reasons[0].word == "queries-refused"
-
-
-async def test_a_member_that_lacks_old_entries_is_behind_and_one_that_lacks_new_ones_is_not(
-    play: Play,
-) -> None:
-    cluster = play("quiet")
-
-    def write(port: str, index: int) -> None:
-        said = cluster.answers[port][etcd_member.STATUS]
-        cluster.answers[port][etcd_member.STATUS] = re.sub(
-            r'(raft(?:Applied)?Index":)"\d+"', rf'\g<1>"{index}"', said
-        )
-
-    for second in range(8):
-        for port in (AT_N1, AT_N2):
-            write(port, 10_000 + 1_000 * second)
-        write(AT_N3, 10_000 + 1_000 * second - 900)
-        assert (await cluster.look(1, 1)).fine
-    for second in range(8, 16):
-        write(AT_N2, 10_000 + 1_000 * second)
-        told = await cluster.look(1, 1)
-    assert told.verdict.startswith("All is answered; n1 and n3 are 8,900 entries behind")
-    assert told.reasons[0].word == "copies-missing"
-
-
-async def test_there_is_no_ring_and_every_label_is_explained(play: Play) -> None:
-    cluster = play("quiet")
-    await cluster.look(2)
-    scene = scene_of(cluster)
-    assert "There is no ring in etcd" in "\n".join(ring.paint(scene, 80, 24).lines())
-    for screen in SCREENS:
-        for size in SIZES:
-            frame = paint(screen, scene, *size)
-            words = words_of(frame, screen)
-            for x, y, text in labels(frame, scene):
-                known = any(w.y == y and w.x < x + len(text) and x < w.x + w.width for w in words)
-                assert known or SENTENCES.match(text), (screen, text)
-
-
-async def test_versions_that_differ_are_mentioned_and_no_alarm(play: Play) -> None:
-    cluster = play("quiet")
-    own = cluster.answers[AT_N3]
-    own[etcd_member.STATUS] = own[etcd_member.STATUS].replace('"3.4.16"', '"3.6.5"')
-    told = await cluster.look()
-    assert told.fine
-    assert told.verdict == "3 nodes agree. n1 and n2 run 3.4.16, n3 runs 3.6.5."
-
-
-async def test_an_alarm_names_the_member_that_raised_it(play: Play) -> None:
-    cluster = play("quiet")
-    raised = f'"errors":["memberID:{id_of(cluster, AT_N3)}  alarm:CORRUPT"],"version"'
-    for answer in cluster.answers.values():
-        answer[etcd_member.STATUS] = answer[etcd_member.STATUS].replace('"version"', raised)
-    told = await cluster.look()
-    assert told.verdict.startswith("Every write is refused (CORRUPT): the data of n3 differ")
-
-
 async def test_without_metrics_only_a_refused_connection_is_a_failure(play: Play) -> None:
     cluster = play("quiet")
     for answer in cluster.answers.values():
@@ -404,84 +264,6 @@ async def test_without_metrics_only_a_refused_connection_is_a_failure(play: Play
     del cluster.answers[AT_N3]
     await cluster.play()
     assert (await cluster.look(1)).reasons[0].word == "no-spare"
-
-
-async def test_a_removed_member_has_left_and_two_can_spare_none(play: Play) -> None:
-    cluster = play("quiet")
-    await cluster.look(1)
-    member = re.compile(rf',?\{{"ID":"{id_of(cluster, AT_N3)}"[^}}]*\}}')
-    kill(cluster, AT_N3)
-    for answer in cluster.answers.values():
-        answer[etcd_member.MEMBERS] = member.sub("", answer[etcd_member.MEMBERS])
-    await cluster.play()
-    told = await cluster.look(5)
-    assert told.verdict == (
-        "n3 has left, 2 nodes agree. One failure ends every write: there are only 2 members; add a third."
-    )
-    assert told.fine, "somebody may want it so, and nobody can mend it at night"
-    assert {node.name: node.state for node in told.nodes}[N3] == "left"
-
-
-async def test_who_was_named_is_expected_though_the_only_member_left_knows_nobody(
-    play: Play,
-) -> None:
-    cluster = play("forced_new_cluster")
-    assert (await cluster.look(2)).fine, "an address that names one member names a cluster of one"
-    cluster = play("forced_new_cluster")
-    cluster.named += ["25142", "25143"]
-    told = await cluster.look(2)
-    places = " and ".join(sorted(f"127.0.0.1:{cluster.port(port)}" for port in cluster.named[1:]))
-    said = f"No etcd member answers at {places}"
-    assert told.verdict.startswith(f"{said}: e1 knows no others, it is a cluster of its own.")
-    assert f"Is everybody there?    ✕ {said}." in "\n".join(
-        home.paint(scene_of(cluster), 120, 36).lines()
-    )
-    assert told.reasons[0].word == "member-away"
-
-
-async def test_an_address_where_nobody_is_is_named_and_one_that_is_spelled_otherwise_is_not(
-    play: Play,
-) -> None:
-    cluster = play("quiet")
-    cluster.named += ["42379"]
-    told = await cluster.look(2)
-    wrong = f"127.0.0.1:{cluster.port('42379')}"
-    assert told.verdict.startswith(
-        f"No etcd member answers at {wrong}: the members know none there; add it, or"
-    )
-    assert told.reasons[0].word == "member-away"
-    kill(cluster, AT_N3)
-    await cluster.play()
-    told = await cluster.look(5)
-    assert [reason.word for reason in told.reasons] == ["no-spare", "member-away"], "it may be n3's"
-
-
-@pytest.mark.parametrize("named", [["25141", "25142", "25143"], ["25142"]])
-async def test_two_clusters_behind_one_address_are_told_apart(named: list[str], play: Play) -> None:
-    cluster = play("restored_alone")
-    cluster.named = named
-    told = await cluster.look()
-    assert told.verdict.startswith(
-        "e1 has other data than e2 and e3 (two clusters): keep one, and add the members of the other to it. "
-        "One more failure ends every write: e1 is in another cluster."
-    )
-    words = [reason.word for reason in told.reasons]
-    assert (words[0], "member-away" in words) == ("data-diverges", False)
-    assert {node.name: node.state for node in told.nodes} == dict.fromkeys(
-        ("e1", "e2", "e3"), "alive"
-    )
-
-
-async def test_what_is_left_of_an_old_cluster_refuses_writes(play: Play) -> None:
-    cluster = play("restored_alone")
-    cluster.named = ["25141", "25142"]
-    del cluster.answers["25143"]
-    old = cluster.answers["25142"]
-    old[etcd_member.STATUS] = re.sub(r'"leader":"\d+",', "", old[etcd_member.STATUS])
-    told = await cluster.look(4, 1)
-    assert told.verdict.startswith(
-        "e2 refuses every write and linearizable read: it belongs to another cluster than e1."
-    )
 
 
 async def test_a_token_is_fetched_once_and_again_when_it_is_not_taken(
@@ -497,25 +279,9 @@ async def test_a_token_is_fetched_once_and_again_when_it_is_not_taken(
     assert cluster.asked.count(etcd_member.LOGIN) == 2
 
 
-async def test_who_wants_a_user_says_how_to_give_one(play: Play) -> None:
-    cluster = play("quiet")
-    cluster.token = "one"
-    await cluster.look()
-    assert cluster.adapter is not None
-    assert "wants a user: write etcd://USER@HOST:PORT" in cluster.adapter.trouble
-
-
-@pytest.mark.parametrize(
-    ("address", "said"),
-    [
-        ("etcd://root:secret@127.0.0.1:2379", "a password does not belong into an address"),
-        ("etcd://127.0.0.1:2379?cacert=ca.pem", "is no address"),
-        ("etcds://127.0.0.1:2379?cacert=/nowhere", "a file given for TLS cannot be used"),
-        ("etcd://root@127.0.0.1:2379?password-file=/nowhere", "the password's file /nowhere"),
-    ],
-)
-def test_an_address_that_is_none_is_one_sentence(address: str, said: str) -> None:
-    with pytest.raises(ForeignError, match=said) as caught:
+@pytest.mark.parametrize("address", scenarios.INVALID_ADDRESSES)
+def test_invalid_address_is_rejected_without_revealing_the_password(address: str) -> None:
+    with pytest.raises(ForeignError) as caught:
         open_adapter(address, lambda _: None)
     assert "secret" not in str(caught.value)
 
@@ -531,20 +297,19 @@ async def test_a_member_that_is_slow_at_first_is_waited_for(
     assert (len(cluster.view.nodes) > 0, cluster.adapter.trouble) == (True, "")
 
 
-async def test_who_tells_its_status_answers_though_its_metrics_do_not_come(
-    play: Play, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    shorten(monkeypatch, 0.3, "WITHIN_S")
-    cluster = play("quiet")
-    cluster.slow = {etcd_member.METRICS: 60}
-    told = await cluster.look(0.5)
-    assert (told.verdict, told.fine) == ("3 nodes agree.", True)
+async def first_error(port: int | None) -> etcd_member.EtcdError:
+    adapter = etcd.open_engine("etcd", f"127.0.0.1:{port}", None)
+    await adapter.look(250_000)
+    await adapter.close()
+    assert adapter.failure is not None
+    return adapter.failure
 
 
-async def test_nobody_there_is_one_sentence() -> None:
-    _, _, trouble = await poll_once(f"etcd://127.0.0.1:{free_port()}")
-    assert trouble.startswith("no etcd member answers at 127.0.0.1:")
-    assert trouble.endswith("(Connection refused)")
+async def test_closed_port_is_a_refused_connection() -> None:
+    port = free_port()
+    error = await first_error(port)
+    assert error.kind == "refused"
+    assert f"127.0.0.1:{port}" in error.detail
 
 
 async def test_a_node_of_ours_is_told_from_a_member() -> None:
@@ -554,8 +319,8 @@ async def test_a_node_of_ours_is_told_from_a_member() -> None:
     app = web.Application()
     app.router.add_route("*", "/{path:.*}", nothing)
     async with TestServer(app, host="127.0.0.1") as server:
-        _, _, trouble = await poll_once(f"etcd://127.0.0.1:{server.port}")
-    assert trouble.endswith("for a node of ours leave etcd:// out")
+        error = await first_error(server.port)
+    assert (error.kind, error.subcode) == ("wrong-protocol", "masterless-node")
 
 
 # --- real members ----------------------------------------------------------------------------------
@@ -592,12 +357,10 @@ async def test_a_real_cluster_loses_its_leader_then_its_majority_and_is_whole_ag
 
         await seen.until("a new leader", followed)
         assert seen.agreed(first) is MemberState.DEAD
-        assert verdict(seen.view, now()).text.startswith(
-            "All is answered; one more failure ends every write"
-        )
+        assert seen.reports("no-spare/", first)
         second = seen.record(first).stage("promoted").witness
         three.kill(int(second[1]) - 1)
-        await seen.until("no majority", lambda: verdict(seen.view, now()).text.startswith(REFUSED))
+        await seen.until("no majority", lambda: seen.reports("queries-refused/no-majority"))
         for name in (first, second):
             three.start(int(name[1]) - 1)
         await seen.until("all is well", fine)

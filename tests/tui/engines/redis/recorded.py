@@ -22,6 +22,7 @@ from msgspec import Struct, field
 
 from cluster.runtime import clock
 from tests.tui.engines.redis.servers import CLI
+from tests.tui.engines.scenario import Observation, Session
 from tui.cli.status_text import Status, status
 from tui.engines.redis import adapter as redis
 from tui.engines.redis import client as redis_node
@@ -74,6 +75,7 @@ class Recorded:
 
     def __init__(self, patch: pytest.MonkeyPatch, name: str, *seeds: int) -> None:
         self.at = START
+        self.observations: list[Observation] = []
         self.play(name)
         self.view = ClusterView()
         self._differ = PollDiffer(1)
@@ -100,7 +102,11 @@ class Recorded:
                 raise error
             return [self._answer(server.address, " ".join(words)) for words in asked]
 
+        async def refuses(address: str) -> bool:
+            return address not in self.answers
+
         patch.setattr(redis_node.RedisServer, "_say", answer)
+        patch.setattr(redis, "_refuses", refuses)
         patch.setattr(clock, "now", lambda: self.at)
         patch.setattr(redis_node, "INFO_S", 0)  # the loop's clock is the machine's
         ports = seeds or tuple(int(place.rpartition(":")[2]) for place in self.answers)[:1]
@@ -134,10 +140,12 @@ class Recorded:
             self.at += 100_000
             stuck = {port for port, why in self.failing.items() if isinstance(why, TimeoutError)}
             self._stuck = {p: self._stuck.get(p, self.at) for p in stuck - self.paused}
-            found = await self.adapter.look(100_000)
-            self.view = fold(self.view, self._differ.diff(found))
-            self.unsettled = found.unsettled
-        return status(self.view, self.at)
+            self._poll = await self.adapter.look(100_000)
+            self.view = fold(self.view, self._differ.diff(self._poll))
+            self.unsettled = self._poll.unsettled
+        result = status(self.view, self.at)
+        self.observations.append(Observation(result, self.view, self._poll, self.adapter.failure))
+        return result
 
     def _moments(self, line: str) -> str:
         port = re.search(r":(\d+)@", line)
@@ -147,6 +155,16 @@ class Recorded:
             return str(at // 1_000 - int(found[1] or 0))
 
         return re.sub(r"NOW(?:-(\d+))?", moment, line)
+
+
+def play(session: Session, case: str, *seeds: int) -> Recorded:
+    """Create a recorded cluster whose observations belong to a scenario."""
+    cluster = Recorded(session.patch, case, *seeds)
+    # These delays run on the real clock, which would make the result depend on the machine's speed.
+    session.patch.setattr(redis, "RETRY_S", 0)
+    session.patch.setattr(redis, "LATE_S", 3_600)
+    cluster.observations = session.observations
+    return cluster
 
 
 def record(ports: Sequence[str]) -> str:

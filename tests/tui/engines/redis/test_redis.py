@@ -8,78 +8,27 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import AsyncGenerator, Callable, Generator
-from contextlib import asynccontextmanager
+from collections.abc import Generator
 from pathlib import Path
-from time import monotonic, time_ns
 
 import pytest
 
-from cluster.analysis.incident_stages import Incident
 from cluster.facts import SnapshotTaken
 from cluster.membership.members import MemberState, NodeId
+from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers, free_port
+from tests.tui.engines.watcher import now, watching
 from tui.cli.status_text import status
-from tui.fold.fold import fold
 from tui.recording.reader import Recording
 from tui.sources.polled import ForeignError, ForeignSource, open_adapter, poll_once
 from tui.status.agreement import agreement
 from tui.status.coverage import common_ring, served
 from tui.status.verdict import verdict
-from tui.view.model import ClusterView
 
 COMMAND = [sys.executable, str(Path(__file__).parents[4] / "masterless.py")]
 OPENSSL = shutil.which("openssl")
 real = pytest.mark.real
 needs_redis = pytest.mark.skipif(SERVER is None, reason=MISSING)
-
-
-def now() -> int:
-    """The wall's clock."""
-    return time_ns() // 1_000
-
-
-class Watcher:
-    """What is seen of a cluster, for as long as somebody asks."""
-
-    def __init__(self, source: ForeignSource) -> None:
-        self.source = source
-        self.view = ClusterView()
-
-    def take(self) -> ClusterView:
-        """Everything that was told until now."""
-        self.view = fold(self.view, self.source.drain())
-        return self.view
-
-    async def until(self, what: str, condition: Callable[[], bool], within_s: float = 60.0) -> None:
-        """Look until something is seen."""
-        deadline = monotonic() + within_s
-        while True:
-            self.take()
-            if condition():
-                return
-            assert monotonic() < deadline, f"not seen: {what}; {verdict(self.view, now()).text}"
-            await asyncio.sleep(0.02)
-
-    def agreed(self, name: str) -> MemberState | None:
-        """What all others hold of a node; None while they differ."""
-        subject = agreement(self.view, now()).subjects.get(NodeId(name))
-        held = subject.majority if subject is not None and subject.agreed else None
-        return held.state if held is not None else None
-
-    def record(self, name: str) -> Incident:
-        """Its last failure."""
-        return [i for i in self.view.incidents if i.subject == name][-1]
-
-
-@asynccontextmanager
-async def watching(address: str) -> AsyncGenerator[Watcher]:
-    source = ForeignSource(address)
-    source.start()
-    try:
-        yield Watcher(source)
-    finally:
-        await source.close()
 
 
 @pytest.fixture
@@ -108,8 +57,12 @@ async def test_a_killed_master_is_replaced_stage_by_stage_and_comes_back_as_a_re
 ) -> None:
     dead, seed = six.ports[1], six.ports[0]
     async with watching(f"redis://127.0.0.1:{seed}") as watcher:
-        whole = "6 nodes agree. Every key has 2 of 2 owners."
-        await watcher.until("all six", lambda: verdict(watcher.view, now()).text == whole)
+
+        def is_replicated() -> bool:
+            counts = served(watcher.view.nodes, agreement(watcher.view, now()), now())
+            return watcher.is_healthy(6) and len(counts) == 3 and not any(counts[:2])
+
+        await watcher.until("all six", is_replicated)
         assert all(len(node.beliefs) == 5 for node in watcher.view.nodes.values())
         assert sum(node.rule.leads for node in watcher.view.nodes.values()) == 3
         six.kill(dead)
@@ -130,12 +83,12 @@ async def test_a_killed_master_is_replaced_stage_by_stage_and_comes_back_as_a_re
         heir = record.stage("promoted").witness
         assert heir in {f"r{port}" for port in six.ports[3:]}
         assert six.say(int(heir[1:]), "ROLE").startswith("master")
-        assert f"{heir} leads what it led" in verdict(watcher.view, now()).text
+        assert watcher.reports("copies-missing/promoted", heir, name)
         judged = agreement(watcher.view, now())
         assert served(watcher.view.nodes, judged, now())[0] == 0, "all slots are covered again"
         six.start(dead)
         await watcher.until("the end", lambda: bool(watcher.record(name).ended))
-        assert verdict(watcher.view, now()).text.startswith(f"{name} is back")
+        assert verdict(watcher.view, now()).text.startswith(f"{name} ")
         assert watcher.view.nodes[NodeId(name)].rule.master == heir
 
 
@@ -158,8 +111,9 @@ async def test_slots_of_a_dead_master_without_replicas_stay_uncovered(six: Serve
         await watcher.until(
             "its master too", lambda: watcher.agreed(f"r{dead}") is MemberState.DEAD
         )
-        said = f"r{dead} is dead; start r{dead} with data, else {lost}"
-        await watcher.until("slots of nobody", lambda: said in verdict(watcher.view, now()).text)
+        diagnosis = "queries-refused/cluster-down-no-candidate-start-with-data"
+        await watcher.until("slots of nobody", lambda: watcher.reports(diagnosis, f"r{dead}"))
+        assert lost in watcher.view.troubles[0].first_step
         assert watcher.record(f"r{dead}").stage("promoted").open
 
 
@@ -193,8 +147,9 @@ async def test_a_user_that_may_only_look_sees_everything_and_is_refused_nothing(
         assert not replica.rule.leads
         await watcher.until("memory", lambda: bool(watcher.view.nodes[NodeId(f"r{seed}")].samples))
         assert watcher.view.nodes[NodeId(f"r{seed}")].samples[-1].resident_bytes > 1_000_000
-        lacks = dict(watcher.view.nodes[NodeId(f"r{seed}")].extras)["behind its master"]
-        assert lacks.endswith("B"), "Redis 7 tells its replicas' offsets"
+        _, *figures = watcher.view.nodes[NodeId(f"r{seed}")].extras
+        sizes = [value for _, value in figures if value.endswith("B")]
+        assert len(sizes) >= 2, "Redis 7 reports the replica's lag as well as its memory"
         six.process(six.ports[0]).send_signal(19)  # stopped: it must hold up nobody
         name = f"r{six.ports[0]}"
         await watcher.until("it dead", lambda: watcher.agreed(name) is MemberState.DEAD)
@@ -217,19 +172,19 @@ def test_the_words_of_the_command_look_at_it_too(six: Servers, tmp_path: Path) -
         return done.stdout + done.stderr
 
     said = json.loads(run("status", address, "--json"))
-    assert said["verdict"] == "6 nodes agree. Every key has 2 of 2 owners."
+    assert (said["fine"], said["agree"], said["ring"]["n"]) == (True, True, 2)
     assert said["ring"]["partitions"] == 256
     assert len(json.loads(run("members", address, "--json"))) == 6
-    assert "256 partitions" in run("ring", address)
+    assert "256" in run("ring", address)
     kept = tmp_path / "redis.rec"
     run("record", address, str(kept), "--for", "2")
     assert b"secret" not in kept.read_bytes()
     with Recording(kept) as timeline:
         view = timeline.view_at(timeline.end_us)
-        assert verdict(view, view.at).text == "6 nodes agree. Every key has 2 of 2 owners."
+        assert status(view, view.at).verdict == said["verdict"]
         assert sum(node.rule.leads for node in view.nodes.values()) == 3
-    assert "of another engine" in run("incidents", address, code=2)
-    assert "the user or the password" in run("status", address.replace("secret", "wrong"), code=3)
+    run("incidents", address, code=2)
+    assert "--password-file" in run("status", address.replace("secret", "wrong"), code=3)
 
 
 @pytest.mark.slow
@@ -245,47 +200,48 @@ async def test_what_clients_suffer_is_said_first_of_real_servers(six: Servers) -
     )
     async with watching(f"redis://127.0.0.1:{first}") as watcher:
 
-        async def said(*words: str) -> None:
-            told = f"{words}"
-            await watcher.until(
-                told, lambda: all(w in verdict(watcher.view, now()).text for w in words)
-            )
+        async def reported(diagnosis: str, *ports: int) -> None:
+            nodes = [f"r{port}" for port in ports]
+            await watcher.until(diagnosis, lambda: watcher.reports(diagnosis, *nodes))
 
-        await said("6 nodes agree. Every key has 2 of 2 owners.")
+        async def healthy() -> None:
+            await watcher.until("six healthy nodes", lambda: watcher.is_healthy(6))
+
+        await healthy()
         six.say(first, "CLUSTER", "SETSLOT", "300", "NODE", six.id(second))
-        await said("Slot 300 cannot be read or written", f"r{first}", f"r{second}")
+        await reported("owners-disagree/redirect-loop", first, second)
         six.say(second, "CLUSTER", "SETSLOT", "300", "NODE", six.id(second))
         six.say(second, "CLUSTER", "BUMPEPOCH")
-        await said("6 nodes agree.")
+        await healthy()
         (six.folder / str(third) / "dump.rdb").mkdir()
         six.say(third, "CONFIG", "SET", "save", "3600 1")
         six.say(third, "BGSAVE")
-        await said(f"r{third} cannot save to its disk")
+        await reported("writes-refused/save-failed", third)
         assert "MISCONF" in six.say(third, "SET", "{a}1", "x")
-        await said("Writes to slots 10923-16383 are refused", "(MISCONF)")
+        await reported("writes-refused/misconf", third)
         (six.folder / str(third) / "dump.rdb").rmdir()
         six.say(third, "BGSAVE")
-        await said("6 nodes agree.")
+        await healthy()
         six.say(third, "CONFIG", "SET", "save", "")
         (six.folder / str(third) / "dump.rdb").unlink(missing_ok=True)
         six.say(third, "SET", "{a}1", "x")
         six.say(third, "CLIENT", "PAUSE", "60000", "WRITE")
         write = asyncio.create_task(asyncio.to_thread(six.say, third, "SET", "{a}1", "x"))
-        await said("Writes to slots 10923-16383 wait", f"CLIENT PAUSE at r{third}")
+        await reported("writes-refused/client-pause", third)
         six.say(third, "CLIENT", "UNPAUSE")
         assert await write == "OK"
-        await said("6 nodes agree.")
+        await healthy()
         six.say(replica, "CONFIG", "SET", "masteruser", "nobody")
         six.say(replica, "CONFIG", "SET", "masterauth", "wrong")
         six.say(third, "CLIENT", "KILL", "TYPE", "replica")
-        await said("have one copy left", f"r{replica} gets nothing from r{third}")
+        await reported("copies-missing/replica-link-down", third, replica)
         await asyncio.sleep(1.1)  # its keys are counted once a second
         six.kill(third)
         six.start(third)
-        await said(f"r{third} restarted without 1 key", f"TAKEOVER at r{replica}")
+        await reported("data-lost/replica-has-keys", third)
         six.kill(replica)
         six.kill(third)
-        await said("Every query is refused (CLUSTERDOWN", f"start r{third}")
+        await reported("queries-refused/cluster-down-no-candidate-start", third)
 
 
 @pytest.mark.slow
@@ -304,31 +260,21 @@ async def test_hostnames_that_do_not_resolve_here_are_no_failure(six: Servers) -
 # --- what is none --------------------------------------------------------------------------------
 
 
-async def trouble(address: str) -> str:
-    """Why nobody can be read there."""
-    source = ForeignSource(address)
-    try:
-        assert await source.look() == []
-        return source.trouble
-    finally:
-        await source.close()
-
-
 @real
 @needs_redis
 async def test_a_server_that_is_in_no_cluster_is_one_sentence(servers: Servers) -> None:
     port = servers.begin(cluster=False)
-    assert "in no cluster" in await trouble(f"redis://127.0.0.1:{port}")
+    assert (await first_error(f"redis://127.0.0.1:{port}")).subcode == "cluster-disabled"
 
 
 @real
 @needs_redis
 async def test_passwords_are_asked_for_and_never_told(servers: Servers) -> None:
     port = servers.begin("requirepass open-sesame")
-    assert "wants a password" in await trouble(f"redis://127.0.0.1:{port}")
-    said = await trouble(f"redis://:guessed@127.0.0.1:{port}")
-    assert "refused the user or the password" in said
-    assert "guessed" not in said
+    assert (await first_error(f"redis://127.0.0.1:{port}")).subcode == "password-required"
+    error = await first_error(f"redis://:guessed@127.0.0.1:{port}")
+    assert (error.kind, error.subcode) == ("auth", "wrong-password")
+    assert "guessed" not in error.detail
     source = ForeignSource(f"redis://:open%2Dsesame@127.0.0.1:{port}")
     assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.look())
     await source.close()
@@ -338,7 +284,8 @@ async def test_passwords_are_asked_for_and_never_told(servers: Servers) -> None:
 @needs_redis
 async def test_a_user_that_may_not_ask_is_told_what_it_lacks(servers: Servers) -> None:
     port = servers.begin("user blind on >secret -@all +ping")
-    assert "let it run CLUSTER NODES" in await trouble(f"redis://blind:secret@127.0.0.1:{port}")
+    error = await first_error(f"redis://blind:secret@127.0.0.1:{port}")
+    assert (error.kind, error.subcode) == ("auth", "no-permission")
 
 
 @pytest.mark.slow
@@ -363,16 +310,17 @@ async def test_over_tls_a_certificate_is_checked(servers: Servers, tmp_path: Pat
     source = ForeignSource(f"rediss://127.0.0.1:{port}?ssl_ca_certs={certificate}")
     assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.look())
     await source.close()
-    assert "?ssl_ca_certs=FILE" in await trouble(f"rediss://127.0.0.1:{port}")
-    assert "write rediss://" in await trouble(f"redis://127.0.0.1:{port}")
+    assert (await first_error(f"rediss://127.0.0.1:{port}")).subcode == "certificate"
+    assert "rediss://" in (await first_error(f"redis://127.0.0.1:{port}")).detail
     plain = servers.begin()
-    assert "write redis://" in await trouble(f"rediss://127.0.0.1:{plain}")
+    assert "redis://" in (await first_error(f"rediss://127.0.0.1:{plain}")).detail
 
 
-async def test_nobody_there_is_one_sentence() -> None:
-    port = free_port()
-    said = await trouble(f"redis://127.0.0.1:{port}")
-    assert said == f"no redis server answers at 127.0.0.1:{port} (Connection refused)"
+async def test_closed_port_is_a_refused_connection() -> None:
+    address = f"127.0.0.1:{free_port()}"
+    error = await first_error(f"redis://{address}")
+    assert error.kind == "refused"
+    assert address in error.detail
 
 
 @pytest.mark.parametrize(
@@ -387,5 +335,5 @@ async def test_nobody_there_is_one_sentence() -> None:
     ],
 )
 def test_what_names_no_cluster_is_one_sentence(address: str) -> None:
-    with pytest.raises(ForeignError, match=r"write rediss?://\[USER:PASSWORD@\]HOST:PORT"):
+    with pytest.raises(ForeignError, match=r"rediss?://\[USER:PASSWORD@\]HOST:PORT"):
         open_adapter(address, lambda _word: None)

@@ -1,254 +1,142 @@
-"""Keys of Redis that are lost, or about to be, as the nodes of clusters answered."""
+"""Diagnoses of Redis clusters that have lost keys, or are about to."""
 
 from __future__ import annotations
-
-import re
 
 import pytest
 
 from tests.tui.engines.redis.recorded import Recorded
-from tui.scene import Scene
-from tui.screens import home
+from tests.tui.engines.redis.scenarios import losses
+
+MASTERS = "r23101 r23102 r23103"
 
 
-async def test_a_master_that_came_back_empty_has_lost_its_keys(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    cluster = Recorded(monkeypatch, "filled")
-    assert (await cluster.look(2)).fine
-    cluster.play("emptied")
-    told = await cluster.look(2)
-    assert told.reasons[0].word == "data-lost"
-    assert told.verdict.startswith("5,000 keys are lost")
-    assert "r7803 restarted with 0 keys, it had 5,000 before" in told.verdict
-    cluster.play("filled")  # somebody brought them back
-    assert (await cluster.look(2)).fine
+async def test_master_that_restarts_empty_has_lost_its_keys() -> None:
+    before, emptied, restored = await losses.master_restarts_empty.run()
+    emptied.expect("data-lost/lost-in-restart", "r7803", "5,000")
+    assert (before.status.fine, restored.status.fine) == (True, True)
 
 
 @pytest.mark.parametrize(
-    ("case", "said"),
+    ("case", "subcode", "nodes", "datum"),
     [
-        (
-            "restarted_just_now",
-            "Slots 0-5460 hold no keys: CLUSTER FAILOVER TAKEOVER at r7305, which still has 1,005",
-        ),
-        ("restarted_empty", "Slots 10923-16383 hold 3 keys"),
+        ("restarted_just_now", "empty-master-replica-has-keys", "r7301", "1,005"),
+        ("restarted_empty", "fewer-keys-than-peers", "r7303", " 3 "),
+        ("all_restarted", "replicas-have-keys", MASTERS, "3,000"),
+        ("all_emptied", "replicas-had-copied", MASTERS, "77 kB"),
     ],
 )
-async def test_a_master_that_began_without_its_data_is_an_alarm_for_who_comes_later(
-    case: str, said: str, monkeypatch: pytest.MonkeyPatch
+async def test_restart_without_data_is_found_in_the_first_poll(
+    case: str, subcode: str, nodes: str, datum: str
 ) -> None:
-    cluster = Recorded(monkeypatch, case)
-    told = await cluster.look()
-    assert re.sub(r" \([\d.]+ s\)", "", told.verdict).startswith(said)
-    assert told.reasons[0].word == "data-lost"
-    shown = "".join(home.paint(Scene(cluster.view, cluster.at), 120, 36).lines())
-    assert "No: slots " in shown
+    (await losses.first_poll.last(case)).expect(f"data-lost/{subcode}", nodes, datum)
 
 
-@pytest.mark.parametrize("ranges", ["0-5460", "0-99 200-299 400-5460"])
-async def test_what_saves_the_keys_of_an_empty_master_is_in_the_shortest_line(
-    ranges: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    cluster = Recorded(monkeypatch, "restarted_just_now")
-    for answers in cluster.answers.values():
-        nodes = [re.sub(r" 0-5460$", f" {ranges}", line) for line in answers.nodes]
-        if " " in ranges:
-            nodes = [line.replace(" 5461-10922", " 100-199 300-399 5461-10922") for line in nodes]
-        answers.nodes = nodes
-    await cluster.look()
+@pytest.mark.parametrize("variant", losses.empty_master_with_slot_ranges.variants)
+async def test_step_that_saves_the_keys_fits_every_width(variant: str) -> None:
+    seen = await losses.empty_master_with_slot_ranges.last(variant)
     for width in (120, 80):
-        shown = home.paint(Scene(cluster.view, cluster.at), width, 24).lines()[1]
-        assert "hold no keys: CLUSTER FAILOVER TAKEOVER at r7305" in shown
+        assert "CLUSTER FAILOVER TAKEOVER" in seen.home(width)[1]
+        assert "r7305" in seen.home(width)[1]
 
 
-async def test_a_master_that_began_with_an_old_file_is_told_while_its_replica_has_more(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    cluster = Recorded(monkeypatch, "restarted_just_now")
-    master = cluster.answers["127.0.0.1:7301"].info
-    master.update(db0="keys=582,expires=0,avg_ttl=0", rdb_last_load_keys_loaded="582")
-    told = await cluster.look()
-    said = "r7301 restarted without 423 keys: CLUSTER FAILOVER TAKEOVER at r7305"
-    assert told.verdict.startswith(said)
-    assert told.reasons[0].word == "data-lost"
-    cluster.answers["127.0.0.1:7305"].info["master_link_status"] = "up"  # it has copied its master
-    assert "423 keys" not in (await cluster.look(3)).verdict
+async def test_old_file_is_reported_while_the_replica_has_more_keys() -> None:
+    before_sync, after_sync = await losses.master_loads_old_file.run()
+    before_sync.expect("data-lost/replica-has-keys", "r7301", "423", "r7305")
+    assert "data-lost/replica-has-keys" not in after_sync.diagnoses
 
 
-async def test_who_saw_a_master_restart_empty_hears_of_the_replica_that_has_its_keys(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    cluster = Recorded(monkeypatch, "filled")
-    await cluster.look(2)
-    kept = cluster.answers["127.0.0.1:7806"]
-    cluster.play("emptied")
-    cluster.answers["127.0.0.1:7806"] = kept
-    told = await cluster.look()
-    assert told.reasons[0].word == "data-lost"
-    said = "r7803 restarted without 5,000 keys: CLUSTER FAILOVER TAKEOVER at r7806"
-    assert told.verdict.startswith(f"{said}, which still has 4,593")
-    assert said in home.paint(Scene(cluster.view, cluster.at), 80, 24).lines()[1]
-    cluster.play("emptied")  # it has copied its master
-    assert (await cluster.look()).verdict.startswith("5,000 keys are lost")
+async def test_keys_are_lost_only_after_the_replica_copies_its_empty_master() -> None:
+    _, before_sync, after_sync = await losses.replica_outlasts_empty_master.run()
+    before_sync.expect("data-lost/replica-has-keys", "r7803", "5,000", "4,593")
+    assert "r7806" in before_sync.home()[1]
+    after_sync.expect("data-lost/lost-in-restart", "r7803", "5,000")
 
 
-async def test_masters_that_all_restart_empty_are_one_trouble_with_the_sum_of_their_keys(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    cluster = Recorded(monkeypatch, "all_filled")
-    assert (await cluster.look(2)).fine
-    cluster.play("all_restarted")
-    told = await cluster.look()
-    savable = "3,000 keys are about to be lost: TAKEOVER at r23104, r23105 and r23106"
-    assert told.verdict.startswith(savable)
-    assert told.reasons[0].nodes == ["r23101", "r23102", "r23103"]
-    shown = home.paint(Scene(cluster.view, cluster.at), 80, 24).lines()
-    assert savable in shown[1]
-    assert "In seconds the replicas drop these keys." in "".join(shown)
-    cluster.play("all_emptied")
-    told = await cluster.look(2)
-    gone = "3,000 keys are lost: r23101, r23102 and r23103 restarted with 0 keys"
-    assert gone in re.sub(r" \([\d.]+ s\)", "", told.verdict)
-    assert gone in home.paint(Scene(cluster.view, cluster.at), 80, 24).lines()[1]
-    for port in (23101, 23104):
-        cluster.answers[f"127.0.0.1:{port}"].info["db0"] = "keys=1005,expires=0"  # brought back
-    assert (await cluster.look(2)).verdict.startswith("1,995 keys are lost")
+async def test_masters_that_all_restart_empty_are_one_finding() -> None:
+    before, restarted, emptied, one_restored = await losses.all_masters_restart_empty.run()
+    assert before.status.fine
+    restarted.expect("data-lost/replicas-have-keys", MASTERS, "3,000")
+    assert all(name in restarted.home()[1] for name in ("r23104", "r23105", "r23106"))
+    emptied.expect("data-lost/keys-lost", MASTERS, "3,000")
+    one_restored.expect("data-lost/keys-lost", "r23102 r23103", "1,995")
 
 
-async def test_who_comes_when_all_masters_restarted_empty_hears_it_from_their_replicas(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    told = await Recorded(monkeypatch, "all_restarted").look()
-    assert "3,000 keys are about to be lost" in told.verdict
-    cluster = Recorded(monkeypatch, "all_emptied")
-    told = await cluster.look()
-    assert told.verdict.startswith("Slots 0-16383 hold no keys for ")
-    said = "restarted without data, replicas had copied 77 kB from there before"
-    assert said in told.reasons[0].text
-    assert told.reasons[0].word == "data-lost"
-    assert "No: slots 0-16383 hold no keys" in "".join(
-        home.paint(Scene(cluster.view, cluster.at), 80, 24).lines()
+async def test_replica_that_takes_over_with_far_fewer_keys_has_lost_them() -> None:
+    _, promoted, restored = await losses.replica_takes_over_with_fewer_keys.run("half")
+    promoted.expect(
+        "data-lost/lost-in-failover", "r23104", "499", "506", "1,005", must_start="r23101"
+    )
+    assert "copies-missing" in promoted.codes
+    assert promoted.finding.next_step in promoted.home()[1]
+    assert "data-lost" not in restored.codes
+
+
+async def test_small_difference_in_key_counts_is_no_loss() -> None:
+    _, promoted, _ = await losses.replica_takes_over_with_fewer_keys.run("nearly_all")
+    assert "copies-missing" in promoted.codes
+    assert "data-lost" not in promoted.codes
+
+
+async def test_unreplicated_writes_are_found_after_a_failover() -> None:
+    promoted, rejoined = await losses.replica_took_over_behind.run("behind")
+    promoted.expect("data-lost/unreplicated-writes", "r23104 r23101", "40 kB", must_start="r23101")
+    assert promoted.finding.next_step in promoted.home()[1]
+    rejoined.expect("data-lost/unreplicated-writes", "r23104 r23101", "40 kB")
+    assert not rejoined.finding.next_step
+    assert "data-lost" not in (await losses.replica_took_over_behind.last("in_sync")).codes
+
+
+@pytest.mark.parametrize(("variant", "size"), [("both", "36 kB"), ("one", "17 kB")])
+async def test_unreplicated_writes_of_two_masters_are_summed(variant: str, size: str) -> None:
+    seen = await losses.two_replicas_took_over_behind.last(variant)
+    seen.expect(
+        "data-lost/unreplicated-writes",
+        "r25104 r25105 r25102 r25103",
+        size,
+        must_start="r25102 r25103",
     )
 
 
-@pytest.mark.parametrize(("kept", "lost"), [(506, 499), (980, 0)])
-async def test_a_replica_that_takes_over_without_keys_of_its_master_has_lost_them(
-    kept: int, lost: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    cluster = Recorded(monkeypatch, "all_filled", 23102)
-    heir = cluster.answers["127.0.0.1:23104"].info
-    heir["db0"] = f"keys={kept},expires=0"
-    await cluster.look(2)
-    del cluster.answers["127.0.0.1:23101"]
-    for answers in cluster.answers.values():
-        nodes = "\n".join(answers.nodes)
-        nodes = re.sub(r"(:23101@\d+) master (.*) 0-5460", r"\1 master,fail \2", nodes)
-        nodes = re.sub(r"(:23104@\d+ \S*)slave \S+ (.*)", r"\1master - \2 0-5460", nodes)
-        answers.nodes = nodes.splitlines()
-    told = await cluster.look(3)
-    words = [reason.word for reason in told.reasons]
-    assert "copies-missing" in words
-    assert ("data-lost" in words) == bool(lost)
-    if lost:
-        said = "499 keys are lost: r23104 took over with 506 keys, r23101 had 1,005"
-        copy = "copy r23101's files before you start it"
-        assert told.reasons[0].text == f"{said}; {copy}"
-        shown = home.paint(Scene(cluster.view, cluster.at), 80, 24).lines()[1]
-        assert shown.strip() == f"499 keys are lost: {copy}"
-    heir["db0"] = "keys=1005,expires=0"
-    assert "data-lost" not in [reason.word for reason in (await cluster.look(1)).reasons]
+async def test_two_replicas_that_were_in_sync_lose_no_writes() -> None:
+    seen = await losses.two_replicas_took_over_behind.last("neither")
+    seen.expect("copies-missing/several-promoted", "r25104 r25105 r25102 r25103")
+    assert set(seen.codes) == {"copies-missing", "member-away"}
 
 
-@pytest.mark.parametrize("ahead", [40_000, 0])
-async def test_who_comes_after_a_replica_took_over_behind_its_master_hears_where_its_writes_are(
-    ahead: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    cluster = Recorded(monkeypatch, "all_filled", 23102)
-    del cluster.answers["127.0.0.1:23101"]
-    old = next(
-        line.split()[0] for line in cluster.answers["127.0.0.1:23102"].nodes if ":23101@" in line
-    )
-    for answers in cluster.answers.values():
-        nodes = "\n".join(answers.nodes)
-        nodes = re.sub(r"(:23101@\d+) master (.*) 0-5460", r"\1 master,fail \2", nodes)
-        nodes = re.sub(
-            r"(:23104@\d+ \S*)slave \S+ \d+ (\d+|NOW\S*) \d+ (.*)",
-            r"\1master - 0 \2 9 \3 0-5460",
-            nodes,
-        )
-        answers.nodes = nodes.splitlines()
-    cluster.answers["127.0.0.1:23104"].info["second_repl_offset"] = "30001"
-    node = ["id", old, "replication-offset", 30_000 + ahead, "health", "fail"]
-    cluster.shards = [["slots", [], "nodes", [node]]]
-    told = await cluster.look()
-    words = [reason.word for reason in told.reasons]
-    assert ("data-lost" in words) == bool(ahead)
-    if ahead:
-        said = "Writes are lost: r23104 took over 40 kB behind r23101; copy r23101's files before"
-        assert told.verdict.startswith(said)
-        shown = home.paint(Scene(cluster.view, cluster.at), 80, 24).lines()[1]
-        assert "copy r23101's files before you start it" in shown
-        heir = next(
-            n.split()[0] for n in cluster.answers["127.0.0.1:23102"].nodes if ":23104@" in n
-        )
-        for answers in cluster.answers.values():
-            answers.nodes = [n.replace("master,fail -", f"slave {heir}") for n in answers.nodes]
-        reasons = (await cluster.look(1)).reasons
-        lost = [reason.text for reason in reasons if reason.word == "data-lost"]
-        assert lost == ["Writes are lost: r23104 took over 40 kB behind r23101"], "it is back"
+async def test_empty_masters_have_lost_keys_if_a_peer_loaded_many() -> None:
+    restarted, written = await losses.one_master_keeps_its_keys.run("many")
+    restarted.expect("data-lost/fewer-keys-than-peers", "r23102 r23103", "1,000")
+    assert not written.status.fine
 
 
-@pytest.mark.parametrize(
-    ("sent", "lost"),
-    [((69_301, 67_877), "36 kB"), ((32_000, 67_877), "17 kB"), ((50_863, 50_229), "")],
-)
-async def test_writes_that_two_replicas_lack_are_told_though_nobody_tells_whose_heir_each_is(
-    sent: tuple[int, int], lost: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    cluster = Recorded(monkeypatch, "two_took_over_behind")
-    nodes = [line.split() for line in cluster.answers["127.0.0.1:25101"].nodes]
-    ids = [words[0] for port in (25102, 25103) for words in nodes if f":{port}@" in words[1]]
-    cluster.shards = [
-        ["slots", [], "nodes", [["id", old, "replication-offset", offset, "health", "fail"]]]
-        for old, offset in zip(ids, sent, strict=True)
-    ]
-    told = await cluster.look()
-    if not lost:
-        assert {reason.word for reason in told.reasons} == {"copies-missing", "member-away"}
-        said = "r25102 and r25103 are dead, r25104 and r25105 lead what they led"
-        assert said in told.reasons[0].text
-        return
-    assert told.verdict.startswith(
-        "Writes are lost: copy r25102 and r25103's files before you start them."
-    )
-    assert told.reasons[0].text.startswith(
-        f"Writes are lost: r25104 and r25105 took over {lost} behind r25102 and r25103; copy"
+@pytest.mark.parametrize("variant", ["few", "new_cluster"])
+async def test_empty_masters_of_a_small_or_new_cluster_have_lost_nothing(variant: str) -> None:
+    assert all(seen.status.fine for seen in await losses.one_master_keeps_its_keys.run(variant))
+
+
+async def test_ignored_snapshot_is_to_be_copied_until_it_is_overwritten() -> None:
+    before, restarted, saved = await losses.master_ignores_snapshot.run()
+    assert before.status.fine
+    restarted.expect("data-lost/lost-in-restart", "r29242", "998", "1,003", "dump.rdb")
+    assert not saved.finding.next_step
+
+
+async def test_cluster_that_never_held_a_key_has_lost_none() -> None:
+    restarted, created = await losses.cluster_never_held_keys.run()
+    restarted.expect("began-empty/all-masters", MASTERS)
+    assert created.diagnoses == []
+
+
+async def test_second_restart_keeps_the_original_key_count() -> None:
+    (await losses.master_restarts_twice.last()).expect(
+        "data-lost/lost-in-restart", "r7803", "5,000"
     )
 
 
-@pytest.mark.parametrize(
-    ("kept", "made", "lost"), [(1005, False, True), (3, False, False), (1005, True, False)]
-)
-async def test_masters_that_all_restarted_and_of_which_one_has_its_keys_have_lost_theirs(
-    kept: int, made: bool, lost: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """A few keys may all be of one master, and a cluster that was made just now is being filled."""
-    cluster = Recorded(monkeypatch, "all_emptied")
-    for port in (23101, 23104):
-        info = cluster.answers[f"127.0.0.1:{port}"].info
-        info |= {"db0": f"keys={kept},expires=0", "rdb_last_load_keys_loaded": str(kept)}
-    for answers in cluster.answers.values():
-        answers.info |= {"total_net_repl_input_bytes": "0", "uptime_in_seconds": "9"}
-        if made:
-            answers.info["cmdstat_cluster|addslots"] = "calls=1"
-    told = await cluster.look(2)
-    said = "r23102 and r23103 restarted without data, other masters have about 1,000 each"
-    assert (said in str(told.reasons)) == lost
-    assert told.fine != lost
-    cluster.answers["127.0.0.1:23102"].info["db0"] = "keys=22,expires=0"  # written since
-    cluster.answers["127.0.0.1:23105"].info["db0"] = "keys=22,expires=0"
-    assert (await cluster.look(2)).fine != lost
+async def test_loss_is_still_reported_after_new_writes() -> None:
+    (await losses.new_writes_after_loss.last()).expect(
+        "data-lost/lost-in-restart", "r7803", "5,000"
+    )
 
 
 @pytest.mark.parametrize(
@@ -267,50 +155,6 @@ async def test_a_master_that_read_its_append_only_file_has_lost_no_keys(
     assert (await cluster.look(2)).fine != lost
 
 
-async def test_who_saw_a_master_ignore_its_snapshot_is_told_to_copy_it(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    cluster = Recorded(monkeypatch, "unread_dump")
-    info = cluster.answers["127.0.0.1:29242"].info
-    info |= {"run_id": "before", "db0": "keys=1003,expires=0", "aof_enabled": "0"}
-    assert (await cluster.look(2)).fine
-    cluster.play("unread_dump")
-    told = await cluster.look(2)
-    assert told.verdict.startswith("998 keys are lost")
-    assert "it had 1,003 before; copy its dump.rdb before it saves" in told.reasons[0].text
-    cluster.answers["127.0.0.1:29242"].info["rdb_saves"] = "1"
-    assert "dump.rdb" not in (await cluster.look(2)).reasons[0].text
-
-
-async def test_a_cluster_that_never_held_a_key_has_lost_none(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    cluster = Recorded(monkeypatch, "all_emptied")
-    for answers in cluster.answers.values():
-        answers.info["total_net_repl_input_bytes"] = "1064"  # masters that restarted three times
-        answers.info["cmdstat_cluster|nodes"] = "calls=1"
-    told = await cluster.look(2)
-    assert told.fine
-    assert "No master holds a key: all restarted without data" in told.verdict
-    for answers in cluster.answers.values():
-        answers.info["cmdstat_cluster|addslots"] = "calls=1"  # it was made just now
-    assert "No master" not in (await cluster.look(2)).verdict
-
-
-async def test_a_master_that_restarts_again_had_what_it_had_at_first(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    cluster = Recorded(monkeypatch, "filled")
-    await cluster.look(2)
-    cluster.play("emptied")
-    master = cluster.answers["127.0.0.1:7803"].info
-    master["db0"] = "keys=40,expires=0"
-    await cluster.look(2)
-    del master["db0"]
-    master["run_id"] = "another"
-    assert "5,000 keys are lost" in (await cluster.look(2)).verdict
-
-
 @pytest.mark.parametrize(
     ("port", "fields"),
     [
@@ -325,15 +169,3 @@ async def test_a_master_with_few_keys_has_not_always_lost_them(
     cluster = Recorded(monkeypatch, "restarted_empty")
     cluster.answers[f"127.0.0.1:{port}"].info |= fields
     assert (await cluster.look(2)).reasons == []
-
-
-async def test_lost_keys_are_told_after_the_first_new_ones(monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = Recorded(monkeypatch, "filled")
-    await cluster.look(2)
-    cluster.play("emptied")
-    await cluster.look(2)
-    cluster.answers["127.0.0.1:7803"].info["db0"] = "keys=40,expires=0"
-    told = await cluster.look(60)
-    assert told.verdict.startswith("5,000 keys are lost")
-    shown = "".join(home.paint(Scene(cluster.view, cluster.at), 120, 36).lines())
-    assert "No: 5,000 keys are lost" in shown

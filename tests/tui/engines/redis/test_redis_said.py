@@ -11,13 +11,12 @@ from typing import cast
 import pytest
 
 from cluster.membership.members import NodeId
+from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import free_port
-from tests.tui.engines.redis.test_redis import trouble
-from tui.engines.redis.adapter import RETRY_S
+from tui.engines.redis.adapter import RETRY_S, open_engine
 from tui.engines.redis.client import ALLOWED, REPLIES_MAX, STANDING_S, login
 from tui.fold.fold import fold
 from tui.sources.polled import ForeignError, ForeignSource, open_adapter
-from tui.status.verdict import verdict
 from tui.view.model import ClusterView
 
 CHANGING = {
@@ -152,9 +151,9 @@ async def test_nothing_is_said_that_is_not_allowed() -> None:
 async def test_something_else_that_listens_is_no_redis_server(raw: bytes) -> None:
     async with Scripted() as server:
         server.raw = raw * 8
-        said = await trouble(f"redis://127.0.0.1:{server.port}")
-        assert f"127.0.0.1:{server.port}" in said
-        assert "Traceback" not in said
+        error = await first_error(f"redis://127.0.0.1:{server.port}")
+        assert f"127.0.0.1:{server.port}" in error.detail
+        assert "Traceback" not in error.detail
 
 
 @pytest.mark.parametrize(
@@ -164,33 +163,33 @@ async def test_something_else_that_listens_is_no_redis_server(raw: bytes) -> Non
 async def test_what_says_more_than_a_server_does_is_let_go_at_once(raw: bytes) -> None:
     async with Scripted() as server:
         server.raw = raw
-        said = await trouble(f"redis://127.0.0.1:{server.port}")
-        assert said == f"127.0.0.1:{server.port} speaks, but not as a redis server does"
+        error = await first_error(f"redis://127.0.0.1:{server.port}")
+        assert (error.kind, error.subcode) == ("wrong-protocol", "not-redis")
 
 
 @pytest.mark.parametrize(
-    ("refusal", "advice"),
+    ("refusal", "subcode"),
     [
         (
             "ERR max number of clients + cluster connections reached",
-            "takes no more clients (maxclients): who is connected is served, new ones are refused; end some",
+            "max-clients",
         ),
         (
             "DENIED Redis is running in protected mode because protected mode is enabled and no password",
-            "in protected mode and answers only on its own machine",
+            "protected-mode",
         ),
-        ("ERR Client sent AUTH, but no password is set.", "has no password, and one was given"),
+        ("ERR Client sent AUTH, but no password is set.", "needless-password"),
         (
             "ERR AUTH <password> called without any password configured for the default user. Are you sure",
-            "has no password, and one was given",
+            "needless-password",
         ),
-        ("BUSY Redis is busy running a script.", "SCRIPT KILL ends it"),
+        ("BUSY Redis is busy running a script.", "busy-script"),
     ],
 )
-async def test_a_server_that_takes_nobody_says_what_to_do(refusal: str, advice: str) -> None:
+async def test_a_server_that_takes_nobody_says_what_to_do(refusal: str, subcode: str) -> None:
     async with Scripted() as server:
         server.raw = f"-{refusal}\r\n".encode()
-        assert advice in await trouble(f"redis://:word@127.0.0.1:{server.port}")
+        assert (await first_error(f"redis://:word@127.0.0.1:{server.port}")).subcode == subcode
 
 
 async def test_a_password_is_read_from_a_file_or_the_environment(
@@ -210,13 +209,17 @@ async def test_a_password_is_read_from_a_file_or_the_environment(
 async def test_a_refusal_is_told_without_what_a_terminal_would_obey() -> None:
     async with Scripted() as server:
         server.raw = b"-ERR \x1b]0;pwned\x07\x1b[2JBOO\r\n"
-        said = await trouble(f"redis://127.0.0.1:{server.port}")
+        source = ForeignSource(f"redis://127.0.0.1:{server.port}")
+        assert await source.look() == []
+        said = source.trouble
+        await source.close()
     assert "BOO" in said
     assert said.isprintable()
 
 
 async def test_what_can_be_no_hosts_name_is_one_sentence() -> None:
-    assert "no host's name" in await trouble(f"redis://{'a' * 80}:7")
+    error = await first_error(f"redis://{'a' * 80}:7")
+    assert (error.kind, error.subcode) == ("unreachable", "connect-failed")
 
 
 async def test_a_dead_seed_and_an_unreachable_member_keep_nobody_from_the_rest() -> None:
@@ -275,7 +278,7 @@ async def test_a_replica_is_an_owner_when_its_own_link_has_been_up_in_this_life(
             return view.nodes[name].filling
 
         assert await filling("1", "down", 1) == 256
-        assert dict(view.nodes[name].extras)["copying from"] == f"r{gone}"
+        assert view.nodes[name].extras[0][1] == f"r{gone}"
         assert await filling("1", "down", 0) == 256, "connecting anew is not holding"
         assert await filling("1", "up", 0) == 0, "asked in each look, not once a second"
         assert await filling("1", "down", 0) == 0, "a link that breaks leaves a copy"
@@ -323,18 +326,17 @@ async def test_a_replica_is_as_far_behind_as_it_and_its_master_say_themselves() 
         master.lists["CLUSTER LINKS"] = [link, [*link[:5], "r", "send-buffer-allocated", 48]]
         source = ForeignSource(f"redis://127.0.0.1:{master.port}")
         view, deadline = ClusterView(), monotonic() + 30
-        copied = told = dict[str, str]()
-        while copied.get("behind its master") != "3.5 MB" or "next master" not in told:
+        lag, successor = "", ""
+        while lag != "3.5 MB" or "3.5 MB" not in successor:
+            assert monotonic() < deadline, (lag, successor)
             view = fold(view, await source.look())  # a pulse a second tells it
-            told = dict(view.nodes[NodeId(f"r{master.port}")].extras)
-            copied = dict(view.nodes[NodeId(f"r{replica.port}")].extras)
-            if monotonic() > deadline:
-                break
+            lag = view.nodes[NodeId(f"r{replica.port}")].extras[-1][1]
+            (_, successor), *_, (_, backlog) = view.nodes[NodeId(f"r{master.port}")].extras
             await asyncio.sleep(0.01)
         await source.close()
-    assert copied["behind its master"] == "3.5 MB"
-    assert told["next master"] == f"r{replica.port}, 3.5 MB behind"
-    assert told["waits on its bus"] == f"70 kB, most to r{replica.port}"
+    assert successor.startswith(f"r{replica.port}, ")
+    assert backlog.startswith("70 kB")
+    assert backlog.endswith(f"r{replica.port}")
 
 
 async def test_a_server_that_does_not_know_a_question_is_asked_it_once_a_connection(
@@ -355,7 +357,7 @@ async def test_a_server_that_does_not_know_a_question_is_asked_it_once_a_connect
     assert server.orders.count("CLUSTER NODES") > 5
     assert server.orders.count("CLUSTER SHARDS") == 1
     assert server.orders.count("CLUSTER LINKS") == 1
-    assert dict(view.nodes[NodeId(f"r{server.port}")].extras)["behind its master"] == "not told"
+    assert not any(map(str.isdigit, view.nodes[NodeId(f"r{server.port}")].extras[-1][1])), "no lag"
 
 
 async def test_how_far_replicas_are_is_asked_sparsely() -> None:
@@ -380,25 +382,23 @@ async def test_an_answer_without_end_is_one_sentence_and_takes_little_memory(
         server.endless, server.listed = order, listed
         tracemalloc.start()
         try:
-            said = await trouble(f"redis://user:word@127.0.0.1:{server.port}")
+            error = await first_error(f"redis://user:word@127.0.0.1:{server.port}")
             _, most = tracemalloc.get_traced_memory()
         finally:
             tracemalloc.stop()
-    assert said == f"127.0.0.1:{server.port} speaks, but not as a redis server does"
+    assert error.subcode == "not-redis"
     assert most < 3 * REPLIES_MAX
     assert server.poured < POURED_MAX, "it was hung up on"
 
 
 async def test_a_member_that_takes_connections_and_says_nothing_is_not_called_unasked() -> None:
     async with Scripted(OWN) as server, Scripted() as stuck:
-        stuck.endless = "CLUSTER NODES"
-        stuck.poured = POURED_MAX  # a beginning, and nothing after it
+        stuck.raw = b"$9999\r\n"  # The reply starts and never ends.
         server.nodes += f"{B} 127.0.0.1:{stuck.port}@1 slave {A} 0 1795389318793 1 connected\n"
-        source = ForeignSource(f"redis://127.0.0.1:{server.port}")
-        view, deadline = ClusterView(), monotonic() + 30
-        wanted = f"r{stuck.port} does not answer us; the others hold it alive."
-        while not (said := verdict(view, view.at).text).startswith(wanted):
-            assert monotonic() < deadline, said
-            view = fold(view, await source.look())
-            await asyncio.sleep(0.01)
-        await source.close()
+        adapter = open_engine("redis", f"127.0.0.1:{server.port}", None)
+        deadline = monotonic() + 30
+        while not (poll := await adapter.look(100_000)).silent:
+            assert monotonic() < deadline
+        await adapter.close()
+    assert poll.failures == {f"r{stuck.port}": "timeout"}
+    assert "out-of-reach" not in [finding.code for finding in poll.troubles]

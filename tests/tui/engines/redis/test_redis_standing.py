@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -75,26 +76,35 @@ def test_a_link_counts_when_it_has_something_to_send() -> None:
     idle = ["node", A, "events", "r", "send-buffer-allocated", 48, "send-buffer-used", 48]
     busy = ["node", B, "events", "rw", "send-buffer-allocated", 2_048, "send-buffer-used", 99]
     assert waiting_of([idle, busy, busy]) == {B: 4_096}
-    assert waiting_words({B: 4_096}, NAMES) == [("waits on its bus", "4.1 kB, most to s1")]
     assert waiting_words({}, NAMES) == []
 
 
-def test_a_replica_says_what_it_lacks_or_that_it_is_not_told() -> None:
-    assert words(S1, a=online(900), b=online(400)) == [("behind its master", "500 B")]
-    assert words(S1, a=online(400), b=online(900)) == [("behind its master", "0 B")]
-    assert words(S1, b=online(900)) == [("behind its master", "not told")]
+def test_replica_lag_is_the_difference_of_the_offsets() -> None:
+    assert behind(online(900), online(400)) == 500
+    assert behind(online(400), online(900)) == 0
     assert behind(None, online(1)) is None
 
 
-def test_a_master_names_its_next_where_that_would_lose_much() -> None:
+def test_master_names_its_successor_only_if_a_failover_would_lose_much() -> None:
+    loading = ReplicationOffset("loading", 0)
     assert words(MASTER, a=online(9 * MB), b=online(9 * MB), c=online(0)) == []
-    assert words(MASTER, a=online(9 * MB), b=online(2 * MB), c=online(5 * MB)) == [
+    ((_, successor),) = words(MASTER, a=online(9 * MB), b=online(2 * MB), c=online(5 * MB))
+    assert successor.startswith("s2, 4.0 MB")
+    ((_, successor),) = words(MASTER, a=online(9), b=loading, c=loading)
+    assert successor.startswith("s1, ")
+    assert words(MASTER) == [], "an older server reports no offsets"
+
+
+@pytest.mark.wording
+def test_wording_of_lag_and_backlog() -> None:
+    loading = ReplicationOffset("loading", 0)
+    assert waiting_words({B: 4_096}, NAMES) == [("waits on its bus", "4.1 kB, most to s1")]
+    assert words(S1, a=online(900), b=online(400)) == [("behind its master", "500 B")]
+    assert words(S1, b=online(900)) == [("behind its master", "not told")]
+    assert words(MASTER, a=online(9 * MB), c=online(5 * MB)) == [
         ("next master", "s2, 4.0 MB behind")
     ]
-    assert words(
-        MASTER, a=online(9), b=ReplicationOffset("loading", 0), c=ReplicationOffset("loading", 0)
-    ) == [("next master", "s1, loading, 9 B behind")]
-    assert words(MASTER) == [], "an older server tells nothing of it"
+    assert words(MASTER, a=online(9), b=loading) == [("next master", "s1, loading, 9 B behind")]
 
 
 def test_a_replica_at_nought_of_a_master_at_nought_lacks_nothing() -> None:

@@ -1,0 +1,76 @@
+"""The wording of the etcd adapter's messages, and of the screens that display them.
+
+After changing a message, rewrite `wording.txt` with
+
+    python -m tests.tui.engines.etcd.test_wording
+"""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from cluster.membership.members import Address, NodeId
+from tests.tui.draw.every_screen import SCREENS, SIZES, paint
+from tests.tui.engines.etcd import scenarios
+from tests.tui.engines.wording import GoldenMessages
+from tests.tui.test_explanations import SENTENCES, labels
+from tui.engines.etcd.client import Access
+from tui.scene import Scene
+from tui.screens import ring
+from tui.screens.explanation import words_of
+from tui.sources.polled import ForeignError, open_adapter
+
+pytestmark = pytest.mark.wording
+GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), scenarios, random_ports=True)
+
+
+@pytest.mark.parametrize("section", GOLDEN.sections)
+async def test_messages_match_the_golden_file(section: str) -> None:
+    assert await GOLDEN.render(section) == GOLDEN.expected(section)
+
+
+async def test_home_screen() -> None:
+    seen = await scenarios.no_inbound_links.last()
+    assert "Yes, but not all of them reach each other." in "".join(seen.home(120))
+    seen = await scenarios.forced_new_cluster.last()
+    assert f"Is everybody there?    ✕ {seen.finding.impact}." in "".join(seen.home(120))
+
+
+def test_invalid_addresses() -> None:
+    messages = (
+        "a password does not belong into an address",
+        "is no address",
+        "a file given for TLS cannot be used",
+        "the password's file /nowhere",
+    )
+    for address, message in zip(scenarios.INVALID_ADDRESSES, messages, strict=True):
+        with pytest.raises(ForeignError, match=message):
+            open_adapter(address, lambda _: None)
+
+
+def test_hint_for_a_masterless_node() -> None:
+    error = Access("", "", None)._refusal(Address("h:1"), 404, b'{"error": "no such path"}')
+    assert (
+        error.detail
+        == "h:1 speaks, but not as an etcd member does (HTTP 404); for a node of ours leave etcd:// out"
+    )
+
+
+async def test_there_is_no_ring_and_every_label_is_explained() -> None:
+    seen = await scenarios.healthy_for_a_while.last()
+    scene = Scene(seen.view, seen.poll.at, source="etcd://10.0.0.1:2379", selected=NodeId("n1"))
+    assert "There is no ring in etcd" in "\n".join(ring.paint(scene, 80, 24).lines())
+    for screen in SCREENS:
+        for size in SIZES:
+            frame = paint(screen, scene, *size)
+            words = words_of(frame, screen)
+            for x, y, text in labels(frame, scene):
+                known = any(w.y == y and w.x < x + len(text) and x < w.x + w.width for w in words)
+                assert known or SENTENCES.match(text), (screen, text)
+
+
+if __name__ == "__main__":
+    asyncio.run(GOLDEN.rewrite())

@@ -1,0 +1,18 @@
+"""Polls a Redis address at which no node can be read."""
+
+from __future__ import annotations
+
+from tui.engines.redis.adapter import open_engine
+from tui.engines.redis.client import RedisError
+
+
+async def first_error(address: str) -> RedisError:
+    """Poll once, and return the adapter's error."""
+    scheme, _, rest = address.partition("://")
+    adapter = open_engine(scheme, rest, None)
+    try:
+        assert not (await adapter.look(100_000)).rows
+        assert adapter.failure is not None
+        return adapter.failure
+    finally:
+        await adapter.close()

@@ -1,0 +1,78 @@
+"""Watches a running cluster of an external system, for tests with real servers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager
+from time import monotonic, time_ns
+
+from cluster.analysis.incident_stages import Incident
+from cluster.membership.members import MemberState, NodeId
+from tui.cli.status_text import status
+from tui.fold.fold import fold
+from tui.sources.polled import ForeignSource
+from tui.status.agreement import agreement
+from tui.status.verdict import verdict
+from tui.view.model import ClusterView
+
+
+def now() -> int:
+    """The wall's clock."""
+    return time_ns() // 1_000
+
+
+class Watcher:
+    """What is seen of a cluster, for as long as somebody asks."""
+
+    def __init__(self, source: ForeignSource) -> None:
+        self.source = source
+        self.view = ClusterView()
+
+    def take(self) -> ClusterView:
+        """Everything that was told until now."""
+        self.view = fold(self.view, self.source.drain())
+        return self.view
+
+    async def until(self, what: str, condition: Callable[[], bool], within_s: float = 60.0) -> None:
+        """Look until something is seen."""
+        deadline = monotonic() + within_s
+        while True:
+            self.take()
+            if condition():
+                return
+            assert monotonic() < deadline, f"not seen: {what}; {verdict(self.view, now()).text}"
+            await asyncio.sleep(0.02)
+
+    def reports(self, diagnosis: str, *nodes: str) -> bool:
+        """Return whether a finding about the nodes has a `CODE/SUBCODE` that starts with `diagnosis`."""
+        return any(
+            f"{finding.code}/{finding.subcode}".startswith(diagnosis)
+            and {*nodes} <= {*finding.nodes}
+            for finding in self.view.troubles
+        )
+
+    def is_healthy(self, size: int) -> bool:
+        """Return whether `size` nodes respond and agree, and no alarm is raised."""
+        result = status(self.view, now())
+        return len(agreement(self.view, now()).observers) == size and result.agree and result.fine
+
+    def agreed(self, name: str) -> MemberState | None:
+        """What all others hold of a node; None while they differ."""
+        subject = agreement(self.view, now()).subjects.get(NodeId(name))
+        held = subject.majority if subject is not None and subject.agreed else None
+        return held.state if held is not None else None
+
+    def record(self, name: str) -> Incident:
+        """Its last failure."""
+        return [i for i in self.view.incidents if i.subject == name][-1]
+
+
+@asynccontextmanager
+async def watching(address: str) -> AsyncGenerator[Watcher]:
+    source = ForeignSource(address)
+    source.start()
+    try:
+        yield Watcher(source)
+    finally:
+        await source.close()
