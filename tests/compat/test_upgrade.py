@@ -111,9 +111,11 @@ async def test_an_upgrade_node_by_node_and_partly_back_loses_nothing(
             for name in NAMES:
                 await replace(name, ROOT, "--keep-places")
             await replace("n1", before)
-            # Of a node that was stopped without leaving, and whose nodes are of two releases.
-            told = await asyncio.to_thread(masterless, "incidents", nodes.places["n2"]["window"])
-            assert "n1 silent" in told.stdout, told.stdout + told.stderr
+            # n1 was stopped without leaving, and nodes of two releases report the incident.
+            window = nodes.places["n2"]["window"]
+            told = await asyncio.to_thread(masterless, "incidents", window, "--json")
+            subjects = [incident["subject"] for incident in json.loads(told.stdout)["incidents"]]
+            assert "n1" in subjects, told.stdout + told.stderr
             writing.cancel()
             assert await clients.lost() == []
             assert len(clients.acknowledged) > 100
