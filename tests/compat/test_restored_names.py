@@ -205,7 +205,7 @@ def test_old_clients_pass_the_old_invariants_on_their_history() -> None:
     stage = old("cluster.sim.pairs.stage:Stage")("right", 1, 3, DEMO)
     inputs = (2, lambda *_: False)
     answers = old("cluster.sim.check.answers:Answers")(stage.world, *inputs)
-    options = old("cluster.sim.faults.options:Options")(seed=1)
+    options = old("cluster.sim.faults.options:draw")(1, "none", 1_000_000)
     clients = old("cluster.sim.load.clients:Clients")(stage.world, options, stage.names, [answers])
     answers.history = history = clients.history
     clients.start()
