@@ -193,8 +193,9 @@ class DeliverToListeners(Struct, frozen=True):
 
 
 HaltKind = Literal[
-    "other", "left", "partitions-differ", "name-taken", "forgotten", "newer-disk", "older-copy"
-]
+    "other", "left", "partitions-differ", "name-taken", "forgotten", "newer-disk", "older-copy",
+    "founders-differ", "other-history",
+]  # fmt: skip
 
 
 class Halt(Struct, frozen=True):

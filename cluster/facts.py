@@ -46,6 +46,7 @@ from cluster.snapshot import (
     TopicCounts,
     TransferRow,
     TreeComparison,
+    VotingState,
 )
 from cluster.streams.pipeline import StageRow, Way
 
@@ -127,6 +128,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     unproven: int = 0
     """Partitions that it filled while too many of their owners had new disks to know that nothing is lacking."""
     recent: RecentOperations = NO_OPERATIONS
+    voting: VotingState | None = None
+    """The node's part in elections. None unless the architecture is `majority`."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -185,6 +188,8 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     unproven: int = 0
     """Both as in the snapshot."""
     recent: RecentOperations = NO_OPERATIONS
+    voting: VotingState | None = None
+    """The node's part in elections. None unless the architecture is `majority`."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):

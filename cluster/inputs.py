@@ -39,6 +39,8 @@ class Booted(Struct, frozen=True):
     """It was told to join somebody, though nobody knows the address yet (`NamesChanged`)."""
     commits: int = 0
     """How often its disk has been written; 0: nobody counts."""
+    restored: bool = False
+    """Whether the operator declared that the disk was restored from a backup."""
 
 
 class NamesChanged(Struct, frozen=True):
@@ -92,6 +94,8 @@ class Persisted(Struct, frozen=True, gc=False):
     token: int
     trouble: str = ""
     """Why it may refuse the next one all the same: it was full, and still is."""
+    commits: int = 0
+    """The disk's commit count after this write, or 0 if the driver doesn't count."""
 
 
 CorruptionKind = Literal["record", "hint", "memory"]

@@ -52,6 +52,8 @@ class Ping(Struct, frozen=True, array_like=True, tag=1):
 
     number: Number
     target: Name
+    commits: Count = 0
+    """The sender's commit count, as in `PushPull`."""
 
 
 class Ack(Struct, frozen=True, array_like=True, tag=2):
@@ -59,6 +61,8 @@ class Ack(Struct, frozen=True, array_like=True, tag=2):
 
     number: Number
     target: Name
+    commits: Count = 0
+    """The sender's commit count, as in `PushPull`."""
 
 
 class PingReq(Struct, frozen=True, array_like=True, tag=3):
@@ -107,6 +111,12 @@ class PushPull(Struct, frozen=True, array_like=True, tag=5):
     """How often the sender's disk has been written; 0: a release or a driver that does not tell."""
     known_commits: Count = 0
     """In an answer: the most that its sender has heard so of the asker's disk."""
+    earlier_commits: Count = 0
+    """In an answer: the highest commit count that the asker's disk reported before its current boot."""
+    founders: Annotated[tuple[Name, ...], Meta(max_length=4_096)] | None = None
+    """The sender's voters, sorted. Empty if its architecture isn't `majority`. None from earlier releases."""
+    established: bool = False
+    """Whether the sender belongs to a cluster that has served with these `founders`."""
 
 
 class Hello(Struct, frozen=True, array_like=True, tag=28):
@@ -565,6 +575,18 @@ class Heartbeat(Struct, frozen=True, array_like=True, tag=52):
     round: Count
     serves: bool = False
     """A majority holds all that this term began with: writes may have been acknowledged."""
+    voters: Count = 0
+    """The checksum of the sender's founders, or 0 from earlier releases."""
+    origin: Count = 0
+    """The boot epoch of the master that founded the sender's data, or 0 if it is unknown."""
+    enrolled: Count = 0
+    """A bit mask of the sorted founders that are known to have held a complete copy."""
+    confirmed: Count = 0
+    """The latest round that a majority has acknowledged."""
+    founding: bool = False
+    """Whether this master won the first election of a new cluster."""
+    commits: Count = 0
+    """The sender's commit count, as in `PushPull`."""
 
 
 class HeartbeatAck(Struct, frozen=True, array_like=True, tag=53):
@@ -573,6 +595,10 @@ class HeartbeatAck(Struct, frozen=True, array_like=True, tag=53):
     term: Count
     seq: Count
     round: Count
+    counts: bool = True
+    """Whether the master may count this answer toward a majority."""
+    commits: Count = 0
+    """The sender's commit count, as in `PushPull`."""
 
 
 class Accept(Struct, frozen=True, array_like=True, tag=54):
@@ -599,6 +625,10 @@ class Accepted(Struct, frozen=True, array_like=True, tag=55):
     number: Number
     term: Count
     refused: str = ""
+    counts: bool = True
+    """Whether the master may count this answer toward a majority."""
+    commits: Count = 0
+    """The sender's commit count, as in `PushPull`."""
 
 
 class VoteRequest(Struct, frozen=True, array_like=True, tag=56):
@@ -610,6 +640,10 @@ class VoteRequest(Struct, frozen=True, array_like=True, tag=56):
 
     term: Count
     rehearsal: bool
+    voters: Count = 0
+    """The checksum of the sender's founders, or 0 from earlier releases."""
+    origin: Count = 0
+    """The boot epoch of the master that founded the sender's data, or 0 if it is unknown."""
 
 
 class Vote(Struct, frozen=True, array_like=True, tag=57):
@@ -623,6 +657,18 @@ class Vote(Struct, frozen=True, array_like=True, tag=57):
     """The voter's disk has held all that a master held."""
     served: bool = False
     """The voter knows that a master has served."""
+    voters: Count = 0
+    """The checksum of the sender's founders, or 0 from earlier releases."""
+    origin: Count = 0
+    """The boot epoch of the master that founded the sender's data, or 0 if it is unknown."""
+    enrolled: Count = 0
+    """A bit mask of the sorted founders that are known to have held a complete copy."""
+    current: bool = True
+    """Whether the voter has caught up with a master since its process started."""
+    restored: bool = False
+    """Whether the voter was started with `--restored` and hasn't caught up since."""
+    commits: Count = 0
+    """The sender's commit count, as in `PushPull`."""
 
 
 class CopyRequest(Struct, frozen=True, array_like=True, tag=58):

@@ -237,6 +237,8 @@ class Store:
         self._gone, self._looked_at = "", 0
         """Why nobody will find again what is written here, and when that was last looked at."""
         self._commits = 0
+        self.synced_commits = 0
+        """The value of `commits` after the latest durable commit, or 0 before the first. The commit thread sets it."""
         self._queued = Batch()
         self._committing: Batch | None = None
         self._kept: dict[tuple[int, bytes], Record] = {}
@@ -557,6 +559,7 @@ class Store:
                     for key, value in table.items():
                         if value is None:
                             txn.delete(key, db=database)
+        self.synced_commits = self._env.info()["last_txnid"]
 
     # --- reading (`cluster.effects.Records`) ---------------------------------------------------
 

@@ -405,7 +405,7 @@ class Driver:
             LOG.warning(sentence)
 
     def _persisted(self, token: int) -> None:
-        self.feed(Persisted(token, self._store.trouble))
+        self.feed(Persisted(token, self._store.trouble, self._store.synced_commits))
 
     def _refused(self, token: int, reason: str) -> None:
         self.feed(PersistRefused(token, reason))

@@ -173,7 +173,7 @@ async def test_what_is_persisted_is_reported_and_readable(tmp_path: Path) -> Non
 
     async with stage(tmp_path, script) as driver:
         driver.feed(ProcessMeasured(0, 0))
-        await soon(lambda: driver.puppet.of(Persisted) == [Persisted(7)])
+        await soon(lambda: driver.puppet.of(Persisted) == [Persisted(7, "", driver._store.commits)])
 
 
 def answer_with(response: Refusal | Fact | None) -> Script:
