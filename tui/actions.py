@@ -217,8 +217,12 @@ CutOrders = Mapping[NodeId, tuple[NodeId, ...]]
 class LinkFaults:
     """The `FaultInjector` of `inspect --faults`. `view`: what is known of the cluster now."""
 
-    def __init__(self, view: Callable[[], ClusterView]) -> None:
+    def __init__(
+        self, view: Callable[[], ClusterView], *, undo_hint: str = "u takes it back"
+    ) -> None:
+        """`undo_hint` ends the result of a cut, and explains how to reverse the cut."""
         self._view = view
+        self._undo_hint = undo_hint
         self._done: list[tuple[str, CutOrders]] = []
         """What was cut, in words, and by whom; the latest last."""
         self.left: list[str] = []
@@ -307,7 +311,7 @@ class LinkFaults:
             await self._order("heal", orders, quietly=True)
             raise
         self._done = [*self._done, (what, orders)][-UNDO_MAX:]
-        return f"cut {what}; u takes it back"
+        return f"cut {what}; {self._undo_hint}"
 
     async def _take_back(self, act: tuple[str, CutOrders]) -> str:
         what, orders = act
