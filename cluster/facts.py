@@ -37,6 +37,7 @@ from cluster.snapshot import (
     HintCount,
     KnownMember,
     OperationRates,
+    PathProblem,
     ProcessRow,
     RecentOperations,
     RingTable,
@@ -130,6 +131,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     recent: RecentOperations = NO_OPERATIONS
     voting: VotingState | None = None
     """The node's part in elections. None unless the architecture is `majority`."""
+    path_problems: tuple[PathProblem, ...] = ()
+    """Peers with which only a part of this node's traffic passes."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -190,6 +193,8 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     recent: RecentOperations = NO_OPERATIONS
     voting: VotingState | None = None
     """The node's part in elections. None unless the architecture is `majority`."""
+    path_problems: tuple[PathProblem, ...] = ()
+    """Peers with which only a part of this node's traffic passes."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):

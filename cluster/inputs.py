@@ -17,6 +17,7 @@ from cluster.messages import (
     RoomRequest,
     UpdateRequest,
 )
+from cluster.snapshot import PathProblem
 from cluster.streams.pipeline import FlowSpec
 
 RequestId = NewType("RequestId", int)
@@ -311,6 +312,8 @@ class ProcessMeasured(Struct, frozen=True):
     """As in `Persisted`: it may begin or end though nobody writes."""
     commits: int = 0
     """As in `Booted`."""
+    path_problems: tuple[PathProblem, ...] = ()
+    """Peers with which only a part of this node's traffic passes."""
 
 
 Input = (

@@ -150,6 +150,7 @@ class NodeReport(Struct):
             new_disks=sources.members.replaced.names(),
             unproven=len(sources.transfers.unproven),
             recent=self._recent(),
+            path_problems=self.measured.path_problems,
         )
 
     def _recent(self) -> RecentOperations:
@@ -205,6 +206,7 @@ class NodeReport(Struct):
                 new_disks=sources.members.replaced.names(),
                 unproven=len(sources.transfers.unproven),
                 recent=self._recent(),
+                path_problems=measured.path_problems,
             )
         )
         out.sent, out.received, self.dropped = {}, {}, {}
