@@ -22,6 +22,9 @@ AFTER_IMPORT: dict[str, Callable[[ModuleType], None]] = {}
 
 _ROOT = __file__.rsplit("/", 3)[0] + "/"
 _OWN_PACKAGES = ("cluster", "tui", "talk", "tests")
+_IMPORTLIB = "<frozen importlib"  # verbatim
+_WORKER_COMMAND = "from cluster.sim.workers import serve;"  # verbatim
+"""The start of the `python -c` command with which the simulator runs a worker process."""
 
 
 def old_name(module: str, name: str, caller: FrameType) -> object:
@@ -45,7 +48,9 @@ def _add_getattr(module: ModuleType) -> None:
 def _is_current_code(caller: FrameType) -> bool:
     package = str(caller.f_globals.get("__package__")).partition(".")[0]
     file = caller.f_code.co_filename
-    if file.startswith("<frozen importlib") or file == _ROOT + "masterless.py":
+    if file == "<string>":
+        return sys.orig_argv[-1].startswith(_WORKER_COMMAND)
+    if file.startswith(_IMPORTLIB) or file == _ROOT + "masterless.py":
         return True
     return package in _OWN_PACKAGES and file.startswith(_ROOT)
 

@@ -19,6 +19,7 @@ from cluster.compat.signatures import OldSignature
 from cluster.config import DEMO, ArchitectureConfig
 from cluster.findings import Finding
 from cluster.inputs import Received, Requested
+from cluster.sim.workers import SERVE
 from cluster.store import crdt
 from tests.compat.names import HERE, old
 from tests.compat.support import run_python
@@ -321,7 +322,7 @@ def test_old_module_can_be_run() -> None:
 
 @pytest.mark.real
 def test_current_code_does_not_load_the_restored_names() -> None:
-    code = "import sys, cluster.__main__, tui.app, talk.stage.app; print(*sys.modules)"
+    code = f"{SERVE}; import sys, cluster.__main__, tui.app, talk.stage.app; print(*sys.modules)"
     loaded = {name for name in run_python("-c", code).split() if ".compat." in name}
     own = {name for name in loaded if name.startswith(("cluster.", "tui.", "talk."))}
     assert own == {"cluster.compat.shim", "cluster.compat.tables", "cluster.compat.aliases"}
