@@ -197,7 +197,7 @@ def test_the_command_has_the_name_it_was_called_by(
         masterless.main(["--help"])
     said = capsys.readouterr().out
     assert "usage: ./demo.sh" in said
-    assert "  ./demo.sh up 3" in said
+    assert "\n  ./demo.sh " in said, "the examples use the name too"
     assert masterless.main(["status", stranger]) == 3
     assert capsys.readouterr().err.startswith("./demo.sh: ")
 

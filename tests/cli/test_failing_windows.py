@@ -16,6 +16,7 @@ from tui.cli import windows
 from tui.cli.errors import CommandError, NoAnswerError
 from tui.cli.status_text import status, status_text
 from tui.cli.windows import look_around
+from tui.status.checks import api_failure_text
 from tui.status.verdict import verdict
 
 
@@ -30,11 +31,13 @@ def test_a_node_that_answers_no_clients_is_the_verdict_though_the_others_hold_it
     told = status(failing, QUIET)
     assert not told.fine
     assert told.verdict.startswith("n2 ")
-    assert why in told.verdict
+    assert api_failure_text(why) in told.verdict
     assert [(reason.word, reason.nodes) for reason in told.reasons] == [("member-away", [n2])]
     assert len(verdict(failing, QUIET).short) <= 78
     gone = replace(nodes[n2], process="gone")
-    assert why not in status(replace(view, nodes={**nodes, n2: gone}), QUIET).verdict
+    assert (
+        api_failure_text(why) not in status(replace(view, nodes={**nodes, n2: gone}), QUIET).verdict
+    )
 
 
 @pytest.mark.parametrize("why", [REFUSES, HANGS])

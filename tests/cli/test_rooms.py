@@ -226,6 +226,7 @@ def test_the_command_takes_the_names_that_the_wire_takes() -> None:
     assert ROOM_NAME == ROOM_NAME_PATTERN
 
 
+@pytest.mark.wording
 def test_every_example_of_the_help_is_json_that_a_quiz_understands() -> None:
     from cluster.rooms.behaviour import CallbackContext, UnknownMessageError
     from cluster.rooms.quiz import CrashAskedError, QuizBehaviour
