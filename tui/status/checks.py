@@ -36,8 +36,13 @@ _RISKS: Final = TROUBLED | {"members-differ", "rings-differ"}
 _RANK: Final[dict[str, int]] = {code: rank for rank, code in enumerate(get_args(AlarmCode))}
 
 
-def run_checks(view: ClusterView, judged: Agreement, now: int) -> list[Finding]:
-    """Return the adapter's alarms and those of the checks here, the worst first."""
+def run_checks(
+    view: ClusterView, judged: Agreement, now: int, *, requests_fail: bool
+) -> list[Finding]:
+    """Return the adapter's alarms and those of the checks here, the worst first.
+
+    `requests_fail` is whether a workload has measured failures, so that no alarm is a mere risk.
+    """
     reported = [each for each in view.troubles if each.alarm]
     own = _data_loss(view, now)
     if not judged.observers:
@@ -51,7 +56,7 @@ def run_checks(view: ClusterView, judged: Agreement, now: int) -> list[Finding]:
         _views_differ(view, judged),
     )
     only_risks = all(each.subcode in _RISKS and each.code != "writes-refused" for each in own)
-    if only_risks and all(upgrade(each).clients_served for each in reported):
+    if only_risks and not requests_fail and all(upgrade(each).clients_served for each in reported):
         own = [replace(each, clients_served=True) for each in own]
     return sorted([*reported, *own], key=lambda each: _RANK.get(each.code, len(_RANK)))
 

@@ -21,7 +21,7 @@ from tui.status.event_log import clock_text
 from tui.status.foreign import JOIN_DATA, engine_info
 from tui.status.incident_text import accusations, audit_was_early
 from tui.status.masters import architecture_of
-from tui.status.refusals import add_refusals
+from tui.status.refusals import add_refusals, refused_share
 from tui.status.rooms import with_rooms
 from tui.status.situation import (
     Case,
@@ -81,7 +81,7 @@ def assess(view: ClusterView, now: int) -> Assessment:
 
 def _assess(view: ClusterView, now: int) -> Assessment:
     judged = agreement(view, now)
-    alarms = run_checks(view, judged, now)
+    alarms = run_checks(view, judged, now, requests_fail=refused_share(view, now) is not None)
     case = Case(view, now, judged, served(view.nodes, judged, now), gone(view, judged), alarms)
     situation = _add_reported(case, *describe_situation(case))
     draft = _add_service(case, situation) if judged.observers else situation

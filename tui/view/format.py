@@ -44,6 +44,8 @@ class StatusLine(Struct, frozen=True):
     """The findings in `whole`. Empty if the line is not made of findings."""
     short_spans: tuple[Span, ...] = ()
     """The findings in `short`."""
+    kind: str = ""
+    """Identifies the statement of a line that is not made of findings."""
 
     @property
     def whole(self) -> str:

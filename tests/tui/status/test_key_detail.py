@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from cluster.membership.members import NodeId
 from cluster.store.versions import Context, CopyShown, RoomCopyShown, SiblingShown
 from tests.tui.picture import assert_golden, assert_known_roles
+from tests.tui.status.diagnoses import figures
 from tests.tui.status.test_stories import view as real_view
 from tests.tui.story import DEAD, N4, QUIET, SECOND, START, scene_at, view_at
 from tui.draw.frame import Frame
@@ -85,6 +86,7 @@ def text(frame: Frame) -> str:
 MOMENTS = {"asked": lambda: Inspection(typing="room:7/"), "whole": whole, "forked": forked}
 
 
+@pytest.mark.wording
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("moment", MOMENTS)
 def test_golden(moment: str, width: int, height: int) -> None:
@@ -126,6 +128,7 @@ def test_a_copy_that_knows_all_is_newest_and_no_other_knows_more(contexts: list[
         assert (stands in ("behind", "apart")) == (ahead and bool(each.held.context))
 
 
+@pytest.mark.wording
 def test_the_sentence_counts_owners_and_names_forks_and_the_silent() -> None:
     assert sentence(whole(), owners()).text == "All 3 owners hold the newest version."
     said = sentence(forked(), owners())
@@ -139,6 +142,7 @@ def test_the_sentence_counts_owners_and_names_forks_and_the_silent() -> None:
     assert f"{owners()[1]} did not answer: it may exist" in sentence(unheard, owners()).text
 
 
+@pytest.mark.wording
 def test_vectors_and_values_are_short() -> None:
     assert vector({"n1.1f.1": 2, "n1.20.1": 1, "n5.1f.3": 4}) == "n1:2+1 n5:4"
     assert value_text(BLUE) == '"blue"'
@@ -149,6 +153,7 @@ def test_vectors_and_values_are_short() -> None:
     assert value_text(replace(BLUE, kind="room", room=room)) == "quiz, token 4 of n3, 120 B"
 
 
+@pytest.mark.wording
 def test_a_rooms_key_says_what_it_is_a_record_of() -> None:
     seen = Inspection("room/room-7", copies=(copy(owners()[0], {}),))
     assert "the record of room room-7" in text(paint(scene(seen), 120, 36))
@@ -157,6 +162,7 @@ def test_a_rooms_key_says_what_it_is_a_record_of() -> None:
 # --- where nobody can be asked --------------------------------------------------------------------
 
 
+@pytest.mark.wording
 def test_where_nobody_can_be_asked_it_says_so_and_shows_where_the_key_belongs() -> None:
     why = why_nobody(live=True, following=False, simulated=False)
     shown = text(paint(scene(Inspection(KEY, why_not=why)), 120, 36))
@@ -167,6 +173,7 @@ def test_where_nobody_can_be_asked_it_says_so_and_shows_where_the_key_belongs() 
     assert not why_nobody(live=True, following=True, simulated=False)
 
 
+@pytest.mark.wording
 def test_before_any_ring_is_known_nothing_breaks() -> None:
     shown = paint(Scene(ClusterView(), START, inspection=Inspection(KEY)), 120, 36)
     assert "Asking every node" in text(shown)
@@ -202,13 +209,10 @@ def test_keys_that_were_used_lately_are_offered_and_chosen_with_arrows() -> None
     inspector.ask_for_a_name()
     first, *others = inspector.seen.offered
     assert first == "room:7/a1"
-    shown = text(paint(replace(scene_of, inspection=inspector.seen), 80, 24))
-    assert "used lately" in shown
-    assert re.search(r"room:7/a1 +(written|read) .* ago through n\d", shown)
     assert inspector.typed("down", None)
     shown = text(paint(replace(scene_of, inspection=inspector.seen), 80, 24))
     assert f"▸ {first}" in shown
-    assert f"key {first}" in shown
+    assert shown.count(first) == 2, "in the list and in the input line"
     assert inspector.typed("up", None)
     assert inspector.seen.typing == [first, *others][-1]
     assert inspector.typed("down", None)
@@ -221,9 +225,32 @@ def test_where_nothing_was_traced_a_key_is_typed() -> None:
     assert "used lately" not in text(paint(nothing, 80, 24))
 
 
+@pytest.mark.wording
 def test_when_a_node_was_asked_does_not_look_like_the_age_of_its_value() -> None:
     old = value("n1", 2, "blue", DEAD - 180 * SECOND)
     copies = tuple(copy(name, B, old, at=DEAD - SECOND) for name in owners())
     shown = text(paint(scene(Inspection(KEY, copies=copies)), 120, 36))
     assert shown.count("asked 1.0s ago") == len(copies)
     assert shown.count("ago") == len(copies)
+
+
+@pytest.mark.wording
+def test_wording_of_the_offered_keys() -> None:
+    live = Scene(*real_view(), own=True)
+    inspector = KeyInspector(lambda: None)
+    inspector.follow(live, looking=False)
+    inspector.ask_for_a_name()
+    inspector.typed("down", None)
+    shown = text(paint(replace(live, inspection=inspector.seen), 80, 24))
+    assert "used lately" in shown
+    assert "key room:7/a1" in shown
+    assert re.search(r"room:7/a1 +(written|read) .* ago through n\d", shown)
+
+
+def test_a_fork_or_a_silent_owner_makes_the_sentence_a_warning() -> None:
+    absent = Inspection(KEY, copies=(copy(owners()[0], {}),))
+    unheard = replace(absent, copies=(*absent.copies, KeyCopy(owners()[1], 0)))
+    lines = [sentence(each, owners()) for each in (whole(), forked(), absent, unheard)]
+    assert [line.tone for line in lines] == ["good", "warn", "plain", "warn"]
+    assert owners()[2] in figures(lines[1].text)
+    assert owners()[1] in figures(lines[3].text)

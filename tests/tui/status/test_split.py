@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import re
 
+import pytest
 from msgspec.structs import replace
 
 from cluster.membership.members import MemberState, NodeId
+from tests.tui.status.diagnoses import figures
 from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_at
 from tui.scene import Scene
 from tui.screens import home, matrix, recovery
-from tui.screens.forecast import claims, forecasts
+from tui.screens.forecast import MOST_BACK, RECONNECTED, claims, forecasts
 from tui.status.agreement import agreement
+from tui.status.answers import everybody
 from tui.status.coverage import apart, common_ring, served, side_with_most
+from tui.status.event_log import cut_off_text
 from tui.view.model import ClusterView
 
 AT = KILLED + 5 * SECOND
@@ -46,17 +50,19 @@ def test_each_place_is_drawn_from_the_side_where_most_of_its_owners_are() -> Non
         owner not in side_with_most(owners, sides) for owners in ring.owners for owner in owners
     )
     lines = home.paint(Scene(view, AT), 120, 36).lines()
-    wall = [line for line in lines if " copy " in line[:11]]
+    wall = [
+        line for line in lines if re.match(r" +\d\w\w \w{4} ", line)
+    ]  # "1st copy" to "3rd copy"
     assert len(wall) == 3
     assert sum(line.count("✕") for line in wall) == lost
-    assert any("n3 n4 n5 and n1 n2 cannot reach each other" in line for line in lines)
+    assert any(everybody(view, AT).text in line for line in lines)
 
 
 def test_what_is_due_names_the_side_on_which_it_is_due() -> None:
     due = forecasts(Scene(split(), AT))
-    leaves = [each.what for each in due if each.left >= 0]
-    assert leaves == ["n3 n4 n5 take over the 76 copies of n1 n2"], "two of five rebuild nothing"
-    assert due[-1].said == "once reconnected: both sides exchange what they wrote"
+    leaves = [figures(each.what) for each in due if each.left >= 0]
+    assert leaves == [["n3", "n4", "n5", "76", "n1", "n2"]], "two of five rebuild nothing"
+    assert due[-1].when == RECONNECTED
 
 
 def test_hints_for_the_other_side_are_not_on_their_way() -> None:
@@ -65,10 +71,11 @@ def test_hints_for_the_other_side_are_not_on_their_way() -> None:
     kept = view_at(KILLED + 3 * SECOND, story).nodes[N5].hints
     rows[N1] = replace(rows[N1], hints=kept)
     due = forecasts(Scene(replace(view, nodes=rows), AT))
-    (kept_back,) = [each for each in due if "kept for it" in each.what]
-    assert kept_back.said.startswith("once reconnected: n4 gets")
+    (kept_back,) = [each for each in due if figures(each.what)[:1] == ["n4"]]
+    assert kept_back.when == RECONNECTED
 
 
+@pytest.mark.wording
 def test_home_and_matrix_say_the_same_of_who_agrees() -> None:
     scene = Scene(split(), AT)
     (claim,) = (c for c in claims(scene) if c.text == "live nodes agree who is alive")
@@ -78,10 +85,15 @@ def test_home_and_matrix_say_the_same_of_who_agrees() -> None:
 
 
 def test_a_disagreement_names_all_that_are_cut_off() -> None:
-    said = {d.text for d in split().disagreements if not d.ended}
-    assert said == {"n1 n2 are cut off"}
+    assert {d.text for d in split().disagreements if not d.ended} == {cut_off_text([N1, N2])}
 
 
+@pytest.mark.wording
+def test_wording_of_nodes_that_are_cut_off() -> None:
+    assert [cut_off_text([N1, N2]), cut_off_text([N2])] == ["n1 n2 are cut off", "n2 is cut off"]
+
+
+@pytest.mark.wording
 def test_nobody_is_late_to_hear_of_the_death_of_one_with_whom_it_is_cut_off() -> None:
     view = split()
     for incident in view.incidents:
@@ -97,7 +109,7 @@ def test_a_whole_cluster_is_told_as_before() -> None:
     judged = agreement(view, KILLED + 3_200 * MS)
     assert not judged.sides
     due = forecasts(Scene(view, KILLED + 3_200 * MS))
-    assert any(each.what.startswith("n4 leaves the ring;") for each in due)
+    assert [figures(each.what)[0] for each in due if each.left >= 0] == ["n4"]
 
 
 def test_nothing_is_promised_to_be_rebuilt_while_half_of_the_ring_is_gone() -> None:
@@ -114,8 +126,8 @@ def test_nothing_is_promised_to_be_rebuilt_while_half_of_the_ring_is_gone() -> N
         )
         for name, node in view.nodes.items()
     }
-    due = [each.said for each in forecasts(Scene(replace(view, nodes=rows), QUIET))]
-    assert due == ["once most are back: missing copies are rebuilt, and not before"]
+    due = [each.when for each in forecasts(Scene(replace(view, nodes=rows), QUIET))]
+    assert due == [MOST_BACK]
 
 
 def test_nor_is_anybody_late_once_the_split_is_over() -> None:
@@ -123,5 +135,15 @@ def test_nor_is_anybody_late_once_the_split_is_over() -> None:
     scene, incident = Scene(view, AT), view.incidents[0]
     others = [other.subject for other in view.incidents[1:]]
     over = replace(incident.stage("dead"), ended=AT, overtaken=True)
-    assert recovery.cut_off_with(scene, incident, over) == f"{others[0]} was cut off with it"
+    assert figures(recovery.cut_off_with(scene, incident, over)) == others[:1]
     assert not recovery.cut_off_with(scene, incident, replace(over, overtaken=False))
+
+
+@pytest.mark.wording
+def test_wording_of_a_node_that_was_cut_off_with_another() -> None:
+    first, second = split().incidents
+    over = replace(first.stage("dead"), ended=AT, overtaken=True)
+    assert (
+        recovery.cut_off_with(Scene(split(), AT), first, over)
+        == f"{second.subject} was cut off with it"
+    )

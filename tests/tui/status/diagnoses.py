@@ -1,0 +1,29 @@
+"""Helpers that let tests assert on findings without reading their wording."""
+
+from __future__ import annotations
+
+import re
+
+from cluster.findings import Finding
+from tui.view.format import StatusLine
+
+
+def diagnosis(finding: Finding) -> str:
+    """Return the code of a finding, followed by a slash and its subcode if it has one."""
+    return f"{finding.code}/{finding.subcode}" if finding.subcode else finding.code
+
+
+def shown(line: StatusLine) -> list[str]:
+    """Return the diagnoses in the whole verdict, in reading order."""
+    return [diagnosis(span.finding) for span in line.spans]
+
+
+def shown_text(line: StatusLine, code: str) -> str:
+    """Return the part of the whole verdict that shows the one finding with this code."""
+    (span,) = (span for span in line.spans if span.finding.code == code)
+    return line.whole[span.start : span.end]
+
+
+def figures(text: str) -> list[str]:
+    """Return the node names and the numbers in a text, in order."""
+    return re.findall(r"\bn?\d+(?:[.,]\d+)*", text)

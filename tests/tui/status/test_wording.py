@@ -1,0 +1,45 @@
+"""Pins the wording of the verdict, the reasons and the home screen's answers in `wording.txt`.
+
+After changing a message, regenerate the file with `python -m tests.tui.status.test_wording`.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.tui.status.scenarios import SCENARIOS
+from tui.scene import Scene
+from tui.screens.forecast import forecasts
+from tui.status.alarms import alarms, reason_text
+from tui.status.answers import data_safe, everybody
+from tui.status.verdict import verdict
+
+pytestmark = pytest.mark.wording
+EXPECTED = Path(__file__).with_name("wording.txt")
+
+
+def render(name: str) -> str:
+    view, now = SCENARIOS[name]()
+    line = verdict(view, now)
+    rows = [
+        ("verdict", line.text),
+        ("rest", line.rest),
+        ("short", line.short),
+        *(("reason", reason_text(view, alarm)) for alarm in alarms(view, now)),
+        ("nodes", everybody(view, now).text),
+        ("data", data_safe(view, now).text),
+        *(("next", due.said) for due in forecasts(Scene(view, now))),
+    ]
+    return "\n".join([name, *(f"  {label:8}{text}" for label, text in rows if text)])
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_wording(name: str) -> None:
+    blocks = EXPECTED.read_text("utf-8").strip().split("\n\n")
+    assert [render(name)] == [block for block in blocks if block.startswith(f"{name}\n")]
+
+
+if __name__ == "__main__":
+    EXPECTED.write_text("\n\n".join(map(render, SCENARIOS)) + "\n", "utf-8")
