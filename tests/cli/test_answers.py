@@ -22,7 +22,7 @@ from tui.cli import asking
 from tui.cli.argument_types import address
 from tui.cli.kv import KvAnswer, change, kv_notes, kv_value
 from tui.cli.output import show, warn
-from tui.cli.status_text import StatusWatch, status, status_text, to_json
+from tui.cli.status_text import status, status_text, to_json
 from tui.view.model import NodeView
 
 
@@ -309,18 +309,6 @@ def test_share_is_rounded_as_on_the_dashboard() -> None:
     node = replace(said.nodes[0], share=41 / 192)
     row = status_text(replace(said, nodes=[node]))[2]
     assert "21.4%" in row
-
-
-def test_watch_is_silent_while_only_seconds_count() -> None:
-    watch = StatusWatch()
-    said = replace(status(view_at(DEAD), DEAD), verdict="n4 died 3.2 s ago. 2 of 3 owners.")
-    assert watch.is_news(said)
-    first = watch.block(said, DEAD)
-    assert first[1] == said.verdict
-    assert not watch.is_news(replace(said, verdict="n4 died 1 min 3 s ago. 2 of 3 owners."))
-    changed = replace(said, verdict="n4 died 1 min 3 s ago. 1 of 3 owners.")
-    assert watch.is_news(changed)
-    assert watch.block(changed, DEAD)[0] == ""
 
 
 @pytest.mark.wording

@@ -98,7 +98,7 @@ def _members(view: ClusterView, now: int, state: str, names: list[NodeId]) -> Fi
     code, impact = _word_of(view, now, state, names), trouble_of(state, names)
     if code == "writes-refused":
         impact = f"Writes fail: {disks_refuse(names, len(names))} them"
-    return Finding(code, impact, nodes=tuple(names), subcode=state.replace(" ", "-"))
+    return Finding(code, impact, nodes=tuple(names), subcode=state)
 
 
 def _failing_apis(view: ClusterView, judged: Agreement) -> Finding | None:
@@ -194,7 +194,7 @@ def trouble_of(state: str, names: list[NodeId]) -> str:
 
 
 def troubled(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
-    """Members that are not well and have not left, by their state as screens say it."""
+    """Members that are not well and have not left, by their state, which is one of `MEMBER_STATES`."""
     judged = agreement(view, now)
     found: dict[str, list[NodeId]] = {}
     told = {name for t in view.troubles if t.code == "member-away" for name in t.nodes}
@@ -205,7 +205,7 @@ def troubled(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
     for name, node in view.nodes.items():
         state = state_of(node, judged, now)
         if state.word in TROUBLED and not (state.word in ("silent", "dead") and name in told):
-            found.setdefault(state.said, []).append(name)
+            found.setdefault("cut-off" if state.cut_off else state.word, []).append(name)
     return found
 
 

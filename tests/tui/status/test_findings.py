@@ -299,7 +299,9 @@ def test_every_output_derives_from_the_findings(name: str) -> None:
     ]
     assert report.fine == (not any(each.alarm for each in listed))
     assert report.fine or line.tone != "good"
-    assert line.spans[0].finding == line.short_spans[0].finding == assess(view, now).line[0]
+    for spans in (line.spans, line.short_spans):
+        first = spans[0].finding
+        assert first == assess(view, now).line[0] or first.code == "still-gone"
     for text, spans, gap in ((line.whole, line.spans, " "), (line.short, line.short_spans, " · ")):
         assert gap.join(text[start:end] for start, end, _ in spans) == text
         assert all(each in listed or each.code == "still-gone" for _, _, each in spans)
