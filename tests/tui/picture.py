@@ -11,6 +11,7 @@ from pathlib import Path
 
 from tui.draw.frame import Frame, ink_at
 from tui.draw.themes import known
+from tui.screens.layout import body_box
 
 GOLDEN = Path(__file__).parent / "golden"
 
@@ -28,6 +29,15 @@ def assert_golden(name: str, frame: Frame) -> None:
         f"{path.name} differs; if that is meant, run the test with UPDATE_GOLDEN=1:\n{difference}"
     )
     assert_known_roles(frame)
+
+
+def assert_golden_body(name: str, frame: Frame) -> None:
+    """Compare only the screen's own rows. The tabs, verdict and footer have their own golden files."""
+    box = body_box(frame.width, frame.height)
+    top, bottom = box.y, box.bottom
+    cropped = Frame(frame.width, bottom - top)
+    cropped.chars, cropped.inks = frame.chars[top:bottom], frame.inks[top:bottom]
+    assert_golden(name, cropped)
 
 
 def assert_known_roles(frame: Frame) -> None:

@@ -24,7 +24,7 @@ TEXT_MIN: Final[dict[Palette, float]] = {"dark": 4.5, "light": 4.5, "contrast": 
 BAND_MIN: Final[dict[Palette, float]] = {"dark": 2.4, "light": 2.4, "contrast": 4.5}
 """Of an owner's second band, which is sparklines and arcs, never text."""
 APART_MIN: Final[dict[ColourDepth, float]] = {"truecolor": 10.0, "256": 9.5}
-DECORATION: Final = ("rule", "thread", "track")
+DECORATION: Final = ("rule", "thread", "track", "border", "band")
 TUI: Final = Path(__file__).parents[3] / "tui"
 
 

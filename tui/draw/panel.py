@@ -1,0 +1,136 @@
+"""Titled panels, chips and the rectangles that screens are laid out with.
+
+    ╭ 3 Membership as seen by ─────────── ✕ 4 of 5 alive ─╮
+    │ content                                             │
+    ╰ legend ─────────────────────────────────────────────╯
+
+A panel's border carries the digit of the tab that shows more, a title, an optional subtitle and a
+status. Text in a border is never clipped. If it doesn't fit, the subtitle is left out first, and
+then the status falls back to a shorter form.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from tui.draw.frame import Button, Frame, Ink, StyledText, ink_index
+from tui.names import TAB_DIGITS, ScreenName
+
+_STATUS_MARGIN: Final = 5
+"""Columns that a status needs beside its text: two spaces, a dash on each side and the corner."""
+
+
+class Box(NamedTuple):
+    """A rectangle of cells."""
+
+    x: int
+    y: int
+    width: int
+    height: int
+
+    @property
+    def right(self) -> int:
+        """The column after the last one."""
+        return self.x + self.width
+
+    @property
+    def bottom(self) -> int:
+        """The row after the last one."""
+        return self.y + self.height
+
+    def inset(self, columns: int, rows: int) -> Box:
+        """Return the box without a margin on each side."""
+        width, height = max(0, self.width - 2 * columns), max(0, self.height - 2 * rows)
+        return Box(self.x + columns, self.y + rows, width, height)
+
+    def split_top(self, rows: int) -> tuple[Box, Box]:
+        """Return the first rows and the remainder."""
+        rows = max(0, min(rows, self.height))
+        rest = Box(self.x, self.y + rows, self.width, self.height - rows)
+        return self._replace(height=rows), rest
+
+    def split_bottom(self, rows: int) -> tuple[Box, Box]:
+        """Return the remainder and the last rows."""
+        return self.split_top(self.height - rows)
+
+    def split_left(self, columns: int) -> tuple[Box, Box]:
+        """Return the first columns and the remainder."""
+        columns = max(0, min(columns, self.width))
+        rest = Box(self.x + columns, self.y, self.width - columns, self.height)
+        return self._replace(width=columns), rest
+
+
+def first_fitting(variants: Sequence[str], width: int) -> str:
+    """Return the first variant of a label that fits, or an empty string if none does."""
+    return next((text for text in variants if len(text) <= width), "")
+
+
+def paint_panel(
+    frame: Frame,
+    box: Box,
+    title: str,
+    *,
+    tab: ScreenName | None = None,
+    subtitle: str = "",
+    status: Sequence[str] = (),
+    status_role: str = "muted",
+    legend: Sequence[StyledText] = (),
+    border: str = "border",
+) -> Box:
+    """Draw a panel's border and return the content area, which has a margin of one column.
+
+    A click on the title opens `tab`. `status` lists the variants of one label, longest first.
+    `legend` lists the entries of the bottom border, and those that don't fit are left out.
+    """
+    if box.width < 4 or box.height < 2:
+        return Box(box.x, box.y, 0, 0)
+    _paint_border(frame, box, border)
+    x = _paint_title(frame, box, title, tab)
+    label = first_fitting(
+        [status] if isinstance(status, str) else status, box.right - x - _STATUS_MARGIN
+    )
+    end = box.right - 2 - (len(label) + 2 if label else 0)
+    if label:
+        frame.text(end, box.y, f" {label} ", status_role, bold=status_role != "muted")
+    if subtitle and x + len(subtitle) + 1 < end:
+        frame.text(x, box.y, f"{subtitle} ", "muted")
+    _paint_legend(frame, box, legend)
+    return box.inset(2, 1)
+
+
+def _paint_border(frame: Frame, box: Box, role: str) -> None:
+    line = "─" * (box.width - 2)
+    frame.text(box.x, box.y, f"╭{line}╮", role)
+    frame.text(box.x, box.bottom - 1, f"╰{line}╯", role)
+    ink = ink_index(Ink(role))
+    for y in range(box.y + 1, box.bottom - 1):
+        frame.put(box.x, y, "│", ink)
+        frame.put(box.right - 1, y, "│", ink)
+
+
+def _paint_title(frame: Frame, box: Box, title: str, tab: ScreenName | None) -> int:
+    """Draw the digit and the title, and return the column after them."""
+    digit = f" {TAB_DIGITS[tab]}" if tab is not None and tab in TAB_DIGITS else ""
+    room = box.width - 4 - len(digit)
+    if not title or room < 2:
+        return box.x + 1
+    if len(title) > room:  # Only a name that a user chose can be this long.
+        title = title[: room - 1] + "…"
+    x = frame.text(box.x + 1, box.y, digit, "accent", bold=True)
+    x = frame.text(x, box.y, f" {title} ", "title", bold=True)
+    if tab is not None:
+        frame.hit(box.x + 1, box.y, x - box.x - 1, 1, Button(tab))
+    return x
+
+
+def _paint_legend(frame: Frame, box: Box, entries: Sequence[StyledText]) -> None:
+    x = box.x + 1
+    for entry in entries:
+        if x + sum(len(text) for text, _ in entry) + 2 < box.right - 1:
+            x = frame.runs(x, box.bottom - 1, [(" ", ""), *entry, (" ", "")])
+
+
+def paint_chip(frame: Frame, x: int, y: int, text: str, role: str) -> int:
+    """Draw a label filled with the colour of a role, and return the column after it."""
+    return frame.text(x, y, f" {text} ", "badge", bg=role, bold=True)
