@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from cluster.api.access import Tokens
     from cluster.api.certificate import Certificate
     from cluster.config import Config
+    from cluster.runtime.disk import Store
     from cluster.runtime.driver import Driver
     from cluster.runtime.node_log import LineFile
     from cluster.runtime.process import Ready, ShutdownRequests
@@ -74,6 +75,7 @@ class NodeOptions(Struct, frozen=True):
     log: str = ""
     keep_places: bool = False
     rooms: str = ""
+    restored: bool = False
 
 
 class WrongCallError(ClassifiedError[str]):
@@ -105,6 +107,12 @@ def add_arguments(parser: ArgumentParser) -> None:
         help="who decides",
     )
     add("--founders", metavar="NAME,NAME", default="", help="members that may be master or vote")
+    add(
+        "--restored",
+        action="store_true",
+        help="Declare that --data was restored from a backup, so that the node catches up before it votes "
+        "(majority only)",
+    )
     add("--queue", type=int, default=ArchitectureConfig().queue_max, help=QUEUE_HELP)
     add("--allow-faults", action="store_true", help="let POST /fault hurt its transport")
     add("--stdin-guard", action="store_true", help="end when standard input closes")
@@ -160,6 +168,7 @@ def options_from(args: Namespace) -> NodeOptions:
         log=args.log,
         keep_places=args.keep_places,
         rooms=args.rooms,
+        restored=getattr(args, "restored", False),
     )
 
 
@@ -281,6 +290,12 @@ def _architecture(options: NodeOptions) -> ArchitectureConfig:
         raise WrongCallError(f"--founders {wrong[0]!r} is no name of a node.", kind="bad-name")
     if len(set(founders)) != len(founders):
         raise WrongCallError("--founders names somebody twice.", kind="duplicate-founder")
+    if options.restored and kind != "majority":
+        raise WrongCallError(
+            "--restored requires --architecture majority. To replace one node's disk, start the node "
+            "with an empty --data.",
+            kind="restored-without-majority",
+        )
     if options.queue < 0:
         raise WrongCallError("--queue is 0 (no limit) or more.", kind="bad-queue")
     return ArchitectureConfig(
@@ -389,6 +404,17 @@ def warn_if_open(options: NodeOptions) -> None:
         LOG.warning(what)
 
 
+def _open_store(options: NodeOptions, config: Config) -> Store:
+    """Open the data directory. `--restored` accepts one that was rejected as an older copy."""
+    from cluster.runtime.datadir import unmark_older_copy
+    from cluster.runtime.disk import Store
+
+    data = Path(options.data)
+    if options.restored:
+        unmark_older_copy(data)
+    return Store(data, options.name, options.cluster, config.ring.partitions)
+
+
 async def _run(options: NodeOptions, config: Config, *, json_errors: bool = False) -> int:
     """Everything of one node, from bound sockets to the last word."""
     import asyncio
@@ -398,20 +424,19 @@ async def _run(options: NodeOptions, config: Config, *, json_errors: bool = Fals
     from cluster.membership.members import NodeId
     from cluster.node import Node
     from cluster.runtime import addresses
-    from cluster.runtime.disk import Store
     from cluster.runtime.driver import Driver
     from cluster.runtime.names import follow_names, own_addresses, told_names
     from cluster.runtime.node_log import LOG, keep_log
     from cluster.runtime.process import Ready, ShutdownRequests
 
-    name, data, security = NodeId(options.name), Path(options.data), _security(options)
+    name, security = NodeId(options.name), _security(options)
     with ExitStack() as held:
         udp, tcp = addresses.bind_pair(options.gossip)
         held.callback(udp.close)
         held.callback(tcp.close)
         listener = addresses.bind_listener(options.window)
         held.callback(listener.close)
-        store = Store(data, name, options.cluster, config.ring.partitions)
+        store = _open_store(options, config)
         held.callback(store.close)
         bound = addresses.bound_address(udp), addresses.bound_address(listener)
         names = told_names(*bound, options.advertise, options.advertise_window, options.join)
@@ -433,7 +458,9 @@ async def _run(options: NodeOptions, config: Config, *, json_errors: bool = Fals
     ]
     chance, last_epoch = os.urandom(4).hex(), store.identity.last_epoch
     joins, commits = bool(options.join), store.commits
-    driver.feed(Booted(found.seeds, os.getpid(), chance, last_epoch, joins, commits))
+    driver.feed(
+        Booted(found.seeds, os.getpid(), chance, last_epoch, joins, commits, options.restored)
+    )
     ready = Ready(name, os.getpid(), gossip, window_at, options.data)
     warn_if_open(options)
     shutdown.settle(guarded=options.stdin_guard)

@@ -13,6 +13,7 @@ from typing import Final, get_args
 from cluster.config import Config
 from cluster.inputs import Received, Rejected
 from cluster.masters.policy import PolicyMessage
+from cluster.membership.founders import describe_founders
 from cluster.membership.identity import ClusterIdentity
 from cluster.membership.join import ViewExchange
 from cluster.membership.members import ALIVE, Claim, NodeId
@@ -125,7 +126,13 @@ class Inbox:
                 Rejected("foreign", packet.sender or event.source, refusal, "other-cluster")
             )
             return
-        sender = packet.sender
+        sender, body = packet.sender, packet.body
+        if type(body) is PushPull and members.founders.differ(body):
+            theirs = describe_founders(body.founders or ())
+            detail = f"{sender} uses {theirs}, but {out.name} uses {describe_founders(members.founders.names)}"
+            self.report.reject(Rejected("foreign", sender, detail, "founders-differ"))
+            self.view_exchange.reject_founders(packet, body, event.source)
+            return
         if packet.identity != out.identity and not self.identity.takes(packet):
             self.report.reject(
                 Rejected("foreign", sender, self.identity.refusal(packet), "other-cluster")
@@ -153,7 +160,6 @@ class Inbox:
                 members.learn(claim, "gossip", sender)
             if not alive:
                 self.view_exchange.undead(sender, packet.epoch)
-        body = packet.body
         if type(body) is not Compound:
             MACHINES[type(body)](self, event, body)
             return

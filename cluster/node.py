@@ -246,7 +246,13 @@ class Node:
 
     def _persisted(self, event: Persisted) -> None:
         self._report.trouble = event.trouble
+        self._count_commits(event.commits)
         self._out.persisted(event.token)
+
+    def _count_commits(self, commits: int) -> None:
+        disks = self.members.disks
+        if commits > disks.commits:
+            disks.commits = commits
 
     def _persist_refused(self, event: PersistRefused) -> None:
         self._report.trouble = event.reason
@@ -258,7 +264,7 @@ class Node:
 
     def _measured(self, event: ProcessMeasured) -> None:
         self._report.measured, self._report.trouble = event, event.trouble
-        self.view_exchange.commits = event.commits
+        self._count_commits(event.commits)
         self.members.health.measured(event.lag_us)
 
     def _corruption_found(self, event: CorruptionFound) -> None:
@@ -283,7 +289,11 @@ class Node:
     def _boot(self, event: Booted) -> None:
         out = self._out
         self._report.boot(event.pid)
-        self.view_exchange.commits = event.commits
+        if not self.members.founders.verify_disk(self._records):
+            return
+        disks = self.members.disks
+        disks.commits = disks.commits_at_boot = event.commits
+        disks.restored = event.restored
         self.members.since[self.name] = out.now
         drained = bool(self._records.meta("left"))
         keys = 0
@@ -301,7 +311,10 @@ class Node:
             out.set_timer(("reap",), out.now + self.config.reap.period_us)
         memory = self._recall()
         # With nothing on it a disk is as good as new, also after a first life that ended at once.
-        self.members.began(self._disk_began(new=drained or not (keys or memory)))
+        # A restored disk also gets a new identity, so that peers don't compare its commit count with the old one.
+        new_disk = drained or event.restored or not (keys or memory)
+        disks.may_be_older_copy = not new_disk
+        self.members.began(self._disk_began(new=new_disk))
         if memory is not None:
             self.members.restore(memory.claims)
         self.identity.boot(event, self._records)

@@ -151,6 +151,7 @@ class NodeReport(Struct):
             unproven=len(sources.transfers.unproven),
             recent=self._recent(),
             path_problems=self.measured.path_problems,
+            voting=sources.coordinator.policy.voting_state(),
         )
 
     def _recent(self) -> RecentOperations:
@@ -207,6 +208,7 @@ class NodeReport(Struct):
                 unproven=len(sources.transfers.unproven),
                 recent=self._recent(),
                 path_problems=measured.path_problems,
+                voting=sources.coordinator.policy.voting_state(),
             )
         )
         out.sent, out.received, self.dropped = {}, {}, {}

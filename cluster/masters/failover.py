@@ -28,7 +28,7 @@ from cluster.messages import (
     Relayed,
 )
 from cluster.outbox import Outbox
-from cluster.snapshot import FollowedMaster
+from cluster.snapshot import FollowedMaster, VotingState
 from cluster.store.operations import Operation, Operations
 
 _TERM = "reign"
@@ -73,6 +73,9 @@ class Failover:
 
     def _wake(self) -> None:
         self._out.set_timer(("policy", "tick"), self._out.now + self._config.herald_period_us)
+
+    def voting_state(self) -> VotingState | None:
+        return None
 
     def rule(self) -> FollowedMaster:
         return FollowedMaster(self._master, self._term, self._leads)

@@ -19,7 +19,7 @@ from cluster.masters.policy import ForwardedRequests, PolicyMessage
 from cluster.membership.members import NodeId
 from cluster.messages import Relayed
 from cluster.outbox import Outbox
-from cluster.snapshot import FollowedMaster
+from cluster.snapshot import FollowedMaster, VotingState
 from cluster.store.operations import ClientResponse, Operation, Operations
 from cluster.store.ring import fixed_master
 
@@ -62,6 +62,9 @@ class SingleMaster:
 
     def damaged(self) -> None:
         """There is no second copy."""
+
+    def voting_state(self) -> VotingState | None:
+        return None
 
     def rule(self) -> FollowedMaster:
         return FollowedMaster(self._master, 0, self._leads)

@@ -7,10 +7,7 @@ a majority has confirmed, after the read arrived, that it knows of no later term
 split without a majority stops, and loses nothing.
 
 As in Raft a node votes for one candidate a term, and the vote is on disk before it is given (Ongaro 2014,
-3.4), after a *rehearsal* that asks whether an election could be won (9.6, "PreVote"). A lost disk comes back as
-a new one and would have forgotten its votes and its data. So the vote of a new disk counts only while no voter
-has seen a master serve, as when a cluster is founded. A disk that is known to be damaged has no vote until
-it has copied a master.
+3.4), after a *rehearsal* that asks whether an election could be won (9.6, "PreVote").
 
 The voters are the founders. Members that joined later hold copies and have no vote: to change who votes takes
 a protocol of its own (Ongaro 2014, chapter 4), which this cluster does not have. A removed voter still counts, so
@@ -19,21 +16,58 @@ the majority never shrinks to whoever is left.
 There is no log. Each record carries the term of its last write, and recovery compares whole copies (Paxos for each
 key, one ballot for all). A log would make recovery cheaper, and need truncation, snapshots and undo. For stores
 of demonstration size the copy is simpler to get right.
+
+Safety argument
+---------------
+
+The claim is that every master takes over every acknowledged write, provided that fewer than a majority of the
+founders lose a disk and that every restored disk is started with `--restored`. The usual proof needs two
+quorums to share a voter that remembers the first quorum. These rules preserve that premise.
+
+1. All quorums are drawn from one set. Nodes with different founders ignore each other's votes and heartbeats,
+   and a disk can't change its founders (`cluster.membership.founders`).
+
+2. Only an *intact* voter counts. An empty or restored disk may have forgotten writes and promises, so neither
+   its vote nor its acknowledgements count. The disk becomes intact when it has copied a master that a majority
+   of intact voters confirmed after the disk's node started, as in the recovery protocol of Viewstamped
+   Replication (Liskov and Cowling 2012, 4.3). That master holds every acknowledged write, and no later term had a
+   master. A voter whose own process elected the master needs no such confirmation, because the election was one.
+   A damaged disk remembers its promises, so it loses only its vote.
+
+3. The cluster is founded at most once. A wiped disk is indistinguishable from one that was never used, so
+   empty disks must be able to elect the first master but no later one. Only one fixed majority, the *first
+   founders* in natural sort order, can found the cluster, and only while no answer shows an intact disk. No master
+   serves for the first time until every first founder is durably intact. A second founding therefore needs all of
+   those disks to be wiped, and they are a majority.
+
+4. If too few voters are intact, a *unanimous* election can still succeed. Its winner reads every founder's copy,
+   so it finds each write that survives anywhere. Every write survives unless a majority of the disks that ever held
+   data are lost. Heartbeats track those disks as `enrolled`. If a majority of them are lost, the election also
+   requires the operator to have started each of their nodes with `--restored`.
+
+Two kinds of failure lie outside the claim. The protocol detects them where a reachable node has the evidence.
+
+- A disk is restored without `--restored`. Any voter that hasn't caught up since its process started could be such
+  a disk. That voter compares its commit count with its reachable peers before it takes part, and halts if a peer has
+  seen a higher count (`cluster.membership.disks`). An election that depends on such a voter also reads the copy of
+  every reachable intact voter, which covers peers that hold the write but have restarted. A write is lost only if
+  no reachable node holds it or has seen the higher count.
+- All first founders are wiped while no other node is reachable, so they found a second cluster. Its data has
+  another `origin`. A node with data of the first cluster halts instead of replacing that data.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
 from random import Random
-from typing import Final, Literal
 
-import msgspec
+from msgspec.structs import replace
 
 from cluster.config import ArchitectureConfig
-from cluster.effects import PutMeta, PutRecord, Records
+from cluster.effects import PutRecord, Records
 from cluster.facts import MasterChosen, TermBegan, TermEnded, TermRefused
 from cluster.inputs import TimerKey
+from cluster.masters.election import Election
 from cluster.masters.policy import ForwardedRequests, PolicyMessage
 from cluster.masters.replication import (
     CopyReader,
@@ -60,198 +94,9 @@ from cluster.messages import (
     VoteRequest,
 )
 from cluster.outbox import Outbox
-from cluster.snapshot import FollowedMaster
+from cluster.snapshot import FollowedMaster, VotingState
 from cluster.store.operations import Operation, Operations
 from cluster.store.versions import EMPTY, Record, Versions
-from cluster.undecodable import UNDECODABLE
-
-_BLOB: Final = "promise"
-
-
-class _Promise(msgspec.Struct, frozen=True, array_like=True):
-    """A node's vote, as it is on disk."""
-
-    term: int = 0
-    to: NodeId = NOBODY
-    copied: bool = False
-    """This disk has held all data of a master."""
-    served: bool = False
-    """A master has served, and may have acknowledged writes."""
-    lost: bool = False
-    """This disk has lost data, and has not copied a master since."""
-
-
-class Election:
-    """The vote of one node, and the votes that it collects as a candidate."""
-
-    def __init__(self, out: Outbox, members: Membership, records: Records) -> None:
-        self._out = out
-        self._members = members
-        self._records = records
-        self._promise = _Promise()
-        self._on_disk = 0
-        self._standing: tuple[int, bool] = (0, False)
-        """The election in which this node is a candidate: (term, whether it is a rehearsal). Term 0: none."""
-        self._votes: dict[NodeId, bool] = {}
-        """Who voted for this node, and whether its disk has held all data of a master."""
-        self._served = False
-        """Whether one of them knows that a master has served."""
-        founders = tuple(NodeId(name) for name in out.config.architecture.founders)
-        self.voters = frozenset(founders)
-        self._others = tuple(name for name in founders if name != out.name)
-        self.needed = len(founders) // 2 + 1
-
-    def boot(self) -> None:
-        blob = self._records.meta(_BLOB)
-        try:
-            if blob:
-                self._promise = msgspec.msgpack.decode(blob, type=_Promise)
-        except UNDECODABLE:
-            pass  # treated as a new disk
-        self._on_disk = self._promise.term
-        self._keep(self._promise)
-
-    @property
-    def promised(self) -> int:
-        """The term of this node's latest vote."""
-        return self._promise.term
-
-    @property
-    def to(self) -> NodeId:
-        """The candidate it voted for."""
-        return self._promise.to
-
-    @property
-    def votes(self) -> bool:
-        """Whether this node may vote."""
-        return self._out.name in self.voters and not self._promise.lost
-
-    def lose(self) -> None:
-        """The disk is damaged: this node cannot vouch for the data that it held."""
-        if not self._promise.lost:
-            self._keep(msgspec.structs.replace(self._promise, lost=True))
-
-    def copied(self) -> None:
-        """This disk holds all data of a master."""
-        self._keep_if_new(msgspec.structs.replace(self._promise, copied=True, lost=False))
-
-    def served(self) -> None:
-        self._keep_if_new(msgspec.structs.replace(self._promise, served=True))
-
-    def _keep_if_new(self, promise: _Promise) -> None:
-        if promise != self._promise:
-            self._keep(promise)
-
-    def unsaved_vote(self) -> tuple[PutMeta, ...]:
-        """The vote that has to be on disk before this node answers anything in the promised term."""
-        if self._on_disk >= self._promise.term:
-            return ()
-        return (PutMeta(_BLOB, msgspec.msgpack.encode(self._promise)),)
-
-    def _keep(self, promise: _Promise, then: Callable[[], None] | None = None) -> None:
-        self._promise = promise
-
-        def stored(refused: str) -> None:
-            if not refused:
-                self._on_disk = max(self._on_disk, promise.term)
-                if then is not None:
-                    then()
-
-        self._out.persist((PutMeta(_BLOB, msgspec.msgpack.encode(promise)),), stored)
-
-    def bind(self, term: int, to: NodeId, then: Callable[[], None] | None = None) -> None:
-        """Vote in a new term; `then` is called once that is on disk."""
-        self._standing = (0, False)
-        self._keep(msgspec.structs.replace(self._promise, term=term, to=to), then)
-
-    # --- asking for votes ---------------------------------------------------------------------
-
-    def rehearse(self) -> bool:
-        """Ask whether an election could be won. True: yes, without asking anybody."""
-        self._standing = (self.promised + 1, True)
-        self._begin_count()
-        if self.counting() >= self.needed:
-            return True
-        self._solicit()
-        return False
-
-    def stand(self, then: Callable[[], None]) -> None:
-        """Stand for election: vote for itself, and ask the others. `then` is called if one vote is enough."""
-        term, me = self.promised + 1, self._out.name
-
-        def bound() -> None:
-            if self._promise.term == term:
-                self._standing = (term, False)
-                self._begin_count()
-                if self.counting() >= self.needed:
-                    then()
-                else:
-                    self._solicit()
-
-        self.bind(term, me, bound)
-
-    def _solicit(self) -> None:
-        term, rehearsal = self._standing
-        for name in self._others:
-            state = self._members.state(name)
-            if state is not None and state <= MemberState.DEAD:
-                address = self._members.address(name)
-                self._out.send(name, address, "stream", VoteRequest(term, rehearsal))
-
-    def counted(self, body: Vote, sender: NodeId) -> Literal["waiting", "could", "elected", "late"]:
-        """Count a vote. "could": the rehearsal is won; "late": this node is elected already."""
-        if (body.term, body.rehearsal) != self._standing or sender not in self.voters:
-            return "waiting"
-        if not body.granted or sender in self._votes:
-            return "waiting"
-        before = self.counting()
-        self._votes[sender] = body.copied
-        self._served = self._served or body.served
-        enough = self.counting() >= self.needed
-        if enough and before < self.needed:
-            return "could" if body.rehearsal else "elected"
-        counts = body.copied or not self._served
-        return "late" if enough and counts and not body.rehearsal else "waiting"
-
-    def _begin_count(self) -> None:
-        self._votes = {self._out.name: self._promise.copied}
-        self._served = self._promise.served
-
-    def counting(self) -> int:
-        """The number of votes that count."""
-        return sum(self._votes.values()) if self._served else len(self._votes)
-
-    @property
-    def own_counts(self) -> bool:
-        """Whether this node's own vote counts."""
-        return self._votes.get(self._out.name, False) or not self._served
-
-    def supporters(self) -> tuple[NodeId, ...]:
-        """The other nodes whose votes for this one count."""
-        counted = {name for name, copied in self._votes.items() if copied or not self._served}
-        return tuple(sorted(counted - {self._out.name}))
-
-    # --- being asked --------------------------------------------------------------------------
-
-    def asked(self, body: VoteRequest, sender: NodeId, *, content: bool) -> bool:
-        """Answer a candidate. `content`: a master was heard recently. True: it gets this node's vote."""
-        free = self.votes and sender in self.voters
-        if body.rehearsal:
-            self._answer(body, sender, granted=free and body.term > self.promised and not content)
-            return False
-        if free and body.term > self.promised:
-            self.bind(body.term, sender, lambda: self._answer(body, sender, granted=True))
-            return True
-        again = free and (body.term, sender) == (self.promised, self.to)
-        self._answer(body, sender, granted=again and not self.unsaved_vote())
-        return False
-
-    def _answer(self, body: VoteRequest, sender: NodeId, *, granted: bool) -> None:
-        if granted and not body.rehearsal and self.promised != body.term:
-            granted = False  # voted in a later term while this one was being stored
-        mine = self._promise
-        vote = Vote(body.term, body.rehearsal, granted, mine.term, mine.copied, mine.served)
-        self._out.send(sender, self._members.address(sender), "stream", vote)
 
 
 class ReadIndex:
@@ -281,6 +126,12 @@ class ReadIndex:
     def listening(self, since: int) -> int:
         """The number of voters that have acknowledged a heartbeat since then, this node included."""
         return 1 + sum(at >= since for at, _ in self._acknowledged.values())
+
+    def confirmed_round(self, latest: int) -> int:
+        """Return the latest round that a majority has acknowledged. `latest` is the last one sent."""
+        if not self._needed:
+            return latest
+        return sorted(last for _, last in self._acknowledged.values())[-self._needed]
 
     def wait(self, op: Operation, number: int) -> None:
         """Let a read wait until a majority has acknowledged this round."""
@@ -320,15 +171,18 @@ class Recovery:
         needed: int,
         *,
         own: bool,
+        thorough: bool = False,
     ) -> None:
         self._out = out
         self._members = members
         self._records = records
         self._term = term
         self._needed = needed
-        """How many disks are a majority."""
+        """The number of copies to read, and on which a write must be to need no rewrite."""
         self._own_counts = own
         """Whether this node's disk is one of them. A new one has forgotten what the lost one held."""
+        self._thorough = thorough
+        """Whether to wait for every voter that was asked and is still reachable."""
         self._readers: dict[NodeId, CopyReader] = {}
         self._copies: dict[NodeId, dict[int, PartitionCopy]] = {}
         self._own: list[PartitionCopy] = []
@@ -358,7 +212,12 @@ class Recovery:
     @property
     def enough(self) -> bool:
         done = sum(reader.done for reader in self._readers.values())
-        return done + self._own_counts >= self._needed
+        if done + self._own_counts < self._needed:
+            return False
+        return not self._thorough or all(
+            reader.done or name not in self._members.others(MemberState.SUSPECT)
+            for name, reader in self._readers.items()
+        )
 
     def read_own(self) -> None:
         """Read this node's copy. Call `outcome` at a later input, when damage in it would be known."""
@@ -429,6 +288,7 @@ class Majority:
             lambda holders: len(holders & election.voters) >= election.needed,
         )
         self._writes.on_refused = self._refused
+        self._writes.make_heartbeat = self._make_heartbeat
         self._copy = MasterCopy(out, members, records, alone=False)
         self._master: NodeId = NOBODY
         self._recovery: Recovery | None = None
@@ -441,6 +301,13 @@ class Majority:
         self._read_index = ReadIndex()
         self._whole: set[NodeId] = set()
         """Voters that hold all data with which this term began."""
+        self._origin = 0
+        """The origin of the data of the master that this node is or follows."""
+        self._first_round = 0
+        """The first heartbeat round that this node received from its master."""
+        self._master_confirmed = False
+        """Whether a majority has confirmed the master since that round."""
+        self._booted_at = 0
         self._round_at = -1
         # A damaged record looks as if it were absent, and this node is told of the damage only after the
         # input that read it. So these wait until the next input:
@@ -453,7 +320,7 @@ class Majority:
 
     def boot(self) -> None:
         self._election.boot()
-        self._ticked_at = self._out.now
+        self._ticked_at = self._booted_at = self._out.now
         self._postpone_candidacy()
         if not self._election.promised and self._out.name in self._election.voters:
             # Nobody was ever elected: the founders stand one after the other, without random delays.
@@ -472,6 +339,10 @@ class Majority:
     def rule(self) -> FollowedMaster:
         return FollowedMaster(self._master, self._election.promised, self._serves)
 
+    def voting_state(self) -> VotingState:
+        """Return this node's part in elections."""
+        return self._election.state()
+
     def queued(self) -> int:
         return 0
 
@@ -485,12 +356,14 @@ class Majority:
         now = self._out.now
         slept = now - self._ticked_at > _STALL_PERIODS * self._config.herald_period_us
         self._ticked_at = now
-        if self._copy.durable:
-            self._election.copied()
+        self._election.retry_refused_write()
+        self._note_complete_copy()
         if self._elected:
             self._lead()
         elif slept:
             self._postpone_candidacy()
+        elif self._election.wins_by_timeout():
+            self._win()
         elif now >= self._stand_at and self._election.votes:
             if self._master:
                 self._choose(NOBODY, f"{self._master} has been silent too long")
@@ -499,6 +372,42 @@ class Majority:
                 self._election.stand(self._win)
         self._wake()
 
+    def _note_complete_copy(self) -> None:
+        """Mark this disk as intact once it holds all data of a master that isn't stale."""
+        copy, election = self._copy, self._election
+        if copy.durable and (self._master_confirmed or election.may_acknowledge(copy.master)):
+            election.copied(self._origin)
+
+    def _is_cleared(self, peer: NodeId, *, to_vote: bool) -> bool:
+        """Return whether peers have had the chance to report that this disk is an older copy.
+
+        The peer that this node is about to answer must have compared commit counts. A vote also waits for
+        the other reachable voters, for a limited time after the start.
+        """
+        disks = self._members.disks
+        if self._election.current or not disks.may_be_older_copy:
+            return True
+        others = self._election.reachable_voters() if to_vote else ()
+        unchecked = sorted({peer, *others} - disks.checked_by)
+        for name in unchecked:
+            disks.request_check(name)
+        waited = self._out.now - self._booted_at >= self._config.election_after_us
+        return not unchecked or (waited and peer not in unchecked)
+
+    def _make_heartbeat(self, term: int, seq: int, number: int, serves: bool) -> Heartbeat:
+        return Heartbeat(
+            term,
+            seq,
+            number,
+            serves,
+            voters=self._members.founders.checksum,
+            origin=self._origin,
+            enrolled=self._election.enrolled,
+            confirmed=self._read_index.confirmed_round(number),
+            founding=self._election.quorum == "founding",
+            commits=self._members.disks.commits,
+        )
+
     def _lead(self) -> None:
         """As master: send a heartbeat, and resign if a majority does not acknowledge them any more."""
         now = self._out.now
@@ -506,11 +415,13 @@ class Majority:
             self._recovery.look()
             if now - self._recovery.began > _SURVEY_TIMEOUTS_MAX * self._config.survey_timeout_us:
                 self._resign("a majority did not say what it holds")
+            self._recover()
             return
         listening = self._read_index.listening(now - self._config.election_after_us)
         if listening < self._election.needed:
             self._resign(f"only {listening} of {len(self._election.voters)} voters listen")
         else:
+            self._maybe_serve()
             self._writes.heartbeat()
 
     # --- becoming and ceasing to be master ------------------------------------------------------
@@ -521,19 +432,20 @@ class Majority:
 
     def _win(self) -> None:
         """Elected: read what a majority holds."""
-        term = self._election.promised
+        election = self._election
         self._copy.leave()
         self._elected = True
-        self._choose(
-            self._out.name, f"elected by {self._election.needed} of {len(self._election.voters)}"
-        )
+        self._origin = election.choose_origin()
+        needed = len(election.voters) if election.quorum == "unanimous" else election.needed
+        self._choose(self._out.name, f"elected by {needed} of {len(election.voters)}")
         recovery = Recovery(
             self._out,
             self._members,
             self._records,
-            term,
-            self._election.needed,
-            own=self._election.own_counts,
+            election.promised,
+            needed,
+            own=election.own_counts,
+            thorough=election.quorum == "majority" and election.is_doubtful,
         )
         self._recovery = recovery
         for voter in self._election.supporters():
@@ -565,6 +477,7 @@ class Majority:
             if refused:
                 self._resign(f"the disk refused what it took over: {refused}")
                 return
+            self._election.copied(self._origin)
             self._whole.add(self._out.name)
             self._writes.heartbeat()
             self._maybe_serve()
@@ -572,10 +485,15 @@ class Majority:
         self._out.persist(writes, stored)
 
     def _maybe_serve(self) -> None:
-        if not self._serves and len(self._whole) >= self._election.needed:
+        """Begin to serve once enough disks hold the data with which this term began."""
+        election = self._election
+        if self._serves or len(self._whole) < election.needed or self._out.name not in self._whole:
+            return
+        recorded = election.intact_on_disk and election.first_founders <= self._whole
+        if recorded or election.has_served:
             self._serves = self._writes.serves = True
-            self._election.copied()
-            self._election.served()
+            election.served(election.mask_of(self._whole))
+            self._members.founders.save()
             self._out.emit(TermBegan(self._writes.term))
 
     def _resign(self, why: str) -> None:
@@ -676,18 +594,18 @@ class Majority:
         match body:
             case Relayed():
                 self._relays.answered(body, sender)
-            case Heartbeat() | Accept():
-                self._master_spoke(body, sender)
+            case Accept():
+                self._on_accept(body, sender)
             case HeartbeatAck() | Accepted():
+                self._members.note_commits(sender, body.commits)
                 self._follower_spoke(body, sender)
+            case Heartbeat():
+                self._members.note_commits(sender, body.commits)
+                self._on_heartbeat(body, sender)
             case VoteRequest():
-                now = self._out.now
-                fresh = self._elected or now - self._heard_at < self._config.election_after_us
-                if not body.rehearsal and body.term > self._election.promised and self._elected:
-                    self._resign(f"{sender} stands for term {body.term}")
-                if self._election.asked(body, sender, content=fresh):
-                    self._postpone_candidacy()
+                self._on_vote_request(body, sender)
             case Vote():
+                self._members.note_commits(sender, body.commits)
                 self._voted(body, sender)
             case CopyRequest():
                 self._surveyed(body, sender)
@@ -698,36 +616,91 @@ class Majority:
                 else:
                     self._copy.page(body, sender)
 
-    def _master_spoke(self, body: Heartbeat | Accept, sender: NodeId) -> None:
-        promised = self._election.promised
-        if body.term < promised:
+    def _on_vote_request(self, body: VoteRequest, sender: NodeId) -> None:
+        election = self._election
+        same_founders = self._members.founders.accept_checksum(body.voters, sender)
+        if not same_founders or election.has_other_origin(body.origin):
+            return
+        fresh = self._elected or self._out.now - self._heard_at < self._config.election_after_us
+        if not body.rehearsal and body.term > election.promised and self._elected:
+            self._resign(f"{sender} stands for term {body.term}")
+        cleared = self._is_cleared(sender, to_vote=True)
+        if election.asked(body, sender, content=fresh, cleared=cleared):
+            self._postpone_candidacy()
+
+    def _on_heartbeat(self, body: Heartbeat, sender: NodeId) -> None:
+        election, copy = self._election, self._copy
+        if not self._members.founders.accept_checksum(body.voters, sender):
+            return
+        if election.has_other_origin(body.origin):
+            if body.serves:
+                self._halt_with_other_history(sender)
+            return
+        if body.term < election.promised:
             self._refuse(body, sender)
             return
-        if body.term > promised:
+        if not self._is_cleared(sender, to_vote=False):
+            return
+        self._follow(body, sender)
+        # A master of an earlier release doesn't report confirmed rounds.
+        self._master_confirmed = not body.voters or body.confirmed >= self._first_round
+        if body.founding and not body.serves and election.voted_for(sender):
+            election.copied(body.origin)  # A new cluster has no data to copy.
+        self._note_complete_copy()
+        if body.serves:
+            election.served(body.enrolled)
+            if body.voters:
+                self._members.founders.save()
+        copy.heartbeat(body.seq)
+        ack = HeartbeatAck(
+            body.term,
+            copy.durable if election.intact_on_disk else 0,
+            body.round,
+            election.may_acknowledge(sender),
+            self._members.disks.commits,
+        )
+        self._out.send(sender, self._members.address(sender), "stream", ack)
+
+    def _follow(self, body: Heartbeat, sender: NodeId) -> None:
+        if body.term > self._election.promised:
             self._enter_term(body.term, sender)
         self._heard_at = self._out.now
         self._postpone_candidacy()
-        copy = self._copy
-        if (copy.master, copy.term) != (sender, body.term):
-            copy.follow(sender, body.term)
+        if (self._copy.master, self._copy.term) != (sender, body.term):
+            self._origin, self._first_round = body.origin, body.round
+            self._election.replace_origin(body.origin)
+            self._copy.follow(sender, body.term)
         if self._master != sender:
             self._choose(sender, f"it was elected in term {body.term}")
-        address = self._members.address(sender)
-        match body:
-            case Heartbeat():
-                if body.serves:
-                    self._election.served()
-                copy.heartbeat(body.seq)
-                ack = HeartbeatAck(body.term, copy.durable, body.round)
-                self._out.send(sender, address, "stream", ack)
-            case Accept():
-                self._election.served()
 
-                def stored(refused: str) -> None:
-                    answer = Accepted(body.number, body.term, refused)
-                    self._out.send(sender, address, "stream", answer)
+    def _on_accept(self, body: Accept, sender: NodeId) -> None:
+        election = self._election
+        if body.term < election.promised:
+            self._refuse(body, sender)
+            return
+        if (self._copy.master, self._copy.term) != (sender, body.term):
+            return  # Only a heartbeat shows the master's founders and origin. The copy will include this write.
+        self._heard_at = self._out.now
+        self._postpone_candidacy()
+        election.served()
+        address, counts = self._members.address(sender), election.may_acknowledge(sender)
 
-                copy.accept(body, self._election.unsaved_vote(), stored)
+        def stored(refused: str) -> None:
+            answer = Accepted(body.number, body.term, refused, counts, self._members.disks.commits)
+            self._out.send(sender, address, "stream", answer)
+
+        self._copy.accept(body, election.unsaved_vote(), stored)
+
+    def _halt_with_other_history(self, master: NodeId) -> None:
+        me = self._out.name
+        self._out.halt(
+            f"{master} leads a cluster that was founded again with empty data directories, and following it "
+            f"would discard the data of {me}. To keep that data, stop all nodes, then start {me} as usual and "
+            "the other founders with empty data directories and --restored. To discard it, start "
+            f"{me} with an empty data directory",
+            failed=True,
+            kind="other-history",
+        )
 
     def _refuse(self, body: Heartbeat | Accept, sender: NodeId) -> None:
         """Its term is over."""
@@ -749,14 +722,17 @@ class Majority:
             not self._elected
             or body.term != self._writes.term
             or sender not in self._election.voters
+            or not body.counts
         ):
             return
         match body:
             case HeartbeatAck():
                 self._read_index.acknowledged(sender, body.round, self._out.now)
                 self._writes.has_all(sender, body.seq)
-                if body.seq and self._recovery is None:
+                if body.seq and self._recovery is None and sender not in self._whole:
                     self._whole.add(sender)
+                    if self._serves:
+                        self._election.served(self._election.mask_of(self._whole))
                     self._maybe_serve()
                 self._answer_reads()
             case Accepted():
@@ -764,6 +740,12 @@ class Majority:
                     self._writes.stored(body.number, sender)
 
     def _voted(self, body: Vote, sender: NodeId) -> None:
+        if not self._members.founders.accept_checksum(body.voters, sender):
+            return
+        if body.served and self._election.has_other_origin(body.origin):
+            return
+        if not self._is_cleared(sender, to_vote=True):
+            body = replace(body, granted=False)
         if body.promised > self._election.promised:
             self._enter_term(body.promised, NOBODY)
             return

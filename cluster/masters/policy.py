@@ -31,7 +31,7 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.outbox import Outbox
-from cluster.snapshot import NO_MASTER, FollowedMaster
+from cluster.snapshot import NO_MASTER, FollowedMaster, VotingState
 from cluster.store.operations import Operation, Operations
 
 PolicyMessage = (
@@ -89,6 +89,10 @@ class Policy(Protocol):
         """The node that this one takes for the master."""
         ...
 
+    def voting_state(self) -> VotingState | None:
+        """Return this node's part in elections, or None if the architecture has no voters."""
+        ...
+
     def queued(self) -> int:
         """The number of requests that wait for the master's one process."""
         ...
@@ -123,6 +127,9 @@ class Masterless:
 
     def rule(self) -> FollowedMaster:
         return NO_MASTER
+
+    def voting_state(self) -> VotingState | None:
+        return None
 
     def queued(self) -> int:
         return 0

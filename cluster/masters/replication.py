@@ -386,6 +386,8 @@ class MasterWrites:
         self._keys: dict[bytes, _Unsettled] = {}
         self.on_refused: Callable[[str], None] = lambda _why: None
         """Called when this node's disk refused a write: reads here may be stale from then on."""
+        self.make_heartbeat: Callable[[int, int, int, bool], Heartbeat] = Heartbeat
+        """Builds a heartbeat from its first four fields."""
 
     def begin(self, term: int, seq: int = 1) -> None:
         """This node is master in a new term; its first `seq` numbers are taken."""
@@ -399,7 +401,7 @@ class MasterWrites:
     def heartbeat(self) -> int:
         """Send a heartbeat to all members. Returns its number."""
         self.round += 1
-        body = Heartbeat(self.term, self.seq, self.round, self.serves)
+        body = self.make_heartbeat(self.term, self.seq, self.round, self.serves)
         for name in self._members.others(MemberState.SUSPECT):
             self._out.send(name, self._members.address(name), "stream", body)
         return self.round

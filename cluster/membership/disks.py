@@ -9,15 +9,19 @@ they had: a disk filled so says that it is not whole (`PushPull.whole`).
 Their disks may just not have been mounted. So this node goes on to remember the old ones, and takes them back when the
 whole cluster is started again with them.
 
-`DiskCommits`: a disk that was restored from a backup is told by how often it has been written, which its node says in each
-push/pull, and hears again when it introduces itself. It would bring back what was deleted since the backup, and answer
-for writes that it does not have.
+`DiskCommits` detects a disk that was restored from a backup. Such a disk would bring back deleted keys and answer for
+writes that it lacks. Every node reports its commit count in probes, push/pulls and the messages of `majority`. A
+push/pull answer returns the highest count that the asker reported before its current boot. If that count exceeds the one
+with which the asker booted, its disk is an older copy. Peers keep the counts only in memory, so that a whole cluster can
+be restored from backups that were taken at different times.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.membership.members import Claim, MemberState, NodeId
@@ -65,23 +69,57 @@ class ReplacedDisks:
         return claim if before is None else replace(claim, disk=before)
 
 
+class _ReportedCommits(Struct, gc=False):
+    """The commit counts that one disk has reported."""
+
+    disk: int
+    epoch: int
+    """The latest boot that reported a count."""
+    highest: int = 0
+    earlier: int = 0
+    """The highest count from the boots before `epoch`."""
+
+
 class DiskCommits:
-    """The number of times that each member's disk has been written, as far as it has told."""
+    """The commit count of this node's disk, and the counts that other members have reported."""
 
     def __init__(self) -> None:
-        self._most: dict[NodeId, tuple[int, int]] = {}
-        """When the disk began, and the most that was said of it."""
+        self.commits = 0
+        """The current count of this node's disk, or 0 if the driver doesn't count."""
+        self.commits_at_boot = 0
+        self.restored = False
+        """Whether the operator declared that this disk was restored from a backup."""
+        self.may_be_older_copy = False
+        """Whether this disk has been used before under its current identity."""
+        self.checked_by: set[NodeId] = set()
+        """The peers that have answered a push/pull since this node started."""
+        self.request_check: Callable[[NodeId], None] = lambda _name: None
+        """Sends a push/pull to a peer."""
+        self._reported: dict[NodeId, _ReportedCommits] = {}
 
     def known(self, claim: Claim) -> int:
-        """Of this very disk; 0: nothing."""
-        disk, most = self._most.get(claim.name, (claim.disk, 0))
-        return most if disk == claim.disk else 0
+        """Return the highest count that this member's disk has reported, or 0."""
+        reported = self._reported.get(claim.name)
+        return reported.highest if reported is not None and reported.disk == claim.disk else 0
+
+    def known_before(self, claim: Claim) -> int:
+        """Return the highest count that this member's disk reported before the claim's boot, or 0."""
+        reported = self._reported.get(claim.name)
+        if reported is None or reported.disk != claim.disk or reported.epoch > claim.epoch:
+            return 0
+        return reported.earlier if reported.epoch == claim.epoch else reported.highest
 
     def told(self, claim: Claim, commits: int) -> None:
-        if commits > self.known(claim):
-            if len(self._most) >= DISKS_MAX:
-                self._most.clear()
-            self._most[claim.name] = claim.disk, commits
+        """Record a count that a member reported."""
+        reported = self._reported.get(claim.name)
+        if reported is None or reported.disk != claim.disk:
+            if len(self._reported) >= DISKS_MAX:
+                self._reported.clear()
+            reported = self._reported[claim.name] = _ReportedCommits(claim.disk, claim.epoch)
+        elif reported.epoch < claim.epoch:
+            reported.epoch, reported.earlier = claim.epoch, reported.highest
+        if commits > reported.highest:
+            reported.highest = commits
 
 
 def _has_given_all(claim: Claim) -> bool:

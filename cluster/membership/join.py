@@ -14,9 +14,9 @@ from collections.abc import Callable
 from random import Random
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.config import MembershipConfig
-from cluster.membership.disks import DiskCommits
 from cluster.membership.members import (
     NOBODY,
     Address,
@@ -58,9 +58,9 @@ class ViewExchange:
         members.on_accused = self._answer
         self.whole: Callable[[], bool] = lambda: False
         """Whether this node has all that it owns, from enough others that had everything."""
-        self.commits = 0
-        """How often this node's disk has been written; 0: nobody counts."""
-        self._disks = DiskCommits()
+        self._disks = members.disks
+        self._disks.request_check = self._request_check
+        self._check_requested: dict[NodeId, int] = {}
         self.on_all_whole: Callable[[], None] = lambda: None
         """Called when all members that came back with new disks have said so."""
 
@@ -109,9 +109,28 @@ class ViewExchange:
     def _push(self, to: NodeId, address: Address) -> None:
         joins = address in self._sent and self._is_unmet(address)
         at = address if address in self._seeds else NOWHERE
-        view = self._members.whole_view()
-        body = PushPull(view, False, joins, at, self._partitions, self.whole(), self.commits)
-        self._out.send(to, address, "stream", body)
+        self._out.send(to, address, "stream", self._make_view(answer=False, joins=joins, at=at))
+
+    def _make_view(self, *, answer: bool, joins: bool, at: Address) -> PushPull:
+        return PushPull(
+            self._members.whole_view(),
+            answer,
+            joins,
+            at,
+            self._partitions,
+            self.whole(),
+            self._disks.commits,
+            founders=self._members.founders.names,
+            established=self._is_established(),
+        )
+
+    def _is_established(self) -> bool:
+        founders = self._members.founders
+        return founders.established if founders.names else len(self._members.claims) > 1
+
+    def _request_check(self, name: NodeId) -> None:
+        if self._not_lately(self._check_requested, name):
+            self._push(name, self._members.address(name))
 
     def _try_again(self, to: NodeId, address: Address) -> None:
         """See whether somebody is there: with a whole view, and with a datagram, which waits for no link.
@@ -147,28 +166,49 @@ class ViewExchange:
         """A whole view arrived: answer with ours as it was, then merge theirs."""
         theirs = next((claim for claim in body.claims if claim.name == sender), None)
         if not body.answer:
-            view = PushPull(
-                self._members.whole_view(),
-                True,
-                body.joins,
-                body.at,
-                self._partitions,
-                self.whole(),
-                self.commits,
-                0 if theirs is None else self._disks.known(theirs),
-            )
+            view = self._make_view(answer=True, joins=body.joins, at=body.at)
+            if theirs is not None:
+                known, earlier = self._disks.known(theirs), self._disks.known_before(theirs)
+                view = replace(view, known_commits=known, earlier_commits=earlier)
             self._out.send(sender, source if theirs is None else theirs.gossip, "stream", view)
-        elif 0 < self.commits < body.known_commits:
+        elif self._shows_older_copy(body):
             self._members.restored(sender)
             return
-        elif body.at in self._seeds:
-            self._met.add(body.at)
+        else:
+            if body.at in self._seeds:
+                self._met.add(body.at)
+            if theirs is not None and sender in self._members.founders.names:
+                self._disks.checked_by.add(sender)
+        self._members.founders.accept_view(body, sender)
         if theirs is not None:
             self._disks.told(theirs, body.commits)
         for claim in body.claims:
             self._members.learn(claim, "gossip" if claim.name == sender else "pushpull", sender)
         if body.whole and self._members.replaced.told_whole(sender):
             self.on_all_whole()
+
+    def _shows_older_copy(self, answer: PushPull) -> bool:
+        """Return whether a peer has seen this node's disk in a later state."""
+        disks = self._disks
+        # Earlier releases send only `known_commits`, which includes the counts of the current boot.
+        return (
+            0 < disks.commits < answer.known_commits
+            or 0 < disks.commits_at_boot < answer.earlier_commits
+        )
+
+    def reject_founders(self, packet: Packet, view: PushPull, source: Address) -> None:
+        """Handle a view with other founders. A newcomer halts, and an established node keeps running."""
+        founders, sender = self._members.founders, packet.sender
+        if not (view.joins or packet.identity == self._out.identity):
+            self.refuse(packet, source)  # An unrelated cluster has reached this address.
+            return
+        founders.record_conflict(sender)
+        if not view.answer:
+            address = next((c.gossip for c in view.claims if c.name == sender), source)
+            answer = self._make_view(answer=True, joins=view.joins, at=NOWHERE)
+            self._out.send(sender, address, "stream", replace(answer, claims=()))
+        elif view.established and not self._is_established():
+            founders.halt_as_newcomer(view.founders or (), sender)
 
     def refuse(self, packet: Packet, source: Address) -> None:
         """A node that does not belong here wants views exchanged: let it hear which cluster this is."""

@@ -20,7 +20,8 @@ from msgspec.structs import replace
 
 from cluster.config import EPOCH_AHEAD_MS_MAX, MS, SECOND, MembershipConfig
 from cluster.facts import MemberChanged, SuspicionRefuted, Via
-from cluster.membership.disks import ReplacedDisks
+from cluster.membership.disks import DiskCommits, ReplacedDisks
+from cluster.membership.founders import Founders
 from cluster.membership.members import (
     ALIVE,
     NOBODY,
@@ -66,6 +67,8 @@ class Membership:
         self.suspicions = Suspicions(out, config, self.roster)
         self._flaps = FlapCounter(out, config)
         self.replaced = ReplacedDisks()
+        self.disks = DiskCommits()
+        self.founders = Founders(out)
         self.since: dict[NodeId, int] = {out.name: 0}
         self.last_heard: dict[NodeId, int] = {}
         self._round_trips: dict[NodeId, int] = {}
@@ -161,6 +164,12 @@ class Membership:
             self.last_heard[name] = self._out.now
             if self.suspicions.refused_at:
                 self.suspicions.heard(name)
+
+    def note_commits(self, name: NodeId, commits: int) -> None:
+        """Record the commit count that the sender of the current packet reports."""
+        claim = self.claims.get(name)
+        if commits and claim is not None and claim.epoch == self._speaker[1]:
+            self.disks.told(claim, commits)
 
     def learn(self, claim: Claim, via: Via, teller: NodeId) -> None:
         """Take a claim from somebody, if it is news and could be true."""
@@ -303,7 +312,8 @@ class Membership:
         self._out.halt(
             f"{self.me}'s data directory is an older copy of what {teller} has known: what was acknowledged since is "
             f"missing, and what was deleted since would come back with it. Start {self.me} with the data directory "
-            "that it had last, or with an empty one, which the others fill",
+            "that it had last, or with an empty one, which the others fill"
+            + (", or add --restored" if self.founders.names else ""),
             failed=True,
             older_copy=True,
             kind="older-copy",

@@ -132,18 +132,17 @@ class Prober:
         claim = self._members.claims.get(target)
         accused = claim is not None and claim.state is not MemberState.ALIVE
         claims = (claim,) if claim is not None and accused and self._config.buddy else ()
-        return self._out.send(
-            target, address, "datagram", Ping(number, target), claims=claims, room=PACKET_ROOM
-        )
+        ping = Ping(number, target, self._members.disks.commits)
+        return self._out.send(target, address, "datagram", ping, claims=claims, room=PACKET_ROOM)
 
     # --- what comes back ----------------------------------------------------------------------
 
     def on_ping(self, ping: Ping, sender: NodeId, source: Address) -> None:
         """Answer, if it is for us (another node may have had our address before)."""
         if ping.target == self._members.me:
-            self._out.send(
-                sender, source, "datagram", Ack(ping.number, ping.target), room=PACKET_ROOM
-            )
+            self._members.note_commits(sender, ping.commits)
+            ack = Ack(ping.number, ping.target, self._members.disks.commits)
+            self._out.send(sender, source, "datagram", ack, room=PACKET_ROOM)
 
     def on_ping_req(self, request: PingReq, sender: NodeId) -> None:
         """Try a member that another node cannot reach."""
@@ -176,6 +175,7 @@ class Prober:
 
     def on_ack(self, ack: Ack, sender: NodeId) -> None:
         """A probed member answered, directly or through a proxy."""
+        self._members.note_commits(sender, ack.commits)
         proxied = self._end_proxy_ping(ack.number)
         if proxied is not None:
             self._report(proxied, Ack(proxied.number, ack.target))

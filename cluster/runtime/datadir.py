@@ -176,6 +176,12 @@ def mark_older_copy(path: Path) -> None:
         (path / OLDER_COPY_FILE).touch()
 
 
+def unmark_older_copy(path: Path) -> None:
+    """Accept this directory again. If the mark can't be removed, `claim_directory` still rejects it."""
+    with suppress(OSError):
+        (path / OLDER_COPY_FILE).unlink()
+
+
 def _read(path: Path) -> Identity | None:
     try:
         return msgspec.json.decode((path / IDENTITY_FILE).read_bytes(), type=Identity)

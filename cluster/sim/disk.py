@@ -127,6 +127,14 @@ class Disk:
         self.durable = self._seen = Tables()
         self._rotten.clear()
 
+    def backup(self) -> Disk:
+        """Return a copy of the durable state, like a file system snapshot."""
+        copy = Disk()
+        copy.epoch, copy.commits = self.epoch, self.commits
+        copy.durable = copy._seen = self.durable.copy()
+        copy._rotten = set(self._rotten)
+        return copy
+
     def rot(self, partition: int, key: bytes) -> bool:
         """Damage one durable record; False if there is no such record."""
         if key not in self.durable.records.get(partition, {}):

@@ -137,6 +137,8 @@ class Host:
         self.window = Address(f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}:8000")
         self.clock = Clock()
         self.disk = Disk()
+        self.config: Config | None = None
+        """The configuration for this host's next start, if it differs from the world's."""
         self.node: Node | None = None
         self.boots = 0
         self.paused = False
@@ -255,8 +257,8 @@ class World:
         new.address, new.window = gone.address, gone.window
         self._by_address[new.address] = new
 
-    def start(self, name: str, seeds: tuple[str, ...] = ()) -> None:
-        """Start a node on its machine, with the disk as it is."""
+    def start(self, name: str, seeds: tuple[str, ...] = (), *, restored: bool = False) -> None:
+        """Start a node on its machine, with the disk as it is. `restored` corresponds to `--restored`."""
         host = self.host(name)
         assert host.node is None, f"{name} runs already"
         host.boots += 1
@@ -272,10 +274,13 @@ class World:
         disk.open()
         rng = Random(f"{self.seed}/{name}/{host.boots}")
         addresses = (host.address, host.window)
-        host.node = Node(host.name, disk.epoch, *addresses, self.config, disk, rng)
+        host.node = Node(host.name, disk.epoch, *addresses, host.config or self.config, disk, rng)
         chance = f"{crc32(f'{self.seed}/{name}/{host.boots}'.encode()):08x}"
         contacts = tuple(self.host(s).address for s in seeds)
-        self._give(host, Booted(contacts, host.boots, chance, last_epoch, commits=disk.commits))
+        booted = Booted(
+            contacts, host.boots, chance, last_epoch, commits=disk.commits, restored=restored
+        )
+        self._give(host, booted)
 
     def kill(self, name: str, *, silent: bool = False) -> None:
         """End a process without a word; `silent`: its machine too, so that nothing is refused."""
@@ -552,7 +557,7 @@ class World:
             for lost in refused:
                 self._give(host, PersistRefused(lost, NO_SPACE))
         else:
-            self._give(host, Persisted(token))
+            self._give(host, Persisted(token, "", host.disk.commits))
 
     # --- packets -------------------------------------------------------------------------------
 

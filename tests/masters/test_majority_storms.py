@@ -97,7 +97,7 @@ def test_a_master_that_commits_alone_is_found(monkeypatch: pytest.MonkeyPatch) -
 
     stored = MasterWrites.stored
     monkeypatch.setattr(MasterWrites, "stored", alone)
-    assert seen_within(5, first=38)
+    assert seen_within(5, first=2)
 
 
 @pytest.mark.slow

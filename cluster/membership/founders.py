@@ -1,0 +1,121 @@
+"""The check that all nodes of a `majority` cluster have the same founders.
+
+Two majorities are only guaranteed to intersect if they are majorities of the same set. The founders are
+therefore compared as a set, in three places:
+
+- Every push/pull carries the list. A node rejects a view with another list, so the sender never becomes a member.
+- The disk stores the list once a master with the same list has served. A restart with another list fails.
+- Election messages and heartbeats carry a checksum of the list. This covers a node that became a member through
+  a node of an earlier release, which doesn't compare lists.
+
+The other architectures have no voters. Their list is empty, so they can't mix with `majority` either.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+from zlib import crc32
+
+from cluster.config import SECOND
+from cluster.effects import PutMeta, Records
+from cluster.membership.members import NodeId, natural_order
+from cluster.messages import PushPull
+from cluster.outbox import Outbox
+
+SAVED_FOUNDERS: Final = "founders"
+"""The name of the stored list."""
+CONFLICTS_MAX: Final = 64
+"""The number of rejected nodes that a node remembers."""
+CONFLICT_MARGIN_US: Final = 2 * SECOND
+"""A conflict is remembered for this much longer than the longest pause between two join attempts."""
+
+
+def describe_founders(founders: tuple[NodeId, ...]) -> str:
+    """Return the command-line options that correspond to a list of voters."""
+    if not founders:
+        return "an architecture other than majority"
+    return f"--architecture majority --founders {','.join(founders)}"
+
+
+class Founders:
+    """One node's list of voters, and the evidence that other nodes have another list."""
+
+    def __init__(self, out: Outbox) -> None:
+        self._out = out
+        architecture = out.config.architecture
+        listed = architecture.founders if architecture.kind == "majority" else ()
+        ordered = sorted(listed, key=lambda name: (natural_order(name), name))
+        self.names = tuple(map(NodeId, ordered))
+        self._blob = ",".join(self.names).encode()
+        self.checksum = crc32(self._blob) + 1
+        """Never 0, which is the value that earlier releases imply."""
+        self.established = False
+        """Whether this node's disk has belonged to a `majority` cluster that served."""
+        self.peer_established = False
+        """Whether a peer with the same founders has reported that."""
+        self._saved = False
+        self._conflicts: dict[NodeId, int] = {}
+        """The time at which each conflict expires."""
+
+    def verify_disk(self, records: Records) -> bool:
+        """Return whether the disk was written under the same founders. Halt the node if it wasn't."""
+        blob = records.meta(SAVED_FOUNDERS)
+        self._saved = bool(blob)
+        if not blob or blob == self._blob:
+            return True
+        saved = tuple(map(NodeId, blob.decode(errors="replace").split(",")))
+        self._halt(f"the data directory of {self._out.name}", saved)
+        return False
+
+    def save(self) -> None:
+        """Store the list. Waiting until a master has confirmed it keeps a mistyped list correctable."""
+        if self._saved:
+            return
+        self._saved = True
+
+        def on_stored(refused: str) -> None:
+            self._saved = not refused
+
+        self._out.persist((PutMeta(SAVED_FOUNDERS, self._blob),), on_stored)
+
+    def differ(self, view: PushPull) -> bool:
+        """Return whether the sender of a view has other founders."""
+        return view.founders is not None and view.founders != self.names
+
+    def accept_checksum(self, checksum: int, sender: NodeId) -> bool:
+        """Return whether a message with this checksum may be processed. Record the conflict if not."""
+        if checksum in (0, self.checksum):
+            return True
+        self.record_conflict(sender)
+        return False
+
+    def accept_view(self, view: PushPull, sender: NodeId) -> None:
+        """Record a view whose founders don't differ."""
+        self._conflicts.pop(sender, None)
+        if view.established and view.founders:
+            self.peer_established = True
+
+    def record_conflict(self, name: NodeId) -> None:
+        """Remember that a node has other founders."""
+        self._conflicts.pop(name, None)
+        if len(self._conflicts) >= CONFLICTS_MAX:
+            del self._conflicts[next(iter(self._conflicts))]
+        lasts_us = self._out.config.membership.reconnect_max_us + CONFLICT_MARGIN_US
+        self._conflicts[name] = self._out.now + lasts_us
+
+    def conflicts(self) -> tuple[NodeId, ...]:
+        """Return the nodes that recently reported other founders."""
+        return tuple(sorted(n for n, until in self._conflicts.items() if until > self._out.now))
+
+    def halt_as_newcomer(self, theirs: tuple[NodeId, ...], sender: NodeId) -> None:
+        """Halt this node, because the cluster that it tries to join has other founders."""
+        self._halt(f"the cluster of {sender}", theirs)
+
+    def _halt(self, owner: str, theirs: tuple[NodeId, ...]) -> None:
+        self._out.halt(
+            f"{self._out.name} was started with {describe_founders(self.names)}, but {owner} uses "
+            f"{describe_founders(theirs)}. The voters of a cluster cannot change. Start {self._out.name} "
+            "with the cluster's options; a node that isn't a founder joins without a vote",
+            failed=True,
+            kind="founders-differ",
+        )
