@@ -216,6 +216,12 @@ ADD = (
     "tui.cli.guide:add",
 )
 """What adds commands, in the order of `--help`. Imported one by one until the word that was called is there."""
+_ADD_OF_CLIENT_COMMAND = {
+    **dict.fromkeys(("status", "members", "ring", "incidents"), ("tui.cli.look:add",)),
+    "kv": ("tui.cli.kv:add",),
+    **dict.fromkeys(("rooms", "room"), ("tui.cli.rooms:add",)),
+}
+"""Commands that scripts call often skip the modules that precede theirs in `ADD`."""
 
 OWN_OPTIONS = ("-h", "--h", "-V", "--v")
 """How `--help` and `--version` begin; other options without a command are the demo's."""
@@ -304,7 +310,7 @@ def parser(called: list[str], prog: str) -> Parser:
     if called[0] in ("-V", "--version"):
         return top
     commands = Commands(top, called)
-    for place in ADD:
+    for place in _ADD_OF_CLIENT_COMMAND.get(called[0], ADD):
         module, _, add = place.partition(":")
         getattr(import_module(module), add)(commands)
         if called[0] in commands.parsers:

@@ -13,6 +13,7 @@ from cluster.api.http_client import LocalApiClient
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFacts
 from cluster.membership.members import NodeId
+from tests.client.support import ENVIRONMENT
 from tests.real.stage import stage
 
 PAGE = Path(__file__).parents[2] / "cluster/api/APPLICATIONS.md"
@@ -35,14 +36,14 @@ async def test_the_shopping_list_outlives_a_node(tmp_path: Path) -> None:
 
         async def shop(*words: str) -> str:
             process = await asyncio.create_subprocess_exec(
-                sys.executable, str(file), windows, *words, stdout=-1, stderr=-1
+                sys.executable, str(file), windows, *words, stdout=-1, stderr=-1, env=ENVIRONMENT
             )
             out, err = await process.communicate()
             assert (process.returncode, err) == (0, b"")
             return out.decode()
 
         follower = await asyncio.create_subprocess_exec(
-            sys.executable, str(file), windows, "follow", stdout=-1
+            sys.executable, str(file), windows, "follow", stdout=-1, env=ENVIRONMENT
         )
         assert follower.stdout is not None
         try:
