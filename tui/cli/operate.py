@@ -101,9 +101,8 @@ def _inject(
     view, _ = cluster_view(at)
 
     async def act() -> int:
-        said = await do(actions.LinkFaults(lambda: view), view)
         heal = f"{prog} fault heal --everywhere --at {at} mends it"
-        return show([said.replace("u takes it back", heal)])
+        return show([await do(actions.LinkFaults(lambda: view, undo_hint=heal), view)])
 
     try:
         return run_async(act())
