@@ -124,8 +124,10 @@ class Recorded:
     async def _reads_end(self) -> None:
         """They go on between two looks, and would seem to take as long as our time jumps."""
         quick = self.answers.keys() - self.paused if etcd_member.RANGE not in self.slow else ()
-        names = {f"etcd read 127.0.0.1:{self.port(port)}" for port in quick}
-        reads = [task for task in asyncio.all_tasks() if task.get_name() in names]
+        addresses = {f"127.0.0.1:{self.port(port)}" for port in quick}
+        assert self.adapter is not None
+        members = self.adapter._members.values()
+        reads = [m.reading for m in members if m.reading is not None and m.address in addresses]
         if reads:
             await asyncio.wait(reads, timeout=5)
 

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import errno
+import socket
+import ssl
 import tracemalloc
 from pathlib import Path
 from time import monotonic
@@ -10,11 +13,11 @@ from typing import cast
 
 import pytest
 
-from cluster.membership.members import NodeId
+from cluster.membership.members import Address, NodeId
 from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import free_port
 from tui.engines.redis.adapter import RETRY_S, open_engine
-from tui.engines.redis.client import ALLOWED, REPLIES_MAX, STANDING_S, login
+from tui.engines.redis.client import ALLOWED, REPLIES_MAX, STANDING_S, classify_error, login
 from tui.fold.fold import fold
 from tui.sources.polled import ForeignError, ForeignSource, open_adapter
 from tui.view.model import ClusterView
@@ -190,6 +193,26 @@ async def test_a_server_that_takes_nobody_says_what_to_do(refusal: str, subcode:
     async with Scripted() as server:
         server.raw = f"-{refusal}\r\n".encode()
         assert (await first_error(f"redis://:word@127.0.0.1:{server.port}")).subcode == subcode
+
+
+@pytest.mark.parametrize(
+    ("cause", "kind", "subcode"),
+    [
+        (ConnectionRefusedError(errno.ECONNREFUSED, ""), "refused", "connect-failed"),
+        (ConnectionResetError(errno.ECONNRESET, ""), "closed", "closed"),
+        (OSError(errno.EHOSTUNREACH, ""), "unreachable", "connect-failed"),
+        (socket.gaierror(socket.EAI_NONAME, ""), "unreachable", "connect-failed"),
+        (ssl.SSLCertVerificationError(1, "certificate verify failed"), "tls", "certificate"),
+        (ssl.SSLError(1, "wrong version number"), "tls", "tls-handshake"),
+    ],
+)
+def test_socket_error_behind_a_library_error_decides_the_kind(
+    cause: OSError, kind: str, subcode: str
+) -> None:
+    wrapper = Exception(f"Error {cause.errno} connecting to h:1. {cause.strerror}")
+    wrapper.__context__ = cause
+    error = classify_error(Address("h:1"), wrapper, tls=True, met=False)
+    assert (error.kind, error.subcode) == (kind, subcode)
 
 
 async def test_a_password_is_read_from_a_file_or_the_environment(

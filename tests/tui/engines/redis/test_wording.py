@@ -120,9 +120,7 @@ async def test_recovery_screen_waits_for_the_right_event() -> None:
 
 async def test_event_for_the_end_of_a_finding() -> None:
     seen = await outages.replica_rejected_by_master.last("idle")
-    assert "over: slots 5461-10922 have one copy left" in [
-        event.text.lower() for event in seen.view.events
-    ]
+    assert "over: slots 5461-10922 have one copy left" in [event.text for event in seen.view.events]
 
 
 if __name__ == "__main__":
