@@ -69,6 +69,8 @@ class Keyring:
         self.speaks_clear = self.takes_clear = False
         """`clear` stands first, or somewhere: this node does not seal, or takes what is not sealed."""
         self.secrets = self._read()
+        self._unreadable = False
+        """The last attempt to read the file failed, for example for lack of file descriptors."""
 
     @property
     def first(self) -> Secret:
@@ -81,10 +83,18 @@ class Keyring:
     def refresh(self) -> bool:
         """Look whether the file has changed; True: there are other secrets now. Raises SecretError once
         if it cannot be used: then those that were there stay in force."""
-        if not self._file.changed():
+        changed = self._file.changed()
+        if not changed and not self._unreadable:
             return False
         before = self._in_force()
-        self.secrets = self._read()
+        try:
+            self.secrets = self._read()
+        except SecretError as error:
+            self._unreadable = error.kind == "file-unreadable"
+            if changed:
+                raise
+            return False
+        self._unreadable = False
         return before != self._in_force()
 
     def _in_force(self) -> tuple[object, ...]:

@@ -78,6 +78,7 @@ from cluster.runtime.feeds import (
     TopicListeners,
 )
 from cluster.runtime.node_log import LOG
+from cluster.runtime.reachability import Reachability
 from cluster.runtime.transport import (
     AnswerReceiver,
     ClientConnection,
@@ -221,7 +222,8 @@ class Driver:
         self._machine: Machine | None = None
         self._links: PeerLinks | None = None
         self._ring = ring
-        self._datagrams = Datagrams(self, self._faults, ring)
+        self._reachability = Reachability()
+        self._datagrams = Datagrams(self, self._faults, ring, self._reachability)
         self._server: asyncio.Server | None = None
         self._timers = Timers(self._timer_fired)
         self._listeners = TopicListeners(config.spread, self._fewer_listen)
@@ -248,7 +250,8 @@ class Driver:
             traced=False,
             body=Hello(gossip, answers=True, compound=True),
         )
-        links = self._links = PeerLinks(gossip, hello, self, self._faults, self._ring)
+        links = PeerLinks(gossip, hello, self, self._faults, self._ring, self._reachability)
+        self._links = links
         wake = loop.call_soon_threadsafe
         self._store.start(
             loop.call_soon, wake, self._persisted, self._refused, self._rotted, loop.call_later
@@ -381,9 +384,19 @@ class Driver:
         written, self._store.bytes_written = self._store.bytes_written, 0
         missed = self._listeners.take_missed()
         trouble, memory = self._store.trouble, resident_bytes()
-        commits = self._store.commits
+        commits, paths = self._store.commits, self._reachability.problems(clock.now())
         self.feed(
-            ProcessMeasured(self._lag_us, memory, sent, missed, by_kind, written, trouble, commits)
+            ProcessMeasured(
+                self._lag_us,
+                memory,
+                sent,
+                missed,
+                by_kind,
+                written,
+                trouble,
+                commits,
+                path_problems=paths,
+            )
         )
         self._lag_us = 0
 

@@ -13,12 +13,16 @@ because after a kill -9 the refusal of that dial is the quickest sure sign there
 A network that drops packets ends no connection: TCP repeats what was lost at intervals that double up
 to two minutes, and would leave a healed cluster split for that long. So whatever comes is answered
 within `ANSWER_S`, if only by a `Hello`, and a connection on which something was sent and nothing came
-back for `SILENT_US` is closed and dialled anew.
+back for `SILENT_US` is closed and dialled anew. TCP keepalive does the same for an idle connection.
+
+A node also dials every probed peer that sends datagrams and has no connection, so that `Reachability`
+learns of a blocked TCP port before a client's request fails.
 """
 
 from __future__ import annotations
 
 import asyncio
+import errno
 from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, Literal, Protocol, Self, cast
@@ -39,6 +43,7 @@ from cluster.messages import (
     Hello,
     Message,
     Packet,
+    Ping,
     ReadResponse,
     Refusal,
     ReplicaRead,
@@ -50,6 +55,9 @@ from cluster.messages import (
 )
 from cluster.runtime import clock
 from cluster.runtime.addresses import format_address, mapped_host, parse_address, plain_host
+from cluster.runtime.node_log import LOG
+from cluster.runtime.reachability import Reachability
+from cluster.runtime.tcp_socket import SendQueue, enable_keepalive, endpoint, read_send_queue
 from cluster.runtime.transport_faults import RETRANSMIT_US, TransportFaults
 from cluster.wire import (
     COMPOUND_BYTES_MAX,
@@ -111,8 +119,13 @@ class Datagrams(asyncio.DatagramProtocol):
     """One node's UDP socket."""
 
     def __init__(
-        self, listener: DatagramReceiver, faults: TransportFaults, ring: Keyring | None = None
+        self,
+        listener: DatagramReceiver,
+        faults: TransportFaults,
+        ring: Keyring | None = None,
+        reachability: Reachability | None = None,
     ) -> None:
+        self._reachability = reachability or Reachability()
         self._listener = listener
         self._seal = None if ring is None else ring.datagrams(self._put_sealed)
         self._faults = faults
@@ -130,6 +143,8 @@ class Datagrams(asyncio.DatagramProtocol):
             return
         data = encode(packet)
         self.sent_bytes.add(packet, len(data))
+        if to and type(packet.body) is Ping:
+            self._reachability.probe_sent(to, address)
         faults = self._faults
         if faults.active:
             if faults.is_cut(to, address, "out"):
@@ -319,6 +334,10 @@ class FramedStream(asyncio.Protocol):
         self.used = False
         """Whether something went over it since whoever wonders set this to False."""
         self.heard = False
+        self.largest_write = 0
+        """Size in bytes of the largest write that is not known to have been delivered."""
+        self.stalled = False
+        """The kernel was retransmitting a large segment in vain when it was last checked."""
         self.unanswered = 0
         """When the first of what was sent since the last byte came left here; 0: nothing."""
         self.owes_answer = False
@@ -353,7 +372,17 @@ class FramedStream(asyncio.Protocol):
         transport = self._transport
         if transport is None:
             return False
-        return transport.get_extra_info("sockname") == transport.get_extra_info("peername")
+        local = endpoint(transport, "sockname")
+        return local is not None and local == endpoint(transport, "peername")
+
+    def keep_alive(self) -> None:
+        """Make the kernel close the connection if its path breaks while it is idle."""
+        if self._transport is not None:
+            enable_keepalive(self._transport)
+
+    def send_queue(self) -> SendQueue | None:
+        """Return the state of the kernel's send queue, if it is available."""
+        return None if self._transport is None else read_send_queue(self._transport)
 
     def restrict(self, frame_bytes_max: int) -> None:
         """Take no longer frames than this from now on."""
@@ -432,7 +461,8 @@ class FramedStream(asyncio.Protocol):
 
     def _flush(self) -> None:
         transport = self._transport
-        if transport is None or self.closed or not self._out:
+        # After a reset, the transport is closed one turn of the loop before `connection_lost` is called.
+        if transport is None or self.closed or not self._out or transport.is_closing():
             self._out.clear()
             return
         if self._seal is not None and not self._seal.ready:
@@ -442,21 +472,27 @@ class FramedStream(asyncio.Protocol):
         if self._seal is not None:
             data = self._seal.seal(data)
         self.used = True
+        if len(data) > self.largest_write:
+            self.largest_write = len(data)
         transport.write(data)
         if transport.get_write_buffer_size() + self._waiting_bytes > BACKLOG_BYTES_MAX:
             self.abort()
+
+    def _write_greeting(self, data: bytes) -> None:
+        if self._transport is not None and not self._transport.is_closing():
+            self._transport.write(data)
 
     # --- asyncio's side ------------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
         self.opened = clock.now()
-        place = transport.get_extra_info("peername")
-        self.source = format_address(place[0], place[1]) if place else ""
+        place = endpoint(transport, "peername")
+        self.source = format_address(*place) if place else ""
         if self._ring is None:
             self.greeted.set_result(None)
         else:
-            self._seal = self._ring.link(self._transport.write, dialled=self._made is None)
+            self._seal = self._ring.link(self._write_greeting, dialled=self._made is None)
             self._seal.begin()
             if self._seal.ready:
                 self.greeted.set_result(None)
@@ -524,6 +560,7 @@ class PeerLink:
         "answers",
         "dialled",
         "dialling",
+        "heard",
         "name",
         "not_before",
         "queue",
@@ -541,6 +578,8 @@ class PeerLink:
         self.answers = False
         """It answers whatever comes on a link (`Hello.answers`)."""
         self.dialling = False
+        self.heard = False
+        """A frame has arrived since the last periodic check."""
         self.not_before = 0
         """After a dial that failed, the next one begins no sooner."""
         self.queue: list[bytes] = []
@@ -609,6 +648,12 @@ STALL_US: Final = SECOND
 lie unread."""
 DIAL_LOST_US: Final = 200_000
 """A dial that takes longer has probably lost its first packet."""
+CHECK_AGAIN_US: Final = SECOND
+"""Pause after a failed dial before the next dial that only checks whether TCP passes."""
+LARGE_BYTES: Final = 536
+"""Segment size in bytes that every IPv4 path carries (RFC 9293, 3.7.1)."""
+STALLED_RETRANSMISSIONS: Final = 2
+"""Consecutive retransmissions after which a segment counts as stalled."""
 IDLE_S: Final = 5.0
 STRANGER_S: Final = 10.0
 """An accepted connection says who it is within this time."""
@@ -618,6 +663,12 @@ PROVEN_US: Final = SECOND
 """A connection that was of use, or lasted this long, is worth dialling again."""
 
 LossReason = Literal["closed", "refused", "timeout"]
+_DIAL_ERRORS: Final[dict[int | None, str]] = {
+    **dict.fromkeys((errno.EMFILE, errno.ENFILE), "too-many-files"),
+    **dict.fromkeys((errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EACCES, errno.EPERM), "refused"),
+    errno.ECONNRESET: "closed",
+}
+"""The `PathProblem.error` for each errno that `LossReason` does not distinguish from a timeout."""
 
 
 class LinkEvents(PacketReceiver, Protocol):
@@ -642,7 +693,9 @@ class PeerLinks:
         board: LinkEvents,
         faults: TransportFaults,
         ring: Keyring | None = None,
+        reachability: Reachability | None = None,
     ) -> None:
+        self._reachability = reachability or Reachability()
         self._ring = ring
         self._ours = ours
         self._cluster = hello.cluster
@@ -754,25 +807,28 @@ class PeerLinks:
         peer = self._peers[address] = PeerLink(address, self._ours)
         return peer
 
-    def _dial(self, peer: PeerLink) -> None:
+    def _dial(self, peer: PeerLink, *, check_only: bool = False) -> None:
         if self._closing:
             return
         peer.dialling = True
-        task = asyncio.get_running_loop().create_task(self._dialled(peer))
+        task = asyncio.get_running_loop().create_task(self._dialled(peer, check_only=check_only))
         self._dials.add(task)
         task.add_done_callback(self._dials.discard)
 
-    async def _dialled(self, peer: PeerLink) -> None:
+    async def _dialled(self, peer: PeerLink, *, check_only: bool) -> None:
         """One dial, from the wait before it to what came of it."""
         wait_us = peer.not_before - clock.now()
         if wait_us > 0:
             await asyncio.sleep(wait_us / 1e6)
         try:
             stream = await self._attempt(peer)
-        except ConnectionRefusedError:
-            self._undialled(peer, "refused")
-        except OSError:
-            self._undialled(peer, "timeout")
+        except OSError as error:
+            reason = "refused" if isinstance(error, ConnectionRefusedError) else "timeout"
+            self._undialled(peer, reason, _DIAL_ERRORS.get(error.errno, ""), check_only=check_only)
+        except Exception:
+            # A dial changes no state of the node, so the node can continue.
+            LOG.exception("could not connect to %s because of a defect:", peer.address)
+            self._undialled(peer, "closed", check_only=check_only)
         else:
             self._connected(peer, stream)
 
@@ -797,11 +853,22 @@ class PeerLinks:
 
         TCP repeats that packet after a second, when the dial is given up.
         """
+        if (probed_at := self._reachability.datagram_received(name)) is not None:
+            self._check_tcp(name, probed_at)
         for peer, (began, attempt) in self._attempts.items():
             if peer.name == name or peer.address == address:
                 if clock.now() - began > DIAL_LOST_US:
                     attempt.cancel()
                 return
+
+    def _check_tcp(self, name: NodeId, address: Address) -> None:
+        """Dial a peer whose datagrams arrive, unless it has a connection or was dialled a moment ago."""
+        peer = self._peers.get(address) or self._new_peer(address)
+        if peer is None or peer.stream is not None or peer.dialling or address == self._ours:
+            return
+        if clock.now() >= peer.not_before + CHECK_AGAIN_US:
+            peer.name = name
+            self._dial(peer, check_only=True)
 
     async def _connect(self, peer: PeerLink) -> FramedStream:
         host, port = parse_address(peer.address) or ("", 0)
@@ -838,7 +905,9 @@ class PeerLinks:
                 stream.write(framed)
         self._watch_spare(peer)
 
-    def _undialled(self, peer: PeerLink, reason: LossReason) -> None:
+    def _undialled(
+        self, peer: PeerLink, reason: LossReason, error: str = "", *, check_only: bool = False
+    ) -> None:
         peer.dialling = False
         peer.not_before = clock.now() + DIAL_AGAIN_US
         if peer.stream is not None:
@@ -846,10 +915,16 @@ class PeerLinks:
             for framed in peer.take_queue():
                 peer.stream.write(framed)
             return
-        peer.take_queue()
+        dropped = peer.take_queue()
+        self._record_failure(peer, error or reason)
         if reason == "refused":
             peer.answers = False  # an older program may follow
-        self._board.link_lost(peer.address, reason)
+        if dropped or not check_only:
+            self._board.link_lost(peer.address, reason)
+
+    def _record_failure(self, peer: PeerLink, error: str) -> None:
+        peer.heard = False
+        self._reachability.tcp_failed(peer.name, error, clock.now())
 
     # --- what arrives (`FrameReader`) ----------------------------------------------------------
 
@@ -874,6 +949,8 @@ class PeerLinks:
                 peer = self._called_itself(stream, peer, packet.body)
             else:
                 arrived.append(Received(packet, peer.address, len(data)))
+        if peer is not None:
+            peer.heard = True
         if arrived:
             stream.owes_answer = True
             self._board.arrived(arrived)
@@ -888,7 +965,10 @@ class PeerLinks:
             return
         if self._faults.active and self._faults.is_severed(peer.name, peer.address):
             return  # Through a cut nobody hears a connection end.
-        self._board.link_lost(peer.address, "timeout" if stream.silent else "closed")
+        reason: LossReason = "timeout" if stream.silent else "closed"
+        if not stream.heard and not stream.stalled:
+            self._record_failure(peer, reason)
+        self._board.link_lost(peer.address, reason)
         if not peer.dialling and (stream.heard or clock.now() - stream.opened > PROVEN_US):
             self._dial(peer)
 
@@ -907,6 +987,13 @@ class PeerLinks:
 
     def _introduced(self, stream: FramedStream, packet: Packet, frames: list[memoryview]) -> None:
         """The first packet of an accepted stream says whether a node or a client calls; it began `frames`."""
+        if stream not in self._owner:
+            # A dial reached a program that sends first, which no node does.
+            self._board.rejected(
+                "unknown", stream.source, "sent a packet before this node's greeting"
+            )
+            stream.abort()
+            return
         if packet.cluster not in ("", self._cluster):
             theirs = f"{packet.sender or 'a client'} belongs to cluster {packet.cluster[:64]}"
             self._board.rejected(
@@ -987,6 +1074,7 @@ class PeerLinks:
     def _own(self, stream: FramedStream, peer: PeerLink) -> None:
         """This stream is a peer's; from the first on all are looked after."""
         self._owner[stream] = peer
+        stream.keep_alive()
         if self._look_next is None:
             self._look_due = clock.now()
             self._look()
@@ -1003,6 +1091,7 @@ class PeerLinks:
         for stream, peer in list(self._owner.items()):
             if peer is None:
                 continue
+            self._record_traffic(stream, peer, now)
             if stream.owes_answer and peer.answers and not self._cut_from(peer):
                 stream.write_answer(self._greeting())
             if slept and stream.unanswered:
@@ -1011,6 +1100,24 @@ class PeerLinks:
                 self._hang_up(stream)
         self._look_due = now + int(ANSWER_S * SECOND)
         self._look_next = asyncio.get_running_loop().call_later(ANSWER_S, self._look)
+
+    def _record_traffic(self, stream: FramedStream, peer: PeerLink, now: int) -> None:
+        """Report to `Reachability` what has passed over a connection since the last check."""
+        if peer.heard:
+            peer.heard = False
+            self._reachability.tcp_received(peer.name, now)
+        if stream.largest_write <= LARGE_BYTES or (queue := stream.send_queue()) is None:
+            return
+        segment_bytes = min(stream.largest_write, queue.segment_bytes_max)
+        stream.stalled = (
+            queue.retransmissions >= STALLED_RETRANSMISSIONS
+            and queue.unacknowledged_bytes > LARGE_BYTES
+        )
+        if stream.stalled:
+            self._reachability.write_stalled(peer.name, segment_bytes, stream.opened, now)
+        elif not queue.unacknowledged_bytes:
+            stream.largest_write = 0
+            self._reachability.write_delivered(peer.name, segment_bytes)
 
     def _cut_from(self, peer: PeerLink) -> bool:
         return self._faults.active and self._faults.is_cut(peer.name, peer.address, "out")
@@ -1113,8 +1220,9 @@ class ClientConnection:
 
     def answer(self, request_id: RequestId, response: Response) -> None:
         """Pass the answer on under the caller's own number."""
-        number = self._open.pop(request_id)
-        if isinstance(response, _FOR_CLIENTS):
+        # Abandoning one request of a closed connection can complete another of its requests.
+        number = self._open.pop(request_id, None)
+        if number is not None and isinstance(response, _FOR_CLIENTS):
             self._send(number, response)
 
     def nonsense(self, stream: FramedStream, reason: DropReason, detail: str) -> None:

@@ -1,0 +1,91 @@
+"""Breaks TCP connections on loopback at an exact point, on an event loop that records escaped exceptions."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import socket
+import struct
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from typing import Any, Final, Literal, get_args
+
+from cluster.membership.members import Address
+from cluster.runtime import addresses
+from cluster.runtime.process import new_event_loop
+
+Break = Literal["reset", "half-close", "close"]
+BREAKS: Final[tuple[Break, ...]] = get_args(Break)
+LOOPS: Final = {"node": new_event_loop, "asyncio": asyncio.new_event_loop}
+"""The event loop of a node, which is uvloop's where that is installed, and the fallback."""
+
+
+def escaped_exceptions(loop: str, scenario: Callable[[], Coroutine[Any, Any, None]]) -> list[str]:
+    """Run a scenario, and return the exceptions for which `ShutdownRequests` would stop a node."""
+    escaped: list[str] = []
+
+    def record(_loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        error = context.get("exception")
+        if error is not None and not isinstance(error, OSError):
+            escaped.append(f"{context['message']}: {error!r}")
+
+    with asyncio.Runner(loop_factory=LOOPS[loop]) as runner:
+        runner.get_loop().set_exception_handler(record)
+        runner.run(scenario())
+        gc.collect()  # The exception of a task is reported when the task is freed.
+    return escaped
+
+
+def break_connection(connection: socket.socket, how: Break) -> None:
+    """Break a connection. After a half-close, the caller still has to close the socket."""
+    with suppress(OSError):
+        if how == "half-close":
+            connection.shutdown(socket.SHUT_WR)
+            return
+        if how == "reset":
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    connection.close()
+
+
+def connect(address: Address) -> socket.socket:
+    """Connect without yielding to the event loop, and return a non-blocking socket."""
+    place = addresses.parse_address(address)
+    assert place is not None
+    connection = socket.create_connection(place)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    connection.setblocking(False)
+    return connection
+
+
+async def turns(count: int) -> None:
+    """Let the event loop run this many iterations."""
+    for _ in range(count):
+        await asyncio.sleep(0)
+
+
+class Relay:
+    """Forwards one connection to `target`. It moves bytes only in `step`, so a test controls the timing."""
+
+    def __init__(self, target: Address) -> None:
+        self._listener = addresses.bind_listener("127.0.0.1:0")
+        self.address = addresses.bound_address(self._listener)
+        self._target = target
+        self.ends: list[socket.socket] = []
+        """The sockets to the dialling side and to the accepting side, once the connection exists."""
+
+    def step(self, bytes_max: int) -> None:
+        """Accept the connection, or forward up to `bytes_max` bytes in each direction."""
+        if not self.ends:
+            with suppress(BlockingIOError):
+                accepted, _ = self._listener.accept()
+                accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                accepted.setblocking(False)
+                self.ends = [accepted, connect(self._target)]
+            return
+        for source, sink in (self.ends, self.ends[::-1]):
+            with suppress(OSError):
+                sink.send(source.recv(bytes_max))
+
+    def close(self) -> None:
+        for each in (self._listener, *self.ends):
+            each.close()

@@ -1,0 +1,68 @@
+"""A path problem is reported only when one kind of traffic fails while another kind passes."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.config import SECOND
+from cluster.membership.members import Address, NodeId
+from cluster.runtime.reachability import Reachability
+
+PEER, ADDRESS = NodeId("n2"), Address("127.0.0.1:7400")
+
+
+def replay(events: str) -> list[str]:
+    """Apply one event per second to a probed peer, and return the kinds of the reported problems."""
+    paths = Reachability()
+    paths.probe_sent(PEER, ADDRESS)
+    now = SECOND
+    for event in events.split():
+        now += SECOND
+        match event:
+            case "probe":
+                paths.probe_sent(PEER, ADDRESS)
+            case "datagram":
+                paths.datagram_received(PEER)
+            case "frame":
+                paths.tcp_received(PEER, now)
+            case "failure":
+                paths.tcp_failed(PEER, "timeout", now)
+            case "stall":
+                paths.write_stalled(PEER, 1_448, now - 1, now)
+            case "same-stall":
+                paths.write_stalled(PEER, 1_448, 0, now)
+            case "large" | "small":
+                paths.write_delivered(PEER, 1_448 if event == "large" else 600)
+            case _:
+                assert event == "wait"
+    return [problem.kind for problem in paths.problems(now)]
+
+
+TCP_BLOCKED = "datagram failure " * 3
+UDP_BLOCKED = "probe frame " * 3
+MTU_TOO_SMALL = "stall wait wait stall "
+
+
+@pytest.mark.parametrize(
+    ("events", "kinds"),
+    [
+        (TCP_BLOCKED, ["tcp-blocked"]),
+        (UDP_BLOCKED, ["udp-blocked"]),
+        (MTU_TOO_SMALL, ["mtu-too-small"]),
+        (MTU_TOO_SMALL + "small frame datagram", ["mtu-too-small"]),
+        pytest.param(TCP_BLOCKED + "frame", [], id="tcp-repaired"),
+        pytest.param(UDP_BLOCKED + "datagram", [], id="udp-repaired"),
+        pytest.param(MTU_TOO_SMALL + "large", [], id="mtu-repaired"),
+        pytest.param(MTU_TOO_SMALL + "wait " * 61, [], id="expired"),
+        pytest.param(TCP_BLOCKED + "probe " * 4, [], id="dies-while-tcp-is-blocked"),
+        pytest.param(UDP_BLOCKED + "failure", [], id="dies-while-udp-is-blocked"),
+        pytest.param("probe failure " * 20 + "datagram failure", [], id="udp-heals-first"),
+        pytest.param("probe " * 20 + "frame frame frame frame", [], id="resumes-after-pause"),
+        pytest.param("stall " + "same-stall " * 9, [], id="one-connection-stalls"),
+        pytest.param("stall failure wait stall", [], id="two-partitions"),
+    ],
+)
+def test_problem_needs_a_contrast_between_two_kinds_of_traffic(
+    events: str, kinds: list[str]
+) -> None:
+    assert replay(events) == kinds
