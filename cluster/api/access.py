@@ -9,12 +9,13 @@ A file of tokens has one a line, after what it allows:
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from hmac import compare_digest
 from pathlib import Path
 from typing import Final, Literal, get_args
 
-from cluster.api.http import HttpError, HttpRequest
+from cluster.api.http import Feed, HttpError, HttpRequest, Send
 from cluster.text_files import SecretError, SecretFile
 
 LOG: Final = logging.getLogger("masterless.http")
@@ -22,6 +23,8 @@ Right = Literal["read", "write", "hurt"]
 RIGHTS: Final[tuple[Right, ...]] = get_args(Right)
 """Each includes those before it."""
 TOKEN_CHARACTERS_MIN: Final = 16
+RECHECK_S: Final = 0.5
+"""Seconds between two checks of the token file while a feed is open."""
 
 
 class Tokens:
@@ -30,6 +33,11 @@ class Tokens:
     def __init__(self, path: Path) -> None:
         self._file = SecretFile(path)
         self._tokens = self._read()
+        self._unreadable = False
+        """The last attempt to read the file failed, for example for lack of file descriptors."""
+        self._feeds: dict[asyncio.Future[None], tuple[HttpRequest, Right]] = {}
+        """The task of each open feed, with the request that opened it and the scope that it needs."""
+        self._recheck: asyncio.TimerHandle | None = None
 
     def _read(self) -> list[tuple[bytes, int]]:
         """Each token, and the place of its right in `RIGHTS`."""
@@ -57,11 +65,65 @@ class Tokens:
 
     def check(self, request: HttpRequest, right: Right) -> None:
         """Raise HttpError unless the request may do what needs this right."""
-        if self._file.changed():
+        self._reload()
+        self._authorize(request, right)
+
+    def guard(self, feed: Feed, request: HttpRequest, right: Right) -> Feed:
+        """Wrap a feed so that it ends as soon as the request's token no longer has this scope."""
+
+        async def guarded(send: Send) -> None:
+            if not self._allows(request, right):
+                return
+            task = asyncio.ensure_future(feed(send))
+            self._feeds[task] = request, right
+            if self._recheck is None:
+                self._schedule_recheck()
             try:
-                self._tokens = self._read()
-            except SecretError as error:
-                LOG.warning("%s The tokens of before stay in force.", error)
+                await task
+            except asyncio.CancelledError:
+                current = asyncio.current_task()
+                if current is not None and current.cancelling():
+                    raise
+            finally:
+                del self._feeds[task]
+                if not self._feeds and self._recheck is not None:
+                    self._recheck.cancel()
+                    self._recheck = None
+
+        return guarded
+
+    def _schedule_recheck(self) -> None:
+        self._recheck = asyncio.get_running_loop().call_later(RECHECK_S, self._on_recheck)
+
+    def _on_recheck(self) -> None:
+        self._schedule_recheck()
+        self._reload()
+
+    def _reload(self) -> None:
+        """Read the file if it has changed, and end the feeds that it no longer authorizes."""
+        changed = self._file.changed()
+        if not changed and not self._unreadable:
+            return
+        try:
+            self._tokens = self._read()
+        except SecretError as error:
+            self._unreadable = error.kind == "file-unreadable"
+            if changed:
+                LOG.warning("%s The previous tokens remain valid.", error)
+            return
+        self._unreadable = False
+        for task, (request, right) in self._feeds.items():
+            if not self._allows(request, right):
+                task.cancel()
+
+    def _allows(self, request: HttpRequest, right: Right) -> bool:
+        try:
+            self._authorize(request, right)
+        except HttpError:
+            return False
+        return True
+
+    def _authorize(self, request: HttpRequest, right: Right) -> None:
         scheme, _, token = request.headers.get("authorization", "").partition(" ")
         shown = token.strip().encode()
         given = max(

@@ -12,7 +12,7 @@ import ssl
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from cluster.text_files import SecretError, SecretFile
 
@@ -25,6 +25,22 @@ SOON: Final = timedelta(days=7)
 AGAIN: Final = timedelta(days=1)
 
 
+class _RenewableContext(ssl.SSLContext):
+    """A server context that hands each new connection to the context of the current certificate.
+
+    OpenSSL keeps one certificate per key type in a context. A context that loaded a renewed certificate
+    with another key type would therefore continue to serve the old certificate.
+    """
+
+    current: ssl.SSLContext
+
+    def wrap_bio(self, *args: Any, **kwargs: Any) -> ssl.SSLObject:
+        return self.current.wrap_bio(*args, **kwargs)
+
+    def wrap_socket(self, *args: Any, **kwargs: Any) -> ssl.SSLSocket:
+        return self.current.wrap_socket(*args, **kwargs)
+
+
 class Certificate:
     def __init__(self, chain: Path, key: Path) -> None:
         """Both as PEM. Raises SecretError."""
@@ -32,7 +48,7 @@ class Certificate:
         self._failed = 0
         """Looks in a row that found no usable pair."""
         self._warned = datetime.min.replace(tzinfo=UTC)
-        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self.context = _RenewableContext(ssl.PROTOCOL_TLS_SERVER)
         self._load()
 
     def _load(self) -> None:
@@ -40,16 +56,16 @@ class Certificate:
         from cryptography import x509
 
         chain, key = (file.path for file in self._files)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         try:
-            # What does not fit must not get into the context in use.
-            for context in (ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), self.context):
-                context.load_cert_chain(chain, key)
+            context.load_cert_chain(chain, key)
             self.ends = x509.load_pem_x509_certificate(chain.read_bytes()).not_valid_after_utc
         except (OSError, ValueError) as error:
             why = (isinstance(error, OSError) and error.strerror) or "not PEM"
             raise SecretError(
                 f"{chain} and {key} are no certificate and key ({why}).", kind="bad-certificate"
             ) from None
+        self.context.current = context
 
     def look(self, now: datetime) -> str:
         """Take changed files into force. What an operator should know now, mostly nothing."""

@@ -25,7 +25,7 @@ from aiohttp import HttpVersion10, HttpVersion11, WSCloseCode, web
 from aiohttp.http_exceptions import LineTooLong
 
 from cluster.api import routes_admin, routes_kv, routes_monitoring, routes_rooms, routes_streams
-from cluster.api.access import Tokens
+from cluster.api.access import Right, Tokens
 from cluster.api.http import (
     INERT,
     JSON_LINES,
@@ -144,6 +144,31 @@ class _Connection(web.RequestHandler):
     """A connection. What aiohttp cannot read is refused here."""
 
     __slots__ = ()
+
+    # aiohttp lets exceptions escape from these three methods, for example when it queries a socket that the
+    # client has reset or parses an invalid URL. The event loop would report them as a defect of the node.
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        try:
+            super().connection_made(transport)
+        except Exception:
+            self._close_after_error()
+
+    def data_received(self, data: bytes) -> None:
+        try:
+            super().data_received(data)
+        except Exception:
+            self._close_after_error()
+
+    async def start(self) -> None:
+        try:
+            await super().start()
+        except Exception:
+            self._close_after_error()
+
+    def _close_after_error(self) -> None:
+        LOG.debug("closed an HTTP connection after an error:", exc_info=True)
+        self.force_close()
 
     def handle_error(
         self,
@@ -306,9 +331,17 @@ class HttpApi:
             raise HttpError(503, "overload", f"more than {CONNECTIONS_MAX} connections")
         self._refuse_strangers(request)
         route, rest = self._route(request.path)
-        if self._tokens is not None and route.right != "none":
-            reads = request.method in ("GET", "HEAD")
-            self._tokens.check(request, route.right or ("read" if reads else "write"))
+        if self._tokens is None or route.right == "none":
+            return await self._dispatch(route, rest, request)
+        right: Right = route.right or ("read" if request.method in ("GET", "HEAD") else "write")
+        self._tokens.check(request, right)
+        try:
+            return await self._dispatch(route, rest, request)
+        except Upgrade as upgrade:
+            upgrade.feed = self._tokens.guard(upgrade.feed, request, right)
+            raise
+
+    async def _dispatch(self, route: Route, rest: str, request: HttpRequest) -> HttpResponse:
         argument = route.argument(self._context.node, rest)
         return await route.handler(request.method)(self._context, argument, request)
 

@@ -8,15 +8,19 @@ from pathlib import Path
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import NameOID
 
 
 def certificate(
-    folder: Path, ends: datetime = datetime(2100, 1, 1, tzinfo=UTC)
+    folder: Path, ends: datetime = datetime(2100, 1, 1, tzinfo=UTC), *, rsa_key: bool = False
 ) -> tuple[Path, Path]:
     """One for 127.0.0.1, signed by itself, and its key."""
-    key = ec.generate_private_key(ec.SECP256R1())
+    key = (
+        rsa.generate_private_key(65_537, 2_048)
+        if rsa_key
+        else ec.generate_private_key(ec.SECP256R1())
+    )
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "n1")])
     made = (
         x509.CertificateBuilder()

@@ -132,11 +132,15 @@ async def test_a_window_speaks_tls(tmp_path: Path) -> None:
         assert await asyncio.to_thread(ask, address) == 200
 
 
-async def test_a_window_uses_a_renewed_certificate_without_a_restart(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("old_rsa", "new_rsa"), [(False, False), (False, True), (True, False)])
+async def test_a_window_uses_a_renewed_certificate_without_a_restart(
+    tmp_path: Path, old_rsa: bool, new_rsa: bool
+) -> None:
     """The key is written after the chain: until then, and with damaged files, the old pair stays in force."""
     first, later = datetime(2030, 1, 1, tzinfo=UTC), datetime(2030, 3, 1, tzinfo=UTC)
     (tmp_path / "new").mkdir()
-    files, new = certificate(tmp_path, first), certificate(tmp_path / "new", later)
+    files = certificate(tmp_path, first, rsa_key=old_rsa)
+    new = certificate(tmp_path / "new", later, rsa_key=new_rsa)
     held = Certificate(*files)
 
     async def ends(address: str) -> datetime:
