@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from cluster.runtime.driver import Driver
     from cluster.runtime.node_log import LineFile
     from cluster.runtime.process import Ready, ShutdownRequests
+    from cluster.runtime.room_host import RoomHost
     from cluster.sealing import Keyring
 
 NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}\Z")
@@ -199,9 +200,7 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
         whole = replace(options, data=str(Path(options.data).absolute()))
         with node_log(options.name, _log_file(options.log)):
             try:
-                if options.rooms:
-                    _load_rooms(options.rooms)
-                return run(_run(whole, config, json_errors=json_errors), new_event_loop)
+                return run(_run_with_rooms(whole, config, json_errors=json_errors), new_event_loop)
             except (WrongCallError, BindError, StoreError) as error:
                 LOG.info("did not start: %s", error)
                 raise
@@ -254,15 +253,6 @@ def _checked(options: NodeOptions) -> Config:
         cluster=options.cluster,
         faults_allowed=options.allow_faults,
     )
-
-
-def _load_rooms(path: str) -> None:
-    from cluster.runtime.room_files import RoomFileError, TimeLimit, load_rooms
-
-    try:
-        load_rooms(Path(path), TimeLimit().run)
-    except RoomFileError as error:
-        raise WrongCallError(f"--rooms {path}: {error}.", kind=error.kind) from None
 
 
 def _log_file(path: str) -> LineFile | None:
@@ -415,7 +405,31 @@ def _open_store(options: NodeOptions, config: Config) -> Store:
     return Store(data, options.name, options.cluster, config.ring.partitions)
 
 
-async def _run(options: NodeOptions, config: Config, *, json_errors: bool = False) -> int:
+async def _run_with_rooms(options: NodeOptions, config: Config, *, json_errors: bool) -> int:
+    """Run the node, with a worker process if it has a rooms file."""
+    if not options.rooms:
+        return await _run(options, config, json_errors=json_errors)
+
+    from cluster.runtime.room_files import RoomFileError
+    from cluster.runtime.room_host import RoomHost
+
+    rooms = RoomHost(Path(options.rooms))
+    try:
+        await rooms.load()
+        return await _run(options, config, json_errors=json_errors, rooms=rooms)
+    except RoomFileError as error:
+        raise WrongCallError(f"--rooms {options.rooms}: {error}.", kind=error.kind) from None
+    finally:
+        await rooms.close()
+
+
+async def _run(
+    options: NodeOptions,
+    config: Config,
+    *,
+    json_errors: bool = False,
+    rooms: RoomHost | None = None,
+) -> int:
     """Everything of one node, from bound sockets to the last word."""
     import asyncio
 
@@ -454,7 +468,11 @@ async def _run(options: NodeOptions, config: Config, *, json_errors: bool = Fals
     _log_start(options, gossip, window_at)
     following = [
         asyncio.create_task(each)
-        for each in (keep_log(driver, facts=bool(options.log)), security.follow())
+        for each in (
+            keep_log(driver, facts=bool(options.log)),
+            security.follow(),
+            *([rooms.serve(driver)] if rooms else []),
+        )
     ]
     chance, last_epoch = os.urandom(4).hex(), store.identity.last_epoch
     joins, commits = bool(options.join), store.commits
@@ -464,7 +482,7 @@ async def _run(options: NodeOptions, config: Config, *, json_errors: bool = Fals
     ready = Ready(name, os.getpid(), gossip, window_at, options.data)
     warn_if_open(options)
     shutdown.settle(guarded=options.stdin_guard)
-    _tell_ready(ready, logs_output=bool(options.rooms))
+    _tell_ready(ready)
     if not names.numeric:
         following += [asyncio.create_task(follow_names(names, found, driver.names_changed))]
     failed = await _until_the_end(
@@ -479,23 +497,17 @@ async def _run(options: NodeOptions, config: Config, *, json_errors: bool = Fals
 
 
 def _print_failure(kind: str, message: str) -> None:
-    """Print a `NodeFailure` on the process's own standard output, which `--rooms` may have replaced."""
+    """Print a `NodeFailure` on standard output."""
     from cluster.runtime.process import NodeFailure
-    from cluster.runtime.room_files import LoggedOutput
 
-    output = sys.__stdout__ if isinstance(sys.stdout, LoggedOutput) else sys.stdout
     detail = message.encode(errors="backslashreplace").decode()  # A path can contain surrogates.
-    print(msgspec.json.encode(NodeFailure(kind, detail)).decode(), file=output, flush=True)
+    print(msgspec.json.encode(NodeFailure(kind, detail)).decode(), flush=True)  # noqa: T201
 
 
-def _tell_ready(ready: Ready, *, logs_output: bool) -> None:
-    """The one line on standard output. `logs_output`: what rooms of the user's print later is logged."""
+def _tell_ready(ready: Ready) -> None:
+    """The one line on standard output."""
     sys.stdout.write(msgspec.json.encode(ready).decode() + "\n")
     sys.stdout.flush()
-    if logs_output:
-        from cluster.runtime.room_files import LoggedOutput
-
-        sys.stdout = LoggedOutput()
 
 
 def _log_start(options: NodeOptions, gossip: str, window: str) -> None:

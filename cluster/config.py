@@ -302,6 +302,12 @@ class RoomsConfig(Struct, frozen=True):
     """Elixir's `max_seconds`."""
     boot_scan_bytes: int = 262_144
     """Records read in one go when a node that comes up looks which rooms it knows."""
+    quarantine_crashes: int = 16
+    """Crashes, in a row or within `restarts_window_us`, that quarantine a user-defined room."""
+    quarantine_stalls: int = 3
+    """Timeouts and worker failures that quarantine a user-defined room."""
+    stalls_window_us: int = 60 * SECOND
+    """A successful callback this long after a room's last timeout or worker failure resets their count."""
 
 
 class SpreadConfig(Struct, frozen=True):

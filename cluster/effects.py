@@ -23,6 +23,7 @@ from cluster.messages import (
     RoomResponse,
     WriteResponse,
 )
+from cluster.rooms.jobs import RoomJob, WorkerNotice
 from cluster.snapshot import RoomRow
 from cluster.store.versions import Record
 from cluster.streams.pipeline import FlowEntry, StageRow
@@ -154,6 +155,8 @@ Response = (
     | ReadResponse
     | RoomResponse
     | ClusterRooms
+    | RoomJob
+    | WorkerNotice
     | KnownFlows
     | Refusal
     | Fact

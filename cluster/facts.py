@@ -41,6 +41,7 @@ from cluster.snapshot import (
     ProcessRow,
     RecentOperations,
     RingTable,
+    RoomCode,
     RoomCounts,
     RoomRow,
     RunningApplication,
@@ -133,6 +134,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """The node's part in elections. None unless the architecture is `majority`."""
     path_problems: tuple[PathProblem, ...] = ()
     """Peers with which only a part of this node's traffic passes."""
+    room_code: RoomCode | None = None
+    """None for external systems and for nodes of earlier releases."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -195,6 +198,8 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """The node's part in elections. None unless the architecture is `majority`."""
     path_problems: tuple[PathProblem, ...] = ()
     """Peers with which only a part of this node's traffic passes."""
+    room_code: RoomCode | None = None
+    """None for external systems and for nodes of earlier releases."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):
@@ -460,7 +465,7 @@ RefusalCode = Literal[
     "quorum too large", "reserved key", "reserved type", "room full", "stopped", "too many flows",
     "too many hints", "too many listeners", "too many rooms", "too many siblings",
     "too many subscribers", "too many topics", "unknown", "unknown behaviour", "unreachable",
-    "value too long",
+    "value too long", "no worker",
 ]  # fmt: skip
 """Stable values of `cluster.messages.Refusal.error`, which is a `str` so that newer nodes can add codes."""
 ClientOperationKind = Literal["put", "get", "delete", "update"]

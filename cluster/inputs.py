@@ -17,6 +17,7 @@ from cluster.messages import (
     RoomRequest,
     UpdateRequest,
 )
+from cluster.rooms.jobs import WorkerReport
 from cluster.snapshot import PathProblem
 from cluster.streams.pipeline import FlowSpec
 
@@ -265,6 +266,7 @@ Request = (
     | LinksCommand
     | RoomRequest
     | RoomsQuery
+    | WorkerReport
     | FlowCommand
     | FlowStop
     | FlowQuery

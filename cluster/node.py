@@ -75,6 +75,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.report import NodeReport, ReportSources
+from cluster.rooms.jobs import WorkerReport
 from cluster.rooms.router import RoomService
 from cluster.store.antientropy import AntiEntropy, MisplacedCopies
 from cluster.store.coordinator import Coordinator
@@ -445,6 +446,8 @@ class Node:
                 self._out.reply(event.id, self._out.as_of_now(self._report.snapshot()))
             case RoomRequest() | RoomsQuery() as request:
                 self.rooms.request(event.id, request)
+            case WorkerReport() as report:
+                self.rooms.on_worker_report(event.id, report)
             case FlowCommand() | FlowStop() | FlowQuery() as request:
                 self._out.reply(event.id, self.flows.request(request))
             case request:

@@ -22,7 +22,7 @@ from typing import Final, Literal, get_args
 from urllib.parse import unquote
 
 import msgspec
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 
 from cluster.api.http import (
     INERT,
@@ -78,6 +78,10 @@ class RoomShown(Struct, frozen=True):
     """What its state outlives: memory, heir or checkpoint; empty: not known there."""
     blocked: bool = False
     """It can acknowledge nothing that changes it: not enough disks are within its node's reach."""
+    error: str | UnsetType = UNSET
+    """The code with which calls are rejected: `given up`, `unknown behaviour` or `no worker`."""
+    detail: str | UnsetType = UNSET
+    """The cause of `error`, for people to read."""
 
 
 class RoomsShown(Struct, frozen=True):
@@ -114,6 +118,8 @@ def rooms_shown(roll: ClusterRooms) -> RoomsShown:
             to=row.to,
             keep=row.keep,
             blocked=row.blocked,
+            error=row.error or UNSET,
+            detail=row.detail or UNSET,
         )
         for node, row in roll.rooms
     ]

@@ -73,6 +73,8 @@ class Checkpoint(Struct, frozen=True, array_like=True):
     """By the behaviour's own `checkpoint`; None: nothing is kept but the name."""
     failed: bool = False
     """Given up by its supervisor: it stays closed until somebody opens it again."""
+    reason: str = ""
+    """Why a user-defined room is quarantined, if `failed` is set."""
 
     def rank(self) -> tuple[Token, bool]:
         """The highest is the latest. A process is given up after all that it wrote, some of which may arrive later."""

@@ -7,7 +7,8 @@ that a connected cluster has one process of a name. A claim that finds no quorum
 another, begins again after a pause, as long as this node is the room's home. A restart after a crash is a claim
 too: the process counts under its token, and a late checkpoint of the old one must not pass for its own.
 
-Messages for the room wait in the claim.
+Messages for the room wait in the claim. The claim of a user-defined room also waits for the job that runs
+`init` or `merge`.
 """
 
 from __future__ import annotations
@@ -17,11 +18,13 @@ from functools import partial
 from typing import Any, Literal
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
-from cluster.facts import NameClaimed, NameWon, RoomStarted, StartReason
+from cluster.facts import NameClaimed, NameWon, RoomExited, RoomStarted, StartReason
 from cluster.membership.members import NOBODY, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
+    DeleteRequest,
     GetRequest,
     PutRequest,
     ReadResponse,
@@ -29,6 +32,7 @@ from cluster.messages import (
     RoomHandoff,
     RoomHandoffAck,
     RoomRecall,
+    RoomResponse,
     WriteResponse,
 )
 from cluster.outbox import Outbox
@@ -38,15 +42,25 @@ from cluster.rooms.behaviour import (
     Behaviour,
     CallbackContext,
     Checkpoint,
-    CrashError,
     Token,
     UnknownMessageError,
     decode_checkpoint,
     encode_checkpoint,
     room_key,
 )
+from cluster.rooms.jobs import JobResult
+from cluster.rooms.json_room import JsonBehaviour
+from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_behaviour
-from cluster.rooms.runner import QueuedMessage, RoomProcess, RoomRunner, expired
+from cluster.rooms.runner import (
+    UNKNOWN_OUTCOME,
+    PendingCallbacks,
+    QueuedMessage,
+    RoomProcess,
+    RoomRunner,
+    expired,
+)
+from cluster.rooms.user_rooms import UserRooms, refusal_for
 from cluster.snapshot import RoomRow
 from cluster.store.operations import ClientResponse
 from cluster.store.versions import EMPTY, Context, Versions, join_contexts
@@ -91,6 +105,8 @@ class RoomClaim(Struct):
     """Began with a handover, which has all there is to know: written without reading first."""
     revived: bool = False
     """The room had been given up, and somebody opens it again."""
+    merged: tuple[tuple[bytes, ...], bytes] | None = None
+    """For a user-defined room that runs here: the states that a job has merged, and its result."""
 
 
 class ClaimedRoom(Struct, frozen=True):
@@ -112,6 +128,7 @@ class RoomClaims:
         self._members = members
         self._runner = runner
         self._config = runner.config
+        self.user_rooms = UserRooms(out, runner)
         self.open: dict[str, RoomClaim] = {}
         self._active: set[str] = set()
         self._ready: deque[str] = deque()
@@ -222,8 +239,12 @@ class RoomClaims:
 
     # --- what is known of the room --------------------------------------------------------------
 
+    def _is_stale(self, claim: RoomClaim, number: int) -> bool:
+        """Return whether attempt `number` of the claim has been replaced or dropped."""
+        return claim.number != number or self.open.get(claim.name) is not claim
+
     def _was_read(self, claim: RoomClaim, number: int, response: ClientResponse) -> None:
-        if claim.number != number or self.open.get(claim.name) is not claim:
+        if self._is_stale(claim, number):
             return
         if not isinstance(response, ReadResponse):
             self._retry(claim, _why(response))
@@ -307,7 +328,7 @@ class RoomClaims:
         if process is not None:
             self._continue_here(claim, process, held, versions.context)
             return
-        newest = self._origin(claim, held)
+        newest = self._origin(claim, held, versions.context)
         if newest is None:
             return
         behaviour = BEHAVIOURS.get(newest.behaviour)
@@ -320,31 +341,35 @@ class RoomClaims:
         for given in claim.givers:
             context = join_contexts(context, given.give.context)
         token = self._token(claim.name, max(over, Token(claim.floor)))
+        givers = tuple(claim.givers)
+        coming = ClaimedRoom(behaviour, newest, token, over, None, context, givers)
+        if isinstance(behaviour, JsonBehaviour):
+            self._prepare_user_room(claim, behaviour, coming, held)
+            return
         try:
             state = self._state(claim, behaviour, newest, held, token)
         except UnknownMessageError as error:
             refusal = Refusal(400, "not understood", f"not opened: {error}"[:256])
             self.drop(claim, refusal)
             return
-        except CrashError as error:  # of `init`
-            self.drop(claim, Refusal(500, "crashed", f"not opened: {error}"[:256]))
-            return
         except Exception as error:  # a behaviour may raise anything
             why = f"its state cannot be read: {type(error).__name__}"
             self.drop(claim, Refusal(500, "damaged", f"{claim.name}: {why}"))
             return
-        givers = tuple(claim.givers)
-        self._write(claim, ClaimedRoom(behaviour, newest, token, over, state, context, givers))
+        self._write(claim, replace(coming, state=state))
 
-    def _origin(self, claim: RoomClaim, held: list[Checkpoint]) -> Checkpoint | None:
+    def _origin(
+        self, claim: RoomClaim, held: list[Checkpoint], context: Context
+    ) -> Checkpoint | None:
         """The room's kind and the way it is kept. None: there is none, and the callers know."""
         opener = next((e.request for e in claim.queue if e.request.act == "open"), None)
         newest = max(held, key=Checkpoint.rank, default=None)
         if newest is not None and newest.failed and opener is None:
-            why = f"{claim.name} crashed too often and was given up; open it again"
-            self.drop(claim, Refusal(409, "given up", why))
+            self._reject_quarantined(claim, newest, context)
             return None
         claim.revived = newest is not None and newest.failed
+        if claim.revived or newest is None:
+            self.user_rooms.failures.forget(claim.name)
         for given in claim.givers:
             give = given.give
             if newest is None or give.token >= newest.token:
@@ -356,6 +381,24 @@ class RoomClaims:
             why = f"nobody has opened {claim.name}, or it was closed"
             self.drop(claim, Refusal(404, "no such room", why))
         return newest
+
+    def _reject_quarantined(self, claim: RoomClaim, record: Checkpoint, context: Context) -> None:
+        """Reject the messages for a quarantined room, but delete its record for a `close` request."""
+        closers = [message for message in claim.queue if message.request.act == "close"]
+        for closer in closers:
+            claim.queue.remove(closer)
+        self.drop(claim, Refusal(409, "given up", quarantine_message(claim.name, record.reason)))
+
+        def on_deleted(response: ClientResponse) -> None:
+            result = response if isinstance(response, Refusal) else UNKNOWN_OUTCOME
+            if isinstance(response, WriteResponse) and response.outcome == "ok":
+                self._out.emit(RoomExited(claim.name, record.token, "closed"))
+                result = RoomResponse(b"", self._out.name, record.token)
+            for closer in closers:
+                self._runner.answer(closer.caller, result)
+
+        if closers:
+            self._runner.store(DeleteRequest(room_key(claim.name), context), on_deleted)
 
     def _token(self, name: str, over: Token) -> Token:
         number = max(over.number, self._numbers.get(name, 0)) + 1
@@ -385,6 +428,88 @@ class RoomClaims:
             state = behaviour.merge(state, other)
         return state
 
+    def _prepare_user_room(
+        self,
+        claim: RoomClaim,
+        behaviour: JsonBehaviour,
+        coming: ClaimedRoom,
+        held: list[Checkpoint],
+    ) -> None:
+        """Compute the first state of a user-defined room, and then write the claim."""
+        blobs = [c.state for c in held] + [g.give.state for g in claim.givers] + [claim.heir]
+        states = tuple(dict.fromkeys(blob for blob in blobs if blob is not None))
+        if len(states) == 1:
+            self._write(claim, replace(coming, state=states[0]))
+            return
+        on_result = partial(self._on_first_state, claim, claim.number, coming)
+        if states:
+            self.user_rooms.merge(behaviour, claim.name, states, on_result)
+        else:
+            context = CallbackContext(self._out.now, claim.name, coming.token.actor)
+            record = coming.newest
+            self.user_rooms.initialize(behaviour, record.keep, context, record.argument, on_result)
+        self._wait_for_job(claim)
+
+    def _wait_for_job(self, claim: RoomClaim) -> None:
+        """Give up the claim's place, so that a slow worker does not delay built-in rooms."""
+        claim.step = "writing"
+        self._active.discard(claim.name)
+        self._next()
+
+    def _on_first_state(
+        self, claim: RoomClaim, number: int, coming: ClaimedRoom, result: JobResult
+    ) -> None:
+        if self._is_stale(claim, number):
+            return
+        if result.state is not None:
+            self._active.add(claim.name)
+            self._write(claim, replace(coming, state=result.state))
+            return
+        self.drop(claim, refusal_for(result, "not opened"))
+        if coming.newest.token == NO_TOKEN:
+            return  # The room has no record, so only another `open` request tries again.
+        failures = self.user_rooms.failures
+        failures.record_failure(claim.name, result, self._out.now)
+        reason = failures.quarantine_reason(claim.name)
+        if reason and coming.newest.keep != "checkpoint":
+            record = replace(coming.newest, failed=True, reason=reason)
+            self.user_rooms.quarantine(claim.name, record, coming.context)
+
+    def _merge_user_states(
+        self, claim: RoomClaim, process: RoomProcess, held: list[Checkpoint], context: Context
+    ) -> bool:
+        """Merge the states of other processes into a user-defined room that runs here.
+
+        Returns False if that needs a job first. `_continue_here` is then called again, and finds
+        the job's result in the claim unless one of the states has changed in the meantime.
+        """
+        assert process.pending is not None
+        blobs = [process.state, *(c.state for c in held if c.token != process.token)]
+        blobs += [given.give.state for given in claim.givers]
+        states = tuple(dict.fromkeys(blob for blob in blobs if blob is not None))
+        if len(states) == 1:
+            return True
+        if claim.merged is not None and claim.merged[0] == states:
+            if claim.merged[1] != process.state:
+                process.state = claim.merged[1]
+            return True
+        number = claim.number
+
+        def on_result(result: JobResult) -> None:
+            if self._is_stale(claim, number):
+                return
+            if result.state is None or self._runner.running.get(claim.name) is not process:
+                self._retry(claim, result.detail)
+                return
+            claim.merged = states, result.state
+            self._continue_here(claim, process, held, context)
+
+        if process.status == "serving":
+            process.status, process.since = "starting", self._out.now
+        self.user_rooms.merge(process.pending.behaviour, claim.name, states, on_result)
+        self._wait_for_job(claim)
+        return False
+
     def _write(self, claim: RoomClaim, coming: ClaimedRoom) -> None:
         claim.step = "writing"
         blob = coming.behaviour.checkpoint(coming.state)
@@ -406,7 +531,7 @@ class RoomClaims:
         size: int,
         response: ClientResponse,
     ) -> None:
-        if claim.number != number or self.open.get(claim.name) is not claim:
+        if self._is_stale(claim, number):
             return
         if not isinstance(response, WriteResponse) or response.outcome != "ok":
             self._retry(claim, _why(response))
@@ -430,6 +555,8 @@ class RoomClaims:
             queue=claim.queue,
             givers=[(g.giver, g.give.token, False) for g in coming.givers],
         )
+        if isinstance(coming.behaviour, JsonBehaviour):
+            process.pending = PendingCallbacks(coming.behaviour)
         process.taken = max([g.give.token for g in coming.givers], default=NO_TOKEN)
         self._runner.learn(process, response)
         del self.open[claim.name]
@@ -454,6 +581,9 @@ class RoomClaims:
         if process.writing or process.status == "moving" or process.closer is not None:
             self._retry(claim)
             return
+        is_built_in = process.pending is None
+        if not is_built_in and not self._merge_user_states(claim, process, held, context):
+            return
         self.open.pop(claim.name, None)
         self._active.discard(claim.name)
         process.queue.extend(claim.queue)
@@ -462,10 +592,11 @@ class RoomClaims:
         process.context = join_contexts(process.context, context)
         top = max((c.token for c in rivals), default=NO_TOKEN)
         for rival in rivals:
-            if rival.state is not None:
+            if is_built_in and rival.state is not None:
                 process.absorb(rival.state)
         for given in claim.givers:
-            process.absorb(given.give.state)
+            if is_built_in:
+                process.absorb(given.give.state)
             process.context = join_contexts(process.context, given.give.context)
         process.reread, process.beyond = False, {}
         # If this process was handed over, its receiver may have it and confirm later. A new token makes

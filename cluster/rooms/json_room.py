@@ -19,7 +19,7 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.config import RoomsConfig, SpreadConfig
+from cluster.config import RoomsConfig
 from cluster.rooms.behaviour import (
     BEHAVIOUR_NAME_PATTERN,
     CallbackContext,
@@ -28,13 +28,23 @@ from cluster.rooms.behaviour import (
     RoomTimer,
     UnknownMessageError,
 )
+from cluster.rooms.jobs import (
+    EVENT_BYTES_MAX,
+    REMINDER_NAME_CHARS_MAX,
+    REMINDER_US_MAX,
+    REMINDER_US_MIN,
+    REMINDERS_MAX,
+    REPLY_BYTES_MAX,
+)
 from cluster.undecodable import UNDECODABLE
 
 __all__ = ("JsonRoom", "RoomContext", "UnknownMessageError")
 
 State = dict[str, Any]
+MESSAGE_CHARS_MAX: Final = 130
+"""Characters of an exception's message that are reported, which leaves space for the source line."""
 RESTARTS_WINDOW_US: Final = RoomsConfig().restarts_window_us
-EVENT_BYTES_MAX: Final = SpreadConfig().payload_bytes_max
+"""Microseconds within which the crashes of a room are counted together, by default."""
 
 
 class RoomContext:
@@ -60,7 +70,19 @@ class RoomContext:
 
     def remind(self, word: str, after_s: float) -> None:
         """Have `handle_info` called with this word; replaces its earlier reminder."""
-        self.timers.append(RoomTimer(word, max(0, round(after_s * 1_000_000))))
+        if not isinstance(word, str):
+            raise TypeError(f"a reminder's name must be a string, not {type(word).__name__}")
+        if len(word) > REMINDER_NAME_CHARS_MAX:
+            raise ValueError(
+                f"a reminder's name can have at most {REMINDER_NAME_CHARS_MAX:,} characters"
+            )
+        if not hasattr(after_s, "__float__"):
+            raise TypeError(f"a reminder's delay must be a number, not {type(after_s).__name__}")
+        if not isfinite(after_s):
+            raise ValueError(f"a reminder's delay must be finite, not {after_s}")
+        after_us = round(min(max(float(after_s) * 1_000_000, REMINDER_US_MIN), REMINDER_US_MAX))
+        # Encoding rejects lone surrogates, and turns a subclass of `str` into a plain string.
+        self.timers.append(RoomTimer(word.encode().decode(), after_us))
 
 
 class JsonRoom:
@@ -120,7 +142,7 @@ def _rank(value: Any) -> tuple[int, Any, bytes]:
 
 
 class TookTooLongError(BaseException):
-    """Raised inside a room's method that holds up its node; no `except Exception` keeps it."""
+    """Raised inside a room's method that exceeds its time limit; no `except Exception` keeps it."""
 
 
 Run = Callable[[Callable[[], Any]], Any]
@@ -140,9 +162,6 @@ class JsonBehaviour:
         self._kind = kind
         self._run = run
         self._report = report
-        self._overran: dict[str, int] = {}
-        """Rooms that took too long to begin, and until when they crash at once instead of trying again. Else each
-        try would hold up the node, too seldom for its supervisor to give the room up."""
         self.name = kind.name
         if not isinstance(kind.name, str) or not re.match(BEHAVIOUR_NAME_PATTERN, kind.name):
             wanted = "1 to 32 lower-case letters, digits, - and _"
@@ -153,15 +172,7 @@ class JsonBehaviour:
         return self._step(b"{}", moment, lambda state, room: self._kind.init(state, given, room))
 
     def awake(self, state: bytes, moment: CallbackContext) -> CallbackResult[bytes]:
-        if moment.now < self._overran.pop(moment.room, 0):
-            self._overran[moment.room] = moment.now + RESTARTS_WINDOW_US
-            raise CrashError("took too long to begin, a moment ago")
-        try:
-            return self._step(state, moment, self._kind.awake)
-        except CrashError as error:
-            if isinstance(error.__cause__, TookTooLongError):
-                self._overran[moment.room] = moment.now + RESTARTS_WINDOW_US
-            raise
+        return self._step(state, moment, self._kind.awake)
 
     def handle_call(
         self, state: bytes, message: bytes, moment: CallbackContext
@@ -194,7 +205,11 @@ class JsonBehaviour:
             return _state(self._run(lambda: self._kind.merge(_decode(one), _decode(other))))
         except BaseException as error:
             self._report(f"merge of {self.name}, whose rule is not used: {self._text_of(error)}")
-            return _encode(join(_decode(one), _decode(other)))
+            return self.merge_by_default(one, other)
+
+    def merge_by_default(self, a: bytes, b: bytes) -> bytes:
+        """Merge two states without running any of the user's code."""
+        return _encode(join(_decode(a), _decode(b)))
 
     def checkpoint(self, state: bytes) -> bytes:
         return state
@@ -218,9 +233,13 @@ class JsonBehaviour:
             if after != before and _decode(after) != state:
                 _refuse_other_than_json(state, "state")
             reply = _text(answer, "reply")
+            if len(reply) > REPLY_BYTES_MAX:
+                raise ValueError(f"a reply can have at most {REPLY_BYTES_MAX:,} bytes")
+            if len({timer.word for timer in room.timers}) > REMINDERS_MAX:
+                raise ValueError(f"a room can have at most {REMINDERS_MAX:,} reminders")
         except (UnknownMessageError, CrashError):
             raise
-        except BaseException as error:  # a sys.exit() would end one node after the other
+        except BaseException as error:  # This includes SystemExit and KeyboardInterrupt.
             why = self._text_of(error)
             self._report(f"{moment.room} crashed: {why}")
             raise CrashError(why) from error
@@ -229,7 +248,7 @@ class JsonBehaviour:
 
     def _text_of(self, error: BaseException) -> str:
         kind = "" if isinstance(error, TookTooLongError) else f"{type(error).__name__}: "
-        return f"{kind}{error}{self._place(error)}"
+        return f"{kind}{error_message(error)[:MESSAGE_CHARS_MAX]}{self._place(error)}"
 
     def _place(self, error: BaseException) -> str:
         """The line of the room's class where it was raised: whoever wrote it is told over HTTP."""
@@ -244,6 +263,14 @@ class JsonBehaviour:
                 file, line = frame.tb_frame.f_code.co_filename, frame.tb_lineno
             frame = frame.tb_next
         return f" (line {line} of {file.rpartition('/')[2]})" if line else ""
+
+
+def error_message(error: BaseException) -> str:
+    """Return `str(error)`, or a placeholder if the exception's `__str__` raises."""
+    try:
+        return str(error)
+    except BaseException:
+        return "<str() of the exception failed>"
 
 
 _encode: Final = msgspec.json.Encoder(order="sorted").encode

@@ -93,6 +93,8 @@ class KnownRoom(Struct):
     token: Token
     failed: bool
     behaviour: str
+    reason: str = ""
+    """Why the room is quarantined."""
 
 
 class RoomRegistry:
@@ -119,8 +121,9 @@ class RoomRegistry:
                 default=None,
             )
             if newest is not None:
-                token, failed = newest.token, newest.failed
-                self.known[room] = KnownRoom(partition, token, failed, newest.behaviour)
+                self.known[room] = KnownRoom(
+                    partition, newest.token, newest.failed, newest.behaviour, newest.reason
+                )
         return room
 
     def token(self, room: str) -> Token:

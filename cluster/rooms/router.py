@@ -27,7 +27,6 @@ from cluster.masters.policy import Policy
 from cluster.membership.members import NOBODY, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
-    PutRequest,
     Refusal,
     RoomAnswer,
     RoomAsk,
@@ -43,18 +42,19 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.rooms.behaviour import (
-    CONTENT_TYPE,
     NO_TOKEN,
     ROOM_NAME_PATTERN,
     ROOM_TOPICS,
     Token,
     decode_checkpoint,
-    encode_checkpoint,
-    room_key,
     room_topic,
 )
 from cluster.rooms.claims import ReceivedRoom, RoomClaims, misdirected
+from cluster.rooms.execution import WorkerBehaviour
 from cluster.rooms.handoff import Handoffs
+from cluster.rooms.jobs import WorkerReport
+from cluster.rooms.quarantine import quarantine_message
+from cluster.rooms.quiz import BEHAVIOURS, unknown_behaviour
 from cluster.rooms.registry import RoomHomes, RoomRegistry
 from cluster.rooms.runner import (
     Caller,
@@ -67,7 +67,7 @@ from cluster.rooms.runner import (
     StateHeirs,
     Supervisor,
 )
-from cluster.snapshot import RoomCounts, RoomRow
+from cluster.snapshot import RoomCode, RoomCounts, RoomRow
 from cluster.store.coordinator import Coordinator
 from cluster.store.placement import Placement
 from cluster.store.versions import Record
@@ -79,6 +79,8 @@ SAME_EVERYWHERE = (400, 413)
 """Status codes that say something about the call itself: every node would refuse it so."""
 FENCES_MAX = 20_000
 SURVEYS_MAX = 64
+LISTED_ROOMS_MAX = 16
+"""Number of room names in each list of a `RoomCode`."""
 SURVEY_US = 1_000 * MS
 MAY_RUN_ROOMS = (MemberState.ALIVE, MemberState.SUSPECT, MemberState.DEAD)
 
@@ -332,6 +334,8 @@ class RoomService:
             out, config.rooms, members, coordinator, self.homes, self.registry
         )
         self.claims = RoomClaims(out, members, runner)
+        self._jobs = self.claims.user_rooms.jobs
+        self._failures = self.claims.user_rooms.failures
         self.handoffs = Handoffs(out, members, runner)
         self.router = RoomRouter(out, config.rooms, members, self.homes, runner)
         self._supervisor = Supervisor(config.rooms)
@@ -376,6 +380,9 @@ class RoomService:
             case ["look"]:
                 self._looking = False
                 self._review()
+            case ["job"]:
+                self._jobs.on_timer()
+                self._wake()
             case ["scan"]:
                 if self.registry.read_on():
                     self._out.set_timer(SCAN, self._out.now)
@@ -479,8 +486,26 @@ class RoomService:
             self.router.ask(request_id, request)
             self._wake()
 
+    def on_worker_report(self, request_id: RequestId, report: WorkerReport) -> None:
+        self._jobs.on_worker_report(request_id, report)
+        self._wake()
+
+    def _needs_worker(self, request: RoomRequest) -> bool:
+        known = self.registry.known.get(request.room)
+        if (process := self.running.get(request.room)) is not None:
+            kind = process.behaviour.name
+        elif known is not None:
+            kind = known.behaviour
+        else:
+            kind = request.behaviour if request.act == "open" else ""
+        return isinstance(BEHAVIOURS.get(kind), WorkerBehaviour)
+
     def _here(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
         """A message for a room that runs here, or should."""
+        if self._jobs.worker_error and self._needs_worker(request):
+            why = f"not done: {self._out.name} has no worker for rooms: {self._jobs.worker_error}"
+            self.runner.answer(caller, Refusal(503, "no worker", why))
+            return
         name = request.room
         message = QueuedMessage(caller, request, self._out.now)
         process = self.running.get(name)
@@ -591,6 +616,12 @@ class RoomService:
             self._heirs.left(name, process.token, process.state)
         self.runner.remove(process, "crashed", why)
         self.handoffs.forget(process)
+        if process.pending is not None:
+            if reason := self._failures.quarantine_reason(name):
+                self._quarantine(process, queue, reason)
+            else:
+                self._restart(process, "crashed", queue)
+            return
         decision = self._supervisor.exited(name, self._out.now)
         match decision:
             case Restart():
@@ -635,14 +666,21 @@ class RoomService:
         self, process: RoomProcess, queue: tuple[QueuedMessage, ...], what: GiveUp
     ) -> None:
         """Keep the room closed, on whatever node, until somebody opens it again."""
-        self._heirs.forget(process.name)
         window = self._config.restarts_window_us
         self._out.emit(SupervisorEscalated(2, process.name, 1, what.restarts, window))
+        self._quarantine(process, queue, "")
+
+    def _quarantine(
+        self, process: RoomProcess, queue: tuple[QueuedMessage, ...], reason: str
+    ) -> None:
+        self._heirs.forget(process.name)
         blob = process.behaviour.checkpoint(process.safe)
-        value = encode_checkpoint(process.record(blob, failed=True))
-        put = PutRequest(room_key(process.name), value, CONTENT_TYPE, process.context)
-        self.runner.store(put, lambda _response: None)
-        why = f"{process.name} crashed too often and was given up; open it again"
+        record = process.record(blob, failed=True, reason=reason)
+        if process.pending is None:
+            self.runner.store_failed(process.name, record, process.context)
+        else:
+            self.claims.user_rooms.quarantine(process.name, record, process.context)
+        why = quarantine_message(process.name, reason)
         for message in queue:
             self.runner.answer(message.caller, Refusal(409, "given up", why))
 
@@ -654,11 +692,50 @@ class RoomService:
         if len(self._members.others(MemberState.SUSPECT)) + 1 < self._disks:
             # It can be read. A change would find no quorum.
             rows = [replace(r, blocked=r.keep in ("", "checkpoint")) for r in rows]
+        if error := self._jobs.worker_error:
+            rows = [
+                replace(row, error="no worker", detail=error)
+                if isinstance(BEHAVIOURS.get(row.behaviour), WorkerBehaviour)
+                else row
+                for row in rows
+            ]
+        stopped = self._stopped_rows()
+        names = {row.room for row in stopped if row.state != "failed"}
+        return [row for row in rows if row.room not in names] + stopped
+
+    def _stopped_rows(self) -> list[RoomRow]:
+        """Return the rooms whose home is this node, but that are quarantined or of an unknown kind."""
         me = self._out.name
+        rows: list[RoomRow] = []
         for name, known in self.registry:
-            if known.failed and name not in self.running and self.homes.of(known.partition) == me:
-                rows.append(RoomRow(name, known.behaviour, known.token, "failed", 0, 0, 0))
+            if not known.failed and known.behaviour in BEHAVIOURS:
+                continue
+            if name in self.running or self.homes.of(known.partition) != me:
+                continue
+            row = RoomRow(name, known.behaviour, known.token, "starting", 0, 0, 0)
+            if known.failed:
+                rows.append(replace(row, state="failed", error="given up", detail=known.reason))
+            else:
+                detail = unknown_behaviour(me, known.behaviour)
+                rows.append(replace(row, error="unknown behaviour", detail=detail))
         return rows
+
+    def code(self) -> RoomCode:
+        """Return the room code that this node has, and the rooms that it cannot run."""
+        digests = (b.digest for b in BEHAVIOURS.values() if isinstance(b, WorkerBehaviour))
+        stopped = self._stopped_rows()
+        quarantined = sorted(row.room for row in stopped if row.state == "failed")
+        unrunnable = [row for row in stopped if row.state != "failed"]
+        return RoomCode(
+            digest=next(digests, ""),
+            kinds=tuple(sorted(BEHAVIOURS)),
+            missing_kinds=tuple(sorted({row.behaviour for row in unrunnable})),
+            unrunnable=tuple(sorted(row.room for row in unrunnable)[:LISTED_ROOMS_MAX]),
+            unrunnable_count=len(unrunnable),
+            quarantined=tuple(quarantined[:LISTED_ROOMS_MAX]),
+            quarantined_count=len(quarantined),
+            worker_error=self._jobs.worker_error,
+        )
 
     def tally(self) -> RoomCounts:
         return self.runner.tally(len(self.claims.rows()))

@@ -6,6 +6,8 @@ While a checkpoint is being written further messages run, and the next checkpoin
 commit without a timer). A checkpoint that finds no quorum is tried again as long as callers wait; whoever
 has waited too long is told that nobody knows whether it was done.
 
+The callbacks of built-in rooms run here directly. Those of user-defined rooms are jobs (`user_rooms`).
+
 Which rooms run here is decided elsewhere: `claims`, `handoff`.
 """
 
@@ -48,6 +50,7 @@ from cluster.rooms.behaviour import (
     read_fence,
     room_key,
 )
+from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.registry import RoomHomes, RoomRegistry
 from cluster.snapshot import RoomCounts, RoomRow
 from cluster.store.coordinator import Coordinator
@@ -66,6 +69,8 @@ from cluster.store.versions import Context, join_contexts
 # When level 2 has had enough too, OTP stops the application, and with it the node. Here the room is given up
 # instead (`Checkpoint.failed`) and the node goes on: a room moves to another node when its node dies, so a
 # room that always crashes would stop one node after the other.
+#
+# The supervisors count only the crashes of built-in rooms. For user-defined rooms, see `quarantine`.
 
 S = TypeVar("S")
 
@@ -215,6 +220,19 @@ def _no_messages() -> deque[QueuedMessage]:
     return deque()
 
 
+class PendingCallbacks(Struct):
+    """The callbacks that a user-defined room has yet to run, besides those for its mailbox."""
+
+    behaviour: JsonBehaviour
+    awake: bool = False
+    reminders: dict[str, int] = {}
+    """The reminders that are due, oldest first, and the time at which each came due."""
+    scheduled: bool = False
+    """The room has a job that is queued or running."""
+    message: QueuedMessage | None = None
+    """The message for which the running job was built."""
+
+
 class RoomProcess(Struct):
     """One room at the node that runs it: its state, its mailbox, and who waits for what."""
 
@@ -273,6 +291,8 @@ class RoomProcess(Struct):
     """Its record may hold versions that are no part of its state: read it before the next checkpoint."""
     beyond: Context = {}
     """Versions in its record beside `context`. Replaced only when the room is closed."""
+    pending: PendingCallbacks | None = None
+    """None for a built-in room."""
 
     @property
     def dirty(self) -> bool:
@@ -297,10 +317,10 @@ class RoomProcess(Struct):
     def blob(self) -> bytes:
         return self.behaviour.checkpoint(self.state)
 
-    def record(self, blob: bytes, *, failed: bool = False) -> Checkpoint:
+    def record(self, blob: bytes, *, failed: bool = False, reason: str = "") -> Checkpoint:
         state = blob if self.keep == "checkpoint" else None
         name = self.behaviour.name
-        return Checkpoint(name, self.keep, self.token, self.argument, state, failed)
+        return Checkpoint(name, self.keep, self.token, self.argument, state, failed, reason)
 
     def absorb(self, blob: bytes) -> None:
         """Merge the state of another process of this name."""
@@ -384,6 +404,8 @@ class RoomRunner:
         self.on_late: Callable[[QueuedMessage], None] = lambda _message: None
         """Called with a message for a room that has just been closed."""
         self.on_publish: Callable[[str, bytes], None] = lambda _room, _payload: None
+        self.on_pending: Callable[[RoomProcess, PendingCallbacks], None] = lambda _p, _c: None
+        """Called when a user-defined room may have a callback to run."""
 
     # --- the store ------------------------------------------------------------------------------
 
@@ -427,8 +449,11 @@ class RoomRunner:
         """Run a message, or keep it until the room serves again."""
         if not self.has_room(process):
             self.refuse_full(message.caller, process.name)
+        elif process.pending is not None:
+            process.queue.append(message)
+            self.on_pending(process, process.pending)
         elif process.status == "serving":
-            self._run(process, message)
+            self.run(process, message)
             self.flush(process)
         else:
             process.queue.append(message)
@@ -436,8 +461,11 @@ class RoomRunner:
     def resume(self, process: RoomProcess) -> None:
         """Serve (again), beginning with the messages that came meanwhile."""
         process.status, process.to, process.since = "serving", NOBODY, self._out.now
-        while process.queue and process.status == "serving":
-            self._run(process, process.queue.popleft())
+        if process.pending is not None:
+            self.on_pending(process, process.pending)
+        else:
+            while process.queue and process.status == "serving":
+                self.run(process, process.queue.popleft())
         self.flush(process)
 
     def begin(self, process: RoomProcess, *, made: bool, revived: bool = False) -> None:
@@ -455,7 +483,10 @@ class RoomRunner:
         self.resume(process)
 
     def set_timers(self, process: RoomProcess) -> None:
-        """Set the timers that its state asks for."""
+        """Set the timers that its state asks for. The caller must then resume a user-defined room."""
+        if process.pending is not None:
+            process.pending.awake = True
+            return
         try:
             step = process.behaviour.awake(process.state, process.moment(self._out.now))
         except Exception as error:  # A behaviour's defect is its own: let it crash.
@@ -471,10 +502,11 @@ class RoomRunner:
                 self._out.send(giver, self._members.address(giver), "stream", taken)
         process.givers.clear()
 
-    def _run(self, process: RoomProcess, message: QueuedMessage) -> None:
+    def run(self, process: RoomProcess, message: QueuedMessage) -> None:
+        """Run a message of a built-in room, or an `open` or `close` request of any room."""
         now, request = self._out.now, message.request
         if request.act == "open":
-            self._wait(process, message, b"")
+            self.acknowledge(process, message, b"")
             return
         if request.act == "close":
             process.closer, process.status = message, "starting"
@@ -491,12 +523,13 @@ class RoomRunner:
             self.on_crash(process, why)
             return
         self.take(process, step)
-        if request.act == "cast":
-            self.answer(message.caller, RoomResponse(b"", self._out.name, process.token))
-        else:
-            self._wait(process, message, step.reply)
+        self.acknowledge(process, message, step.reply)
 
-    def _wait(self, process: RoomProcess, message: QueuedMessage, reply: bytes) -> None:
+    def acknowledge(self, process: RoomProcess, message: QueuedMessage, reply: bytes) -> None:
+        """Respond to a cast immediately, and to any other request once the state is safe."""
+        if message.request.act == "cast":
+            self.answer(message.caller, RoomResponse(b"", self._out.name, process.token))
+            return
         waiter = WaitingReply(message.caller, reply, message.at)
         if process.dirty or process.writing:
             process.waiting.append(waiter)
@@ -528,6 +561,10 @@ class RoomRunner:
         if process is None or process.status != "serving" or word not in process.words:
             return
         process.words.discard(word)
+        if process.pending is not None:
+            process.pending.reminders.setdefault(word, self._out.now)
+            self.on_pending(process, process.pending)
+            return
         try:
             step = process.behaviour.handle_info(process.state, word, process.moment(self._out.now))
         except Exception as error:  # A behaviour's defect is its own: let it crash.
@@ -574,6 +611,8 @@ class RoomRunner:
         for waiter in waiting:
             self.answer(waiter.caller, Refusal(413, "room full", limit))
         self.set_timers(process)
+        if process.pending is not None:
+            self.on_pending(process, process.pending)
 
     def _written(
         self,
@@ -704,6 +743,11 @@ class RoomRunner:
         waiting, process.waiting = process.waiting, []
         for waiter in waiting:
             self.answer(waiter.caller, UNKNOWN_OUTCOME)
+
+    def store_failed(self, room: str, record: Checkpoint, context: Context) -> None:
+        """Store a record whose `failed` is set, so that no node starts the room."""
+        put = PutRequest(room_key(room), encode_checkpoint(record), CONTENT_TYPE, context)
+        self.store(put, lambda _response: None)
 
     # --- looking after --------------------------------------------------------------------------
 

@@ -1,7 +1,8 @@
-"""Loads kinds of rooms from a Python file of the user's, which then runs inside the node."""
+"""Loads kinds of rooms from a Python file of the user's, in a node's worker or in a simulation."""
 
 from __future__ import annotations
 
+import logging
 import signal
 import sys
 from collections.abc import Callable
@@ -13,13 +14,15 @@ from traceback import extract_tb
 from typing import Any, Final, Literal
 
 from cluster.errors import ClassifiedError
-from cluster.rooms.json_room import JsonBehaviour, JsonRoom, Run, TookTooLongError
+from cluster.rooms.json_room import JsonBehaviour, JsonRoom, Run, TookTooLongError, error_message
 from cluster.rooms.quiz import BEHAVIOURS
-from cluster.runtime.node_log import LOG
+
+_LOG: Final = logging.getLogger("masterless")  # The worker starts faster without `node_log`.
+SOURCE_BYTES_MAX: Final = 16 * 1_048_576
 
 RoomFileErrorKind = Literal[
     "bad-room-class", "duplicate-room-kind", "no-room-class", "not-python", "not-utf-8",
-    "rooms-raised", "rooms-unreadable",
+    "rooms-raised", "rooms-unreadable", "rooms-too-large", "rooms-timed-out", "worker-failed",
 ]  # fmt: skip
 
 
@@ -28,7 +31,7 @@ class RoomFileError(ClassifiedError[RoomFileErrorKind]):
 
 
 class LoggedOutput(TextIOBase):
-    """Standard output once the file is loaded: nobody reads a node's own, and a full pipe would stop it."""
+    """A text stream that writes each line to the node's log."""
 
     def __init__(self) -> None:
         self._line = ""
@@ -36,13 +39,12 @@ class LoggedOutput(TextIOBase):
     def write(self, text: str, /) -> int:
         *lines, self._line = (self._line + text).split("\n")
         for line in lines:
-            LOG.info("rooms: %s", line)
+            _LOG.info("rooms: %s", line)
         return len(text)
 
 
 TOO_LONG_S: Final = 0.5
-"""A method that takes longer is ended: its node answers nobody meanwhile, would be taken for dead, and the room would
-do the same to the next one."""
+"""Seconds after which a callback is interrupted by an exception."""
 
 
 class TimeLimit:
@@ -67,27 +69,48 @@ class TimeLimit:
 
 
 def load_rooms(path: Path, run: Run = lambda method: method()) -> None:
-    """Have this process know every `JsonRoom` that the file defines. It may import what lies beside it."""
-    where = str(path.absolute())
-    spec = spec_from_file_location(f"masterless_rooms.{path.stem}", where)
-    if spec is None or spec.loader is None:
+    """Register every `JsonRoom` that the file defines, to run in this process without a worker."""
+    log = LoggedOutput()
+    with redirect_stdout(log):
+        kinds = load_kinds(path, read_source(path), run, lambda line: log.write(f"{line}\n"))
+    BEHAVIOURS.update(kinds)
+
+
+def read_source(path: Path) -> bytes:
+    """Return the content of a rooms file. Raises `RoomFileError`."""
+    if path.suffix != ".py":
         raise RoomFileError("it is no Python file; call it NAME.py", kind="not-python")
-    module = sys.modules[spec.name] = module_from_spec(spec)
-    sys.path.append(str(path.absolute().parent))
     try:
-        if not _is_text(Path(where).read_bytes()):
-            raise RoomFileError("it is not saved as UTF-8; save it so", kind="not-utf-8")
-        with redirect_stdout(LoggedOutput()):
-            spec.loader.exec_module(module)
-    except RoomFileError:
-        raise
+        with path.open("rb") as file:
+            source = file.read(SOURCE_BYTES_MAX + 1)
     except OSError as error:
-        if error.filename != where:
-            raise RoomFileError(_told(error, where), kind="rooms-raised") from error
         raise RoomFileError(
             error.strerror or "it cannot be read", kind="rooms-unreadable"
         ) from None
-    except (Exception, SystemExit) as error:
+    if len(source) > SOURCE_BYTES_MAX:
+        raise RoomFileError(
+            f"the file is larger than {SOURCE_BYTES_MAX:,} bytes", kind="rooms-too-large"
+        )
+    if not _is_text(source):
+        raise RoomFileError("it is not saved as UTF-8; save it so", kind="not-utf-8")
+    return source
+
+
+def load_kinds(
+    path: Path, source: bytes, run: Run, report: Callable[[str], object]
+) -> dict[str, JsonBehaviour]:
+    """Import `source` as the file at `path`, and return its kinds of rooms by name.
+
+    The file may import the modules in its directory. Raises `RoomFileError`.
+    """
+    where = str(path.absolute())
+    spec = spec_from_file_location(f"masterless_rooms.{path.stem}", where)
+    assert spec is not None
+    module = sys.modules[spec.name] = module_from_spec(spec)
+    sys.path.append(str(path.absolute().parent))
+    try:
+        exec(compile(source, where, "exec", dont_inherit=True), vars(module))
+    except BaseException as error:
         raise RoomFileError(_told(error, where), kind="rooms-raised") from error
     kinds = [
         each
@@ -98,17 +121,18 @@ def load_rooms(path: Path, run: Run = lambda method: method()) -> None:
         raise RoomFileError(
             "it defines no class of rooms; derive one from JsonRoom", kind="no-room-class"
         )
-    log = LoggedOutput()
+    behaviours: dict[str, JsonBehaviour] = {}
     for kind in kinds:
         try:
-            behaviour = JsonBehaviour(kind(), run, lambda said: log.write(f"{said}\n"))
-        except Exception as error:
+            behaviour = JsonBehaviour(kind(), run, report)
+        except BaseException as error:
             raise RoomFileError(_told(error, where), kind="bad-room-class") from error
-        if behaviour.name in BEHAVIOURS:
+        if behaviour.name in BEHAVIOURS or behaviour.name in behaviours:
             raise RoomFileError(
                 f"there are rooms called {behaviour.name!r} already", kind="duplicate-room-kind"
             )
-        BEHAVIOURS[behaviour.name] = behaviour
+        behaviours[behaviour.name] = behaviour
+    return behaviours
 
 
 def _is_text(source: bytes) -> bool:
@@ -125,4 +149,5 @@ def _told(error: BaseException, where: str) -> str:
         return f"line {error.lineno}: {error.msg}"
     lines = [frame.lineno for frame in extract_tb(error.__traceback__) if frame.filename == where]
     place = f"line {lines[-1]}: " if lines else ""
-    return f"{place}{type(error).__name__}: {error}" if lines else str(error)
+    message = error_message(error)
+    return f"{place}{type(error).__name__}: {message}" if lines else message

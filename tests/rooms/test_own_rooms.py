@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Callable
 from datetime import date
 from pathlib import Path
 from typing import Any
@@ -13,9 +12,7 @@ import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from msgspec.structs import replace
 
-from cluster.config import SECOND
 from cluster.effects import TopicHistory
 from cluster.inputs import TopicQuery
 from cluster.messages import Refusal, RoomRequest, RoomResponse
@@ -24,7 +21,6 @@ from cluster.rooms.json_room import (
     JsonBehaviour,
     JsonRoom,
     RoomContext,
-    TookTooLongError,
     UnknownMessageError,
     join,
 )
@@ -240,26 +236,6 @@ def test_a_misspelt_method_is_told_and_is_no_crash() -> None:
 
 def test_a_merge_that_raises_loses_neither_side() -> None:
     assert JsonBehaviour(Clumsy()).merge(b'{"a":1}', b'{"b":2}') == b'{"a":1,"b":2}'
-
-
-def test_a_room_that_takes_too_long_to_begin_is_not_tried_again_at_once() -> None:
-    tries: list[int] = []
-
-    def run(_method: Callable[[], Any]) -> Any:
-        tries.append(1)
-        raise TookTooLongError("took longer than 0.5 s")
-
-    rooms = JsonBehaviour(Clumsy(), run)
-    with pytest.raises(CrashError, match=r"^took longer than 0\.5 s"):
-        rooms.awake(b"{}", MOMENT)
-    for _ in range(16):  # as often as its supervisor has to see it crash within its window
-        with pytest.raises(CrashError):
-            rooms.awake(b"{}", replace(MOMENT, now=MOMENT.now + SECOND))
-    assert len(tries) == 1
-    with pytest.raises(CrashError):
-        rooms.awake(b"{}", replace(MOMENT, now=MOMENT.now + 7 * SECOND))
-    assert len(tries) == 2
-    assert rooms.merge(b'{"a":1}', b'{"b":2}') == b'{"a":1,"b":2}'
 
 
 @pytest.mark.parametrize(("code", "kind", "datum"), INVALID_ROOM_FILES)

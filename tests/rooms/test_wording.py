@@ -67,8 +67,7 @@ def json_room_messages() -> Iterator[str]:
     yield error_text(UnknownMessageError, faulty.handle_call, b"{}", b"{", MOMENT)
     yield error_text(UnknownMessageError, JsonBehaviour(Empty()).handle_call, b"{}", b"1", MOMENT)
     slow = JsonBehaviour(Empty(), time_out)
-    for _ in range(2):
-        yield error_text(CrashError, slow.awake, b"{}", MOMENT)
+    yield error_text(CrashError, slow.awake, b"{}", MOMENT)
 
 
 def quiz_messages() -> Iterator[str]:

@@ -1,0 +1,99 @@
+"""Runs one job against a user's class, and turns every outcome into a `JobResult`.
+
+A real node runs this module's code in its worker process. A simulated node runs it directly.
+"""
+
+from __future__ import annotations
+
+from functools import reduce
+from typing import Final
+
+import msgspec
+
+from cluster.config import RoomsConfig
+from cluster.rooms.behaviour import CallbackResult, CrashError, UnknownMessageError
+from cluster.rooms.jobs import JobFailure, JobResult, RoomJob, decode_result, failed
+from cluster.rooms.json_room import JsonBehaviour, JsonRoom, TookTooLongError, error_message
+from cluster.undecodable import UNDECODABLE
+
+EVENTS_MAX: Final = RoomsConfig().mailbox_max
+"""Number of events that one callback can publish. The oldest of any more are dropped."""
+_encode: Final = msgspec.msgpack.Encoder().encode
+
+
+class WorkerBehaviour(JsonBehaviour):
+    """A kind of room whose class is loaded only in the worker process.
+
+    The node itself uses `checkpoint` and `restored`, and submits every other callback as a job.
+    """
+
+    def __init__(self, name: str, digest: str) -> None:
+        placeholder = JsonRoom()
+        placeholder.name = name
+        super().__init__(placeholder)
+        self.digest = digest
+        """Digest of the rooms file that defines the kind."""
+
+
+def execute(behaviour: JsonBehaviour, job: RoomJob) -> bytes:
+    """Run a job, and return its encoded `JobResult`. This function does not raise."""
+    try:
+        return _encode(_run(behaviour, job))
+    except UnknownMessageError as error:
+        return _encode(failed("rejected", error_message(error)))
+    except CrashError as error:
+        return _encode(failed(_classify(error.__cause__), error_message(error)))
+    except BaseException as error:
+        detail = f"{type(error).__name__}: {error_message(error)}"
+        return _encode(failed(_classify(error), detail))
+
+
+def execute_in_process(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
+    """Run a job without a worker, under the same limits on its result."""
+    try:
+        return decode_result(execute(behaviour, job))
+    except UNDECODABLE as error:
+        return invalid_result(error)
+
+
+def invalid_result(error: Exception) -> JobResult:
+    """Return the failure that replaces a result that cannot be decoded."""
+    return failed("fatal", f"the callback's result is invalid: {error}")
+
+
+def _classify(cause: BaseException | None) -> JobFailure:
+    if isinstance(cause, TookTooLongError):
+        return "timeout"
+    return "fatal" if isinstance(cause, MemoryError) else "crashed"
+
+
+def _run(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
+    step = _call(behaviour, job)
+    changed = job.callback in ("merge", "default-merge") or (step.state,) != job.states
+    if changed and len(step.state) > job.state_bytes_max:
+        size = f"{len(step.state)} of {job.state_bytes_max} bytes"
+        return failed("too-large", f"the room's state would be {size}")
+    return JobResult(
+        state=step.state if changed else None,
+        reply=step.reply,
+        reminders=tuple({timer.word: timer.after_us for timer in step.wakes}.items()),
+        events=step.publish[-EVENTS_MAX:],
+    )
+
+
+def _call(behaviour: JsonBehaviour, job: RoomJob) -> CallbackResult[bytes]:
+    match job.callback:
+        case "call":
+            return behaviour.handle_call(job.states[0], job.argument, job.context)
+        case "cast":
+            return behaviour.handle_cast(job.states[0], job.argument, job.context)
+        case "info":
+            return behaviour.handle_info(job.states[0], job.argument.decode(), job.context)
+        case "awake":
+            return behaviour.awake(job.states[0], job.context)
+        case "init":
+            return CallbackResult(behaviour.init(job.argument, job.context).state)
+        case "merge":
+            return CallbackResult(reduce(behaviour.merge, job.states))
+        case "default-merge":
+            return CallbackResult(reduce(behaviour.merge_by_default, job.states))

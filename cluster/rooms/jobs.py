@@ -1,0 +1,109 @@
+"""Jobs: callbacks of user-defined rooms, as values that a node exchanges with its worker.
+
+A job contains everything that its callback needs, and its result contains everything that the
+callback did. The worker therefore holds no state of any room, and can be killed at any time.
+
+The worker is a client of the core. It sends a `WorkerReport` as a request, and the core responds
+with a `RoomJob` as soon as it has one. At most one job runs at a time.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, Literal
+
+import msgspec
+from msgspec import Meta, Struct
+
+from cluster.config import SECOND, SpreadConfig
+from cluster.rooms.behaviour import CallbackContext
+
+REPLY_BYTES_MAX: Final = 8 * 1_048_576
+MEMORY_STATE_BYTES_MAX: Final = 8 * 1_048_576
+"""Size limit of a state that is not checkpointed. It must fit in one frame when its room moves."""
+EVENT_BYTES_MAX: Final = SpreadConfig().payload_bytes_max
+REMINDERS_MAX: Final = 10_000
+"""Number of pending reminders that one room may have."""
+REMINDER_NAME_CHARS_MAX: Final = 1_024
+REMINDER_US_MIN: Final = 1_000
+"""Shortest delay. Without one, a reminder that renews itself would stop virtual time."""
+REMINDER_US_MAX: Final = 100 * 365 * 86_400 * SECOND
+DETAIL_CHARS_MAX: Final = 200
+RESULT_BYTES_MAX: Final = 48 * 1_048_576
+
+Callback = Literal["init", "awake", "call", "cast", "info", "merge", "default-merge"]
+JobFailure = Literal["rejected", "too-large", "crashed", "timeout", "fatal"]
+"""`rejected` is an `UnknownMessageError`, and `too-large` is a state above its limit. After
+`timeout` the worker is still usable. After `fatal` it is not, and it is replaced."""
+
+_Reminder = tuple[
+    Annotated[str, Meta(max_length=REMINDER_NAME_CHARS_MAX)],
+    Annotated[int, Meta(ge=REMINDER_US_MIN, le=REMINDER_US_MAX)],
+]
+
+
+class RoomJob(Struct, frozen=True, array_like=True, gc=False):
+    """One callback to run."""
+
+    kind: str
+    callback: Callback
+    context: CallbackContext
+    states: tuple[bytes, ...]
+    """No state for `init`, several for a merge, and otherwise one."""
+    state_bytes_max: int
+    argument: bytes = b""
+    """The message, the argument of `init`, or the name of the reminder."""
+
+
+class JobResult(Struct, frozen=True, array_like=True, gc=False):
+    """The effects of a callback. A callback that failed has none."""
+
+    failure: JobFailure | None = None
+    detail: Annotated[str, Meta(max_length=DETAIL_CHARS_MAX)] = ""
+    state: bytes | None = None
+    """None if the state is unchanged."""
+    reply: Annotated[bytes, Meta(max_length=REPLY_BYTES_MAX)] = b""
+    reminders: Annotated[tuple[_Reminder, ...], Meta(max_length=REMINDERS_MAX)] = ()
+    """The name and the delay in microseconds of each reminder."""
+    events: tuple[Annotated[bytes, Meta(max_length=EVENT_BYTES_MAX)], ...] = ()
+
+    @property
+    def stalled(self) -> bool:
+        """Whether the failure delayed the node's other user-defined rooms."""
+        return self.failure in ("timeout", "fatal")
+
+
+class WorkerReport(Struct, frozen=True, gc=False):
+    """The request with which a worker returns a result, asks for a job, or both."""
+
+    result: JobResult | None = None
+    """The result of the job that is running, if there is one."""
+    ready: bool = True
+    """If true, the response is the next job or notice. Otherwise it is None, and immediate."""
+    error: str = ""
+    """Why no worker can be started. Empty if one can."""
+
+
+class WorkerNotice(Struct, frozen=True, gc=False):
+    """A response in place of a job: a warning for the node's log, which the core cannot write."""
+
+    message: str
+
+
+_decoder: Final = msgspec.msgpack.Decoder(JobResult)
+
+
+def decode_result(encoded: bytes) -> JobResult:
+    """Decode a result and enforce its limits. Raises one of `UNDECODABLE`."""
+    return _decoder.decode(encoded)
+
+
+def failed(failure: JobFailure, detail: str) -> JobResult:
+    """Return the result of a failed job, with `detail` as one short and printable line."""
+    return JobResult(failure, printable(detail[:DETAIL_CHARS_MAX])[:DETAIL_CHARS_MAX])
+
+
+def printable(text: str) -> str:
+    """Escape control characters and lone surrogates."""
+    if text.isprintable():
+        return text
+    return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text)

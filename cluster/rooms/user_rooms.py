@@ -1,0 +1,188 @@
+"""Runs user-defined rooms, whose callbacks are jobs that complete later.
+
+The node keeps handling inputs while a job runs, so the room may be fenced, moved or restarted in
+the meantime. Two rules make that safe:
+
+- A message stays at the head of its room's mailbox until its result is applied. Everything that
+  expires, redirects or hands on a mailbox therefore includes the message.
+- A result is applied only if the room still serves, with the same state and token as when the job
+  was built. Otherwise the result is discarded, and the message runs again here or elsewhere.
+
+`RoomRunner` checkpoints the state and releases the replies, as it does for built-in rooms.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from msgspec.structs import replace
+
+from cluster.facts import RoomExited
+from cluster.messages import Refusal
+from cluster.outbox import Outbox
+from cluster.rooms.behaviour import CallbackContext, CallbackResult, Checkpoint, Keep, RoomTimer
+from cluster.rooms.job_queue import JobQueue, PendingJob
+from cluster.rooms.jobs import (
+    MEMORY_STATE_BYTES_MAX,
+    REMINDERS_MAX,
+    Callback,
+    JobResult,
+    RoomJob,
+    failed,
+)
+from cluster.rooms.json_room import JsonBehaviour
+from cluster.rooms.quarantine import FailureCounts, quarantine_message
+from cluster.rooms.runner import PendingCallbacks, RoomProcess, RoomRunner
+from cluster.store.versions import Context
+
+
+class UserRooms:
+    def __init__(self, out: Outbox, runner: RoomRunner) -> None:
+        self._out = out
+        self._runner = runner
+        self.jobs = JobQueue(out)
+        self.failures = FailureCounts(runner.config)
+        runner.on_pending = self._schedule
+
+    # --- the state with which a room starts -----------------------------------------------------
+
+    def initialize(
+        self,
+        behaviour: JsonBehaviour,
+        keep: Keep,
+        context: CallbackContext,
+        argument: bytes,
+        on_result: Callable[[JobResult], None],
+    ) -> None:
+        """Run `init`."""
+        job = RoomJob(behaviour.name, "init", context, (), self._state_limit(keep), argument)
+        self.jobs.submit(PendingJob(behaviour, lambda: job, lambda _job, result: on_result(result)))
+
+    def merge(
+        self,
+        behaviour: JsonBehaviour,
+        room: str,
+        states: tuple[bytes, ...],
+        on_result: Callable[[JobResult], None],
+    ) -> None:
+        """Merge states with the class's `merge`, or with the default rule if that fails."""
+        limit = max(self._runner.config.state_bytes_max, sum(map(len, states)))
+        job = RoomJob(behaviour.name, "merge", CallbackContext(0, room, ""), states, limit)
+
+        def finish(job: RoomJob, result: JobResult) -> None:
+            if result.failure is None or job.callback == "default-merge":
+                on_result(result)
+                return
+            self.failures.record_failure(room, result, self._out.now)
+            fallback = replace(job, callback="default-merge")
+            self.jobs.submit(PendingJob(behaviour, lambda: fallback, finish))
+
+        self.jobs.submit(PendingJob(behaviour, lambda: job, finish))
+
+    def quarantine(self, room: str, record: Checkpoint, context: Context) -> None:
+        """Store and report the quarantine that `record` describes."""
+        self._out.emit(RoomExited(room, record.token, "failed", record.reason))
+        self.jobs.warn(quarantine_message(room, record.reason))
+        self._runner.store_failed(room, record, context)
+
+    def _state_limit(self, keep: Keep) -> int:
+        checkpointed = keep == "checkpoint"
+        return self._runner.config.state_bytes_max if checkpointed else MEMORY_STATE_BYTES_MAX
+
+    # --- rooms that serve -----------------------------------------------------------------------
+
+    def _is_serving(self, process: RoomProcess) -> bool:
+        return process.status == "serving" and self._runner.running.get(process.name) is process
+
+    def _has_callback(self, process: RoomProcess, pending: PendingCallbacks) -> bool:
+        """Handle the leading requests that need no callback, and return whether a job is due."""
+        queue = process.queue
+        while self._is_serving(process) and queue and queue[0].request.act in ("open", "close"):
+            self._runner.run(process, queue.popleft())
+        return self._is_serving(process) and bool(pending.awake or pending.reminders or queue)
+
+    def _schedule(self, process: RoomProcess, pending: PendingCallbacks) -> None:
+        if pending.scheduled:
+            return
+        pending.scheduled = True  # Set first, because a failed `close` resumes the room.
+        pending.scheduled = self._has_callback(process, pending)
+        if pending.scheduled:
+            build = partial(self._build, process, pending)
+            self.jobs.submit(
+                PendingJob(pending.behaviour, build, partial(self._finish, process, pending))
+            )
+
+    def _build(self, process: RoomProcess, pending: PendingCallbacks) -> RoomJob | None:
+        """Return the job for `awake`, or else for the oldest reminder or message."""
+        if not self._has_callback(process, pending):
+            pending.scheduled = False
+            return None
+        reminder = next(iter(pending.reminders.items()), None)
+        callback: Callback
+        pending.message = None
+        if pending.awake:
+            callback, argument = "awake", b""
+        elif reminder is not None and (not process.queue or reminder[1] <= process.queue[0].at):
+            callback, argument = "info", reminder[0].encode()
+        else:
+            pending.message = process.queue[0]
+            request = pending.message.request
+            callback, argument = "cast" if request.act == "cast" else "call", request.message
+        context, limit = process.moment(self._out.now), self._state_limit(process.keep)
+        return RoomJob(pending.behaviour.name, callback, context, (process.state,), limit, argument)
+
+    def _finish(
+        self, process: RoomProcess, pending: PendingCallbacks, job: RoomJob, result: JobResult
+    ) -> None:
+        message, pending.message = pending.message, None
+        is_current = (
+            self._is_serving(process)
+            and process.state is job.states[0]
+            and process.token.actor == job.context.actor
+        )
+        has_expired = message is not None and not (process.queue and process.queue[0] is message)
+        if is_current and (result.stalled or not has_expired):
+            pending.message = None if message is None or has_expired else process.queue.popleft()
+            self._apply(process, pending, job, result)
+        pending.scheduled = False
+        self._schedule(process, pending)
+        self._runner.flush(process)
+
+    def _apply(
+        self, process: RoomProcess, pending: PendingCallbacks, job: RoomJob, result: JobResult
+    ) -> None:
+        message, pending.message = pending.message, None
+        if job.callback == "awake":
+            pending.awake = False
+        elif job.callback == "info":
+            pending.reminders.pop(job.argument.decode(), None)
+        added = sum(name not in process.words for name, _ in result.reminders)
+        if len(process.words) + added > REMINDERS_MAX:
+            result = failed("crashed", f"a room can have at most {REMINDERS_MAX:,} reminders")
+        if result.failure is None:
+            for name, _ in result.reminders:
+                pending.reminders.pop(name, None)
+            state = process.state if result.state is None else result.state
+            timers = tuple(RoomTimer(name, after_us) for name, after_us in result.reminders)
+            self._runner.take(process, CallbackResult(state, b"", timers, result.events))
+            if job.callback != "awake":
+                self.failures.record_success(process.name, self._out.now)
+            if message is not None:
+                self._runner.acknowledge(process, message, result.reply)
+            return
+        if message is not None:
+            self._runner.answer(message.caller, refusal_for(result, "not done"))
+        if message is None or result.failure not in ("rejected", "too-large"):
+            self.failures.record_failure(process.name, result, self._out.now)
+            self._runner.on_crash(process, result.detail)
+
+
+def refusal_for(result: JobResult, outcome: str) -> Refusal:
+    """Return the error for the caller of a failed job. `outcome` starts its message."""
+    detail = f"{outcome}: {result.detail}"
+    if result.failure == "rejected":
+        return Refusal(400, "not understood", detail)
+    if result.failure == "too-large":
+        return Refusal(413, "room full", detail)
+    return Refusal(500, "crashed", detail)
