@@ -13,6 +13,7 @@ from typing import Final, Literal, NamedTuple, get_args
 LastingFault = Literal[
     "kill", "pause", "partition", "cut", "isolate", "loss", "delay", "wipe", "rot",
     "slow disk", "full disk", "skew", "join", "leave", "forget",
+    "late start", "restore", "rollback", "misconfigure",
 ]  # fmt: skip
 """Faults that go on until something ends them."""
 FaultKind = Literal[LastingFault, "start", "resume", "heal", "drain", "undrain"]
@@ -105,6 +106,16 @@ _ROWS: Final = (
     Fault("full disk", "node", "heal", "has a full disk", "refuse every write", ("simulator",)),
     Fault("skew", "node", "heal", "has a wrong clock", "set a clock wrong, and let it drift",
           ("simulator",)),
+    Fault("late start", "node", "start", "has not started", "delay the first start of a founder",
+          ("simulator",), ended="started", silencing=True),
+    Fault("restore", "node", "start", "was restored from a backup",
+          "replace a disk with an older copy, and start the node with --restored",
+          ("simulator",), silencing=True, destructive=True),
+    Fault("rollback", "node", "start", "was rolled back",
+          "replace a disk with an older copy, and start the node without --restored",
+          ("simulator",), silencing=True, destructive=True),
+    Fault("misconfigure", "node", "start", "has other founders", "restart a node with other --founders",
+          ("simulator",), silencing=True),
 )
 # fmt: on
 FAULTS: Final[dict[str, Fault]] = {fault.kind: fault for fault in _ROWS}
