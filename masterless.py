@@ -306,7 +306,8 @@ def parser(called: list[str], prog: str) -> Parser:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     top.set_defaults(prog=prog)
-    top.add_argument("-V", "--version", action="version", version=f"masterless {VERSION}")
+    version = f"masterless {VERSION}"  # verbatim
+    top.add_argument("-V", "--version", action="version", version=version)
     if called[0] in ("-V", "--version"):
         return top
     commands = Commands(top, called)

@@ -213,7 +213,7 @@ def kv_notes(
 
     def call(verb: str, words: str, options: str) -> str:
         in_order = f"{options} -- {words}" if key.startswith("-") else f"{words} {options}"
-        return f"{prog} kv {verb} {in_order}"
+        return f"{prog} kv {verb} {in_order}"  # verbatim
 
     notes: list[str] = []
     if said.status == 300:

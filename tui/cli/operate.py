@@ -81,7 +81,7 @@ def partition(args: argparse.Namespace) -> int:
 
     def split(faults: LinkFaults, view: ClusterView) -> Awaitable[str]:
         try:
-            meant = understand(f"partition {args.side}", view)
+            meant = understand(f"partition {args.side}", view)  # verbatim
         except NotUnderstoodError as wrong:
             raise CommandError(f"{wrong}.", WRONG_CALL) from None
         assert isinstance(meant, InjectFault)
