@@ -138,6 +138,23 @@ Quorum = Annotated[int, Meta(ge=0, le=64)]
 ContentType = Annotated[str, Meta(max_length=256)]
 
 
+class Precondition(Struct, frozen=True, array_like=True):
+    """The state that a key must be in for a write to be applied. Every part must hold.
+
+    Only `majority` supports it. A write that carries one sets `pw` to
+    `cluster.store.conditions.CONDITION_GUARD`.
+    """
+
+    present: bool = False
+    """The key must have a value."""
+    absent: bool = False
+    """The key must have no value."""
+    one_of: tuple[ShownContext, ...] | None = None
+    """The key's context must equal one of these contexts. None allows any context."""
+    none_of: tuple[ShownContext, ...] = ()
+    """If the key has a value, its context must differ from all of these contexts."""
+
+
 class PutRequest(Struct, frozen=True, array_like=True, gc=False, tag=20):
     """A client writes. `context` is what it read (empty: it read nothing, so nothing is replaced).
 
@@ -153,6 +170,7 @@ class PutRequest(Struct, frozen=True, array_like=True, gc=False, tag=20):
     unchanged: bool = False
     """Write only if the key still holds what `context` saw; empty: only if it holds nothing. Kept by the master of a
     majority cluster alone, as nobody else knows."""
+    condition: Precondition | None = None
 
 
 class DeleteRequest(Struct, frozen=True, array_like=True, tag=21):
@@ -163,6 +181,7 @@ class DeleteRequest(Struct, frozen=True, array_like=True, tag=21):
     w: Quorum = 0
     pw: Quorum = 0
     unchanged: bool = False
+    condition: Precondition | None = None
 
 
 class GetRequest(Struct, frozen=True, array_like=True, gc=False, tag=22):
@@ -189,6 +208,7 @@ class UpdateRequest(Struct, frozen=True, array_like=True, tag=35):
     update: Update
     w: Quorum = 0
     pw: Quorum = 0
+    condition: Precondition | None = None
 
 
 class WriteResponse(Struct, frozen=True, array_like=True, gc=False, tag=23):

@@ -1,0 +1,46 @@
+"""Preconditions on the version of a key, as RFC 9110, section 13, defines them.
+
+The version of a key is its causal context. No two writes share a dot, so a version belongs to one
+key, provided that versions are compared for equality. The master of a `majority` cluster checks a
+precondition in the same step in which it applies the write.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.messages import DeleteRequest, Precondition, PutRequest, Refusal, UpdateRequest
+from cluster.store.versions import Versions, has_value
+
+CONDITION_GUARD: Final = 64
+"""The `pw` of a write that carries a `Precondition`. Masters of earlier releases would ignore the
+precondition, but they reject any write that specifies a quorum."""
+
+CHANGED: Final = Refusal(
+    412, "changed", "not written: the key has changed since it was read; read it again"
+)
+
+
+def holds(condition: Precondition, versions: Versions) -> bool:
+    """Return whether the versions of a key satisfy a precondition."""
+    exists = has_value(versions)
+    if (condition.present and not exists) or (condition.absent and exists):
+        return False
+    if condition.one_of is not None and not (
+        versions.siblings and versions.context in condition.one_of
+    ):
+        return False
+    return not (exists and versions.context in condition.none_of)
+
+
+def check_precondition(
+    request: PutRequest | DeleteRequest | UpdateRequest, versions: Versions
+) -> Refusal | None:
+    """Return the refusal for a write whose precondition is false, or None if it may proceed."""
+    if request.condition is not None and not holds(request.condition, versions):
+        return CHANGED
+    if isinstance(request, UpdateRequest) or not request.unchanged:
+        return None
+    context = request.context
+    condition = Precondition(one_of=(context,)) if context else Precondition(absent=True)
+    return None if holds(condition, versions) else CHANGED
