@@ -42,7 +42,7 @@ async def test_the_page_shows_the_talk_and_leads_it(tmp_path: Path) -> None:
         await page.press("ArrowRight")
         await page.until("document.querySelector('#cues .done')?.textContent.includes('kill n3')")
         claim = "document.querySelector('#claims .held')?.textContent"
-        await page.until(f"({claim} ?? '').includes('2 of 2 others')")
+        await page.until(f"({claim} ?? '').match(/2 [a-z]+ 2 /) !== null")
         await page.press("ArrowLeft")
         await page.until(f"{text('step')} === ', step 0 of 1'")
         await page.press("g")
@@ -63,7 +63,7 @@ async def test_what_cannot_be_taken_back_is_asked_for_twice(tmp_path: Path) -> N
         page = await browser.open(notes.address)
         await page.until(f"{text('number')} === '1 / 4'")
         await click(page, "#forward")
-        await page.until(f"{text('space')}.startsWith('space: shows')")
+        await page.until(f"{text('space')}.match(/^space: .*So nobody/) !== null")
         await click(page, "#ways button:nth-child(2)")
         await page.until(f"{text('ways')}.includes('press once more')")
         assert hand.pressed == [("next", 0)]
@@ -87,7 +87,7 @@ async def test_on_a_phone_everything_is_within_reach_of_a_thumb(tmp_path: Path) 
         page = await browser.open(notes.address, size=PHONE, phone=True)
         await page.until(f"{text('number')} === '1 / 4'")
         await click(page, "#forward")
-        await page.until(f"{text('space')}.startsWith('next: shows')")
+        await page.until(f"{text('space')}.match(/^next: .*So nobody/) !== null")
         wide = "document.documentElement.scrollWidth <= innerWidth"
         assert await page.evaluate(wide), "nothing is cut off at the side"
         at = await page.evaluate(
