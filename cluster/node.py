@@ -337,6 +337,8 @@ class Node:
         out.set_timer(("reconnect",), out.now + config.reconnect_period_us)
         out.set_timer(("pulse",), out.now + self.config.observe.pulse_period_us)
         self.policy.boot()
+        if self._is_newcomer() and not self.identity.alone:
+            self.view_exchange.join(event.seeds, sent=True)
         self.rooms.boot()
 
     def _disk_began(self, *, new: bool) -> int:
@@ -350,7 +352,16 @@ class Node:
 
     def _names_changed(self, event: NamesChanged) -> None:
         self.members.move(event.gossip, event.window)
-        self.view_exchange.follow(event.seeds, sent=self.identity.alone)
+        self.view_exchange.follow(event.seeds, sent=self._is_newcomer())
+
+    def _is_newcomer(self) -> bool:
+        """Return whether this node may adopt the cluster that it finds at its seeds.
+
+        Nodes that a `majority` cluster rejected for their founders may have met each other. They remain
+        newcomers until a master has served them.
+        """
+        founders = self.members.founders
+        return self.identity.alone or (bool(founders.names) and not founders.established)
 
     def _doubt_all(self) -> None:
         """Takes nothing that this node holds for complete: it merges with others before it answers."""
