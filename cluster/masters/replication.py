@@ -34,6 +34,7 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.outbox import OnDisk, Outbox
+from cluster.store.conditions import check_precondition
 from cluster.store.crdt import Misfit, updated
 from cluster.store.operations import Operation, Operations, WriteRequest
 from cluster.store.ring import partition_of
@@ -94,12 +95,8 @@ def apply_write(
     held: Versions, request: WriteRequest, stamp: WriteStamp, now: int, limits: DataConfig
 ) -> Versions | Refusal:
     """The record after a write, or why nothing was written."""
-    if isinstance(request, PutRequest | DeleteRequest) and request.unchanged:
-        live = any(sibling.value is not None for sibling in held.siblings)
-        seen = all(request.context.get(s.actor, 0) >= s.counter for s in held.siblings)
-        if live if not request.context else not (held.siblings and seen):
-            why = "not written: the key has changed since it was read; read it again"
-            return Refusal(412, "changed", why)
+    if (refusal := check_precondition(request, held)) is not None:
+        return refusal
     match request:
         case PutRequest(_, value, content_type):
             return stamped(stamp, value, content_type, now)
