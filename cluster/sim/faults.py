@@ -19,6 +19,7 @@ from random import Random
 from typing import Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.effects import Response
@@ -26,7 +27,7 @@ from cluster.facts import FaultHealed, FaultInjected, ProcessObserved
 from cluster.faults import FAULTS, FaultKind, LastingFault
 from cluster.inputs import ForgetCommand
 from cluster.membership.members import NodeId
-from cluster.sim.disk import SYNC_US
+from cluster.sim.disk import SYNC_US, Disk
 from cluster.sim.network import LinkConditions
 from cluster.sim.options import WorldOptions
 from cluster.sim.world import EPOCH_US, RandomStreams, World
@@ -43,7 +44,8 @@ class Episode(Struct, frozen=True):
     peers: tuple[str, ...] = ()
     amount: int = 0
     """Per mille of packets lost, microseconds of delay, of an fsync or of a clock's error,
-    records that rot; 1 for a kill that takes the machine along, for a cut of both directions."""
+    records that rot; 1 for a kill that takes the machine along, for a cut of both directions; the
+    age in microseconds of a backup when it is restored."""
 
     @property
     def ends(self) -> int:
@@ -170,12 +172,16 @@ class EpisodeInjector:
         """What was done, and when (world time)."""
         self._past: dict[str, int] = {}
         """The last boot epoch that each wiped disk knew of."""
+        self._restored: dict[str, int] = {}
+        """The commit count of each disk that needs `--restored`. The flag is given until the disk is written."""
         self._over = False
 
     # --- beginning and end ---------------------------------------------------------------------
 
     def found(self, nodes: list[str]) -> None:
         """Start the first nodes; the first one founds the cluster."""
+        late = {episode.subject for episode in self._episodes if episode.kind == "late start"}
+        nodes = [name for name in nodes if name not in late]
         for name in nodes:
             self.expected.append(name)
             self._world.start(name, () if name == nodes[0] else (nodes[0],))
@@ -284,8 +290,48 @@ class EpisodeInjector:
         lost = self._world.host(name).disk.epoch
         self._past[name] = max(lost, self._past.get(name, 0))
         self._world.wipe(name)
+        self._restored.pop(name, None)
         self._disks(name)
         self._lose(name, why)
+
+    def back_up(self, episode: Episode) -> None:
+        """Copy the node's disk now. After `episode.amount`, kill the node and put the copy in place."""
+        backup = self._world.host(episode.subject).disk.backup()
+        self._down.setdefault(episode.subject, set())
+        self._world.after(episode.amount, lambda: self._put_back(episode, backup))
+
+    def _put_back(self, episode: Episode, backup: Disk) -> None:
+        if episode.number not in self._active:
+            return
+        self.kill(episode)
+        name = episode.subject
+        host = self._world.host(name)
+        self._past[name] = max(host.disk.epoch, self._past.get(name, 0))
+        host.disk = backup
+        self._disks(name)
+        self._lose(name, episode.kind)
+        if episode.kind == "restore":
+            self._restored[name] = backup.commits
+
+    def misconfigure(self, episode: Episode) -> None:
+        """Restart the node with `episode.peers` as its founders."""
+        config = self._world.config
+        architecture = replace(config.architecture, founders=episode.peers)
+        self._world.host(episode.subject).config = replace(config, architecture=architecture)
+        self.kill(episode)
+        self.start_member(episode)
+
+    def reconfigure(self, episode: Episode) -> None:
+        """Restart the node with the cluster's founders."""
+        self._world.host(episode.subject).config = None
+        self.kill(episode)
+        self.restart(episode)
+
+    def start_member(self, episode: Episode) -> None:
+        """Start a node that might never have run, and expect it to run from now on."""
+        if episode.subject not in self.expected:
+            self.expected.append(episode.subject)
+        self.restart(episode)
 
     def forget(self, episode: Episode) -> None:
         """Kill it, and tell the others that it is lost for good as soon as one of them takes that.
@@ -338,9 +384,16 @@ class EpisodeInjector:
             self._world.after((behind + 1) * EPOCH_US, lambda: self._start_if_down(name))
             return
         others = tuple(other for other in self.expected if other != name)
-        self._world.start(name, others)
+        if host.halted is not None and host.halted.older_copy:
+            self._follow_restore_procedure(name)
+        self._world.start(name, others, restored=self._restored.get(name) == host.disk.commits)
         self._observe(name, "running")
         self._pauses(name)
+
+    def _follow_restore_procedure(self, name: str) -> None:
+        """Add `--restored` for a node that was rejected as an older copy, as its operator would."""
+        if self._world.config.architecture.kind == "majority":
+            self._restored[name] = self._world.host(name).disk.commits
 
     def _start_if_down(self, name: str) -> None:
         if self._world.host(name).node is None and not self._down.get(name):
@@ -517,4 +570,8 @@ SIMULATED_FAULTS: Final[dict[LastingFault, SimulatedFault]] = {
     "join": SimulatedFault(_newcomer, _do.join, _do.part),
     "leave": SimulatedFault(_somebody, _do.leave, _do.restart),
     "forget": SimulatedFault(_victim, _do.forget, _do.restart),
+    "late start": SimulatedFault(_somebody, _do.kill, _do.start_member),
+    "restore": SimulatedFault(_victim, _do.back_up, _do.restart),
+    "rollback": SimulatedFault(_victim, _do.back_up, _do.restart),
+    "misconfigure": SimulatedFault(_somebody, _do.misconfigure, _do.reconfigure),
 }

@@ -90,6 +90,7 @@ ViolationCode = Literal[
     "token-of-other-epoch", "token-reused", "token-shared", "room-served-twice",
     "stale-token-answered", "room-not-settled", "wrong-player-count", "score-out-of-range",
     "room-unresponsive", "recovery-late", "key-unreadable", "not-formed",
+    "not-linearizable", "term-shared", "founders-differ",
 ]  # fmt: skip
 """The way in which an invariant was violated. One invariant can report several codes."""
 

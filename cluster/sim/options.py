@@ -17,6 +17,7 @@ from cluster.config import (
     DEMO,
     MS,
     SECOND,
+    ArchitectureConfig,
     Config,
     DataConfig,
     ObserveConfig,
@@ -130,6 +131,7 @@ FaultsName = Literal[
     "lost",
     "steps",
     "hangs",
+    "voters",
 ]
 NAMES: Final[tuple[FaultsName, ...]] = get_args(FaultsName)
 REPORTED_FAILURE_NODES: Final[dict[FaultsName, int]] = {
@@ -143,6 +145,8 @@ REPORTED_FAILURE_NODES: Final[dict[FaultsName, int]] = {
 needs. There are always rooms in them."""
 NODES: Final = (5, 9)
 """How many nodes a world has when nobody said."""
+VOTER_NODES: Final = (3, 3, 5)
+"""The cluster sizes from which the `voters` schedule draws."""
 QUORUMS: Final = ((3, 2, 2),) * 6 + ((3, 1, 3), (3, 3, 1), (5, 3, 3))
 """(N, R, W), drawn from these: mostly the default. R + W > N always."""
 ROUGH: Final[frozenset[FaultsName]] = frozenset({"lossy", "hell"})
@@ -181,6 +185,13 @@ class WorldOptions(Struct, frozen=True):
         """Nothing fails in this world: members come and go, all else works."""
         return self.faults in ("calm", "churn", "multiply")
 
+    @property
+    def architecture(self) -> ArchitectureConfig:
+        """The `voters` schedule runs the `majority` architecture. All others run `masterless`."""
+        if self.faults != "voters":
+            return DEMO.architecture
+        return ArchitectureConfig("majority", tuple(f"n{i}" for i in range(1, self.nodes + 1)))
+
     def config(self) -> Config:
         data = DataConfig(
             read_quorum=self.read_quorum,
@@ -194,6 +205,7 @@ class WorldOptions(Struct, frozen=True):
             membership=replace(DEMO.membership, evict_after_us=self.evict_after_us),
             ring=RingConfig(partitions=self.partitions, replicas=self.replicas),
             data=data,
+            architecture=self.architecture,
             rooms=self.rooms.config(DEMO.rooms),
             # Messages one by one would cost more than the messages; pulses state all totals.
             observe=ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0),
@@ -206,7 +218,8 @@ class WorldOptions(Struct, frozen=True):
             f"seed {self.seed}, faults {self.faults}, {self.nodes} nodes, "
             f"{self.lasting_us / SECOND:g} s of faults"
             + (f", only episodes {','.join(map(str, self.only))}" if self.only is not None else ""),
-            f"N={self.replicas} R={self.read_quorum} W={self.write_quorum}, "
+            ("architecture majority, " if self.faults == "voters" else "")
+            + f"N={self.replicas} R={self.read_quorum} W={self.write_quorum}, "
             f"{self.partitions} partitions, evicted after {self.evict_after_us / SECOND:g} s",
             f"at most {self.hints_max} hints a member, {self.hint_batch} a batch, "
             f"pages of {self.page_bytes} bytes",
@@ -234,7 +247,7 @@ def draw_options(
     replicas, read_quorum, write_quorum = rng.choice(QUORUMS)
     if size < replicas + 2:  # somebody must be left to stand in
         replicas, read_quorum, write_quorum = 3, 2, 2
-    return WorldOptions(
+    options = WorldOptions(
         seed=seed,
         faults=faults,
         nodes=size,
@@ -255,6 +268,21 @@ def draw_options(
         counters=rng.randint(1, 3),
         sets=rng.randint(1, 3),
         rooms=draw_rooms(seed, rooms, always=faults in REPORTED_FAILURE_NODES),
+    )
+    if faults != "voters":
+        return options
+    size = nodes or rng.choice(VOTER_NODES)
+    return replace(
+        options,
+        nodes=size,
+        replicas=size,
+        read_quorum=size // 2 + 1,
+        write_quorum=size // 2 + 1,
+        partitions=4,
+        think_us=100 * MS,
+        counters=0,
+        sets=0,
+        rooms=NO_ROOMS,
     )
 
 

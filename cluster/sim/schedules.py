@@ -17,6 +17,7 @@ from cluster.config import MS, SECOND
 from cluster.faults import LastingFault
 from cluster.sim.faults import SIMULATED_FAULTS, Episode, anybody, node_names
 from cluster.sim.options import FaultsName, WorldOptions
+from cluster.sim.voter_schedule import draw_voter_episodes
 from cluster.sim.world import RandomStreams
 
 
@@ -251,6 +252,7 @@ _RATES: Final[dict[FaultsName, tuple[FaultRate, ...]]] = {
     "hell": (),
     "outage": (),
     "steps": (),
+    "voters": (),
     **dict.fromkeys(REPORTED_FAILURES, ()),
 }
 _SWIZZLES: Final[dict[FaultsName, int]] = {"swizzle": 10 * SECOND, "hell": 25 * SECOND}
@@ -284,6 +286,8 @@ def draw_episodes(options: WorldOptions) -> tuple[Episode, ...]:
         found += _outages(options, streams.stream("faults/outage"))
     if options.faults == "steps":
         found += _steps(options, streams.stream("faults/steps"))
+    if options.faults == "voters":
+        found += draw_voter_episodes(options, streams.stream("faults/voters"))
     if options.faults in REPORTED_FAILURES:
         found += REPORTED_FAILURES[options.faults].play(options, streams.stream("faults/story"))
     found.sort(key=lambda e: (e.at, e.kind, e.subject))

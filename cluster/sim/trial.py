@@ -37,6 +37,7 @@ from cluster.sim.invariants import (
     SimConfig,
     ViolationCode,
 )
+from cluster.sim.majority_invariants import MAJORITY_INVARIANTS, RegisterClients
 from cluster.sim.options import FaultsName, WorldOptions, draw_options
 from cluster.sim.room_invariants import RoomsUnderTest
 from cluster.sim.schedules import draw_episodes
@@ -115,6 +116,8 @@ class LivenessPhase:
         self._faults.heal()
         self._demand("answered", self._unanswered, bounds.answered_within_us)
         self._demand("one view", self._disagreement, bounds.agreed_within_us)
+        if cluster.world.config.architecture.kind == "majority":
+            self._demand("one master", self._missing_master, bounds.agreed_within_us)
         self._demand("readable", self._filling, bounds.filled_within_us)
         self._demand(
             "named", lambda: self._rooms.trouble(cluster.running()), bounds.named_within_us
@@ -162,6 +165,9 @@ class LivenessPhase:
             for node in nodes
         ]
         return f"there is no one view of all; {'; '.join(rows)}"
+
+    def _missing_master(self) -> str:
+        return "" if self._cluster.one_master() else "the nodes don't follow one serving master"
 
     def _filling(self) -> str:
         filling = [
@@ -246,7 +252,9 @@ class Trial:
         self.cluster = SimulatedCluster(self.world, self.faults.expected)
         self.recent: deque[Fact] = deque(maxlen=bounds.facts_shown)
         self.world.watchers.append(self.recent.append)
-        self.clients = MixedClients(self.world, options, self.faults.expected)
+        majority = options.architecture.kind == "majority"
+        clients = RegisterClients if majority else MixedClients
+        self.clients = clients(self.world, options, self.faults.expected)
         self.rooms = RoomsUnderTest(self.world, options, self.faults.expected, bounds)
         judged = Judged(
             self.world,
@@ -257,7 +265,9 @@ class Trial:
             only_kills=options.faults == "kills",
             bounds=bounds,
         )
-        self.invariants = [make(judged) for make in INVARIANTS]
+        self.invariants = [
+            make(judged) for make in (MAJORITY_INVARIANTS if majority else INVARIANTS)
+        ]
         for invariant in self.invariants:
             invariant.attach(self.clients)
         if self.rooms.any:

@@ -638,7 +638,7 @@ class WatchedWorld:
         self.setup = setup
         options = draw_options(setup.seed, setup.faults, setup.lasting_us, setup.nodes)
         options = replace(options, replicas=3, read_quorum=2, write_quorum=2)
-        kind = setup.architecture
+        kind = "majority" if setup.faults == "voters" else setup.architecture
         self.world = World(setup.seed, config(setup.nodes, kind), options.conditions)
         self.faults = EpisodeInjector(self.world, draw_episodes(options))
         self.acts = ManualFaults(self.world, self.faults)

@@ -40,6 +40,7 @@ SCHEDULES: Final = (
     "lost",
     "steps",
     "hangs",
+    "voters",
 )
 """As `cluster.sim.options.FaultsName`, which `--help` has no time to import."""
 NODES: Final = (3, 1_000)

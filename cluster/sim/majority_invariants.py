@@ -1,0 +1,102 @@
+"""The clients and invariants of a simulated `majority` cluster.
+
+The invariants read only client histories, facts and the simulator's own configuration, so they don't depend on how
+the architecture keeps its guarantees.
+"""
+
+from __future__ import annotations
+
+from random import Random
+from typing import Final
+
+from cluster.analysis.linearizable import check_linearizable, with_final_reads
+from cluster.facts import Fact, MasterChosen, TermBegan
+from cluster.inputs import Request
+from cluster.membership.members import NodeId
+from cluster.messages import GetRequest, PutRequest
+from cluster.sim.clients import PATIENCE_US, KeyClients, SeededNodes, values_of
+from cluster.sim.invariants import Invariant, InvariantBrokenError, Judged
+from cluster.sim.options import WorldOptions
+from cluster.store.versions import Versions
+
+READ_SHARE: Final = 0.5
+
+
+class RegisterClients(KeyClients):
+    """Clients that read and overwrite single values. Each operation is tried once."""
+
+    tries_max = 1
+
+    def __init__(self, nodes: SeededNodes, options: WorldOptions, names: list[str]) -> None:
+        super().__init__(nodes, names, PATIENCE_US)
+        self._random = nodes.random
+        self._options = options
+
+    def start(self) -> None:
+        """Start all clients."""
+        for client in range(1, self._options.clients + 1):
+            self._schedule(client, self._random.stream(f"client/{client}"))
+
+    def _schedule(self, client: int, rng: Random) -> None:
+        think_us = int(rng.expovariate(1) * self._options.think_us)
+        self.nodes.after(think_us, lambda: self._send(client, rng))
+
+    def _send(self, client: int, rng: Random) -> None:
+        if self.stopped:
+            return
+        key, reads = f"r{rng.randrange(self._options.keys)}", rng.random() < READ_SHARE
+        op = self.history.ask(client, "read" if reads else "write", key, self.now)
+        request: Request = GetRequest(key.encode())
+        if not reads:
+            request = PutRequest(key.encode(), op.value.encode())
+        self.attempt(op, request, rng, lambda _op: self._schedule(client, rng))
+
+
+class LinearizabilityInvariant(Invariant):
+    """The history, followed by a final read of every key, is linearizable. A lost write violates this."""
+
+    name = "linearizable"
+
+    def judge_all(self, final: dict[str, Versions]) -> None:
+        values = {key: values_of(versions) for key, versions in final.items()}
+        history = with_final_reads(self.log.operations.values(), values, self.world.now + 1)
+        verdict = check_linearizable(history)
+        self.checked += sum(key.linearizable == "yes" for key in verdict.verdicts)
+        if verdict.answer == "no":
+            detail = verdict.anomalies[0].sentence if verdict.anomalies else "no order exists"
+            raise InvariantBrokenError(self.name, detail, "not-linearizable")
+
+
+class TermInvariant(Invariant):
+    """Each term has at most one master, and a node follows only a master with the same founders."""
+
+    name = "terms"
+
+    def __init__(self, judged: Judged) -> None:
+        super().__init__(judged)
+        self._masters: dict[int, tuple[NodeId, int]] = {}
+        """The master of each term, with its boot epoch."""
+
+    def on_fact(self, fact: Fact) -> None:
+        payload = fact.payload
+        if type(payload) is TermBegan:
+            self.checked += 1
+            first = self._masters.setdefault(payload.term, (fact.node, fact.epoch))
+            if first != (fact.node, fact.epoch):
+                message = (
+                    f"{fact.node} serves in term {payload.term}, in which {first[0]} has served"
+                )
+                raise InvariantBrokenError(self.name, message, "term-shared")
+        elif type(payload) is MasterChosen and payload.master:
+            self.checked += 1
+            own, theirs = self._founders_of(fact.node), self._founders_of(payload.master)
+            if own and theirs and own != theirs:
+                message = f"{fact.node} follows {payload.master}, which has other founders"
+                raise InvariantBrokenError(self.name, message, "founders-differ")
+
+    def _founders_of(self, name: NodeId) -> frozenset[str]:
+        node = self.world.host(name).node
+        return frozenset(node.config.architecture.founders if node is not None else ())
+
+
+MAJORITY_INVARIANTS: Final[tuple[type[Invariant], ...]] = (LinearizabilityInvariant, TermInvariant)

@@ -1,0 +1,127 @@
+"""The `voters` schedule: operator errors and disk replacements in a `majority` cluster.
+
+Random faults almost never line up the few steps that lose an acknowledged write. Each seed therefore begins with
+one scenario, whose nodes and times are drawn, and adds random kills, pauses, partitions and restores to it.
+
+Only one node, the victim, ever loses its disk, which keeps the schedule within the premise of the safety argument
+in `cluster.masters.majority`. The scenarios assume that n1 wins the first election. If it doesn't, they are still
+valid schedules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+from typing import Final, NamedTuple
+
+from cluster.config import MS, SECOND
+from cluster.faults import LastingFault
+from cluster.sim.faults import Episode, node_names
+from cluster.sim.options import WorldOptions
+
+BEGINS_US: Final = (1_500 * MS, 2 * SECOND)
+"""The range in which a scenario begins. The first master serves by then."""
+AWAY_US: Final = (2_500 * MS, 3_500 * MS)
+"""The range of time for which nodes are away. It is long enough for the other nodes to hold an election."""
+CATCH_UP_US: Final = 3 * SECOND
+"""The time that the victim of an undeclared restore gets to catch up before random faults begin."""
+RANDOM_KINDS: Final[tuple[LastingFault, ...]] = ("kill", "pause", "isolate", "restore", "wipe")
+
+
+class _Roles(NamedTuple):
+    """The founders, divided into a bare majority that receives the writes and a minority that misses them."""
+
+    victim: str
+    holders: list[str]
+    """The rest of the majority."""
+    behind: list[str]
+
+
+def _start_late(roles: _Roles, at: int, rng: Random) -> list[Episode]:
+    """Start the minority for the first time just when the victim is wiped and the holders are down."""
+    at += SECOND
+    away = rng.randint(*AWAY_US)
+    return [
+        *(Episode(0, "late start", 0, at + 100 * MS, name) for name in roles.behind),
+        *(Episode(0, "kill", at, away, name) for name in roles.holders),
+        Episode(0, "wipe", at, rng.randint(50 * MS, 300 * MS), roles.victim),
+    ]
+
+
+def _restore(roles: _Roles, at: int, rng: Random) -> list[Episode]:
+    """Restore the victim with `--restored` while every node that knows of its latest writes is down."""
+    age, away = rng.randint(100 * MS, 600 * MS), rng.randint(*AWAY_US)
+    return [
+        Episode(0, "partition", at, age, roles.behind[0], tuple(roles.behind[1:])),
+        Episode(0, "restore", at, age + 100 * MS, roles.victim, amount=age),
+        *(Episode(0, "kill", at + age, away, name) for name in roles.holders),
+    ]
+
+
+def _roll_back_beside_holders(roles: _Roles, at: int, rng: Random) -> list[Episode]:
+    """Restore the victim without the flag. The holders are reachable, but they have restarted."""
+    age = rng.randint(100 * MS, 600 * MS)
+    return [
+        Episode(0, "partition", at, age, roles.behind[0], tuple(roles.behind[1:])),
+        Episode(0, "rollback", at, age + 200 * MS, roles.victim, amount=age),
+        *(Episode(0, "kill", at + age, 100 * MS, name) for name in roles.holders),
+    ]
+
+
+def _roll_back_beside_witnesses(roles: _Roles, at: int, rng: Random) -> list[Episode]:
+    """Restore the victim without the flag. The holders are down, but the minority has probed the victim."""
+    age, away = rng.randint(1_500 * MS, 2 * SECOND), rng.randint(*AWAY_US)
+    return [
+        *(Episode(0, "cut", at, age, name, ("n1",), 1) for name in roles.behind),
+        Episode(0, "rollback", at, age + 100 * MS, roles.victim, amount=age),
+        *(Episode(0, "kill", at + age, away, name) for name in roles.holders),
+    ]
+
+
+def _change_founders(roles: _Roles, at: int, rng: Random) -> list[Episode]:
+    """Give the minority another list of founders, start the nodes that it adds, and split the cluster."""
+    founders = [*roles.holders, roles.victim, *roles.behind]
+    added = rng.choice(([], node_names(len(founders) + 2)[-2:]))
+    listed = founders + added
+    if not added:
+        listed = rng.choice((roles.behind, rng.sample(founders, len(founders))))
+    side, away = roles.behind + added, rng.randint(*AWAY_US)
+    return [
+        *(Episode(0, "misconfigure", at, SECOND + away, name, tuple(listed)) for name in side),
+        Episode(0, "partition", at + SECOND, away, side[0], tuple(side[1:])),
+    ]
+
+
+SCENARIOS: Final[tuple[Callable[[_Roles, int, Random], list[Episode]], ...]] = (
+    _start_late,
+    _restore,
+    _roll_back_beside_holders,
+    _roll_back_beside_witnesses,
+    _change_founders,
+)
+"""Consecutive seeds take turns among these."""
+
+
+def draw_voter_episodes(options: WorldOptions, rng: Random) -> list[Episode]:
+    """Return the episodes of one seed, unnumbered and in no particular order."""
+    scenario = SCENARIOS[options.seed % len(SCENARIOS)]
+    names, needed = node_names(options.nodes), options.nodes // 2 + 1
+    if scenario is _start_late:
+        names[:needed] = rng.sample(names[:needed], needed)
+    else:
+        names[1:] = rng.sample(names[1:], len(names) - 1)
+    roles = _Roles(names[needed - 1], names[: needed - 1], names[needed:])
+    episodes = scenario(roles, rng.randint(*BEGINS_US), rng)
+    # An undeclared restore is only safe while a node that can detect it is reachable.
+    quiet_until = max((e.ends + CATCH_UP_US for e in episodes if e.kind == "rollback"), default=0)
+    at = quiet_until + rng.randrange(6 * SECOND)
+    while at < options.lasting_us:
+        episodes.append(_draw_random_fault(names, roles.victim, at, rng))
+        at += rng.randrange(3 * SECOND)
+    return [episode for episode in episodes if episode.at < options.lasting_us]
+
+
+def _draw_random_fault(names: list[str], victim: str, at: int, rng: Random) -> Episode:
+    kind, lasts = rng.choice(RANDOM_KINDS), rng.randint(100 * MS, 2 * SECOND)
+    subject = victim if kind in ("restore", "wipe") else rng.choice(names)
+    return Episode(0, kind, at, lasts, subject, amount=rng.randrange(lasts) * (kind == "restore"))

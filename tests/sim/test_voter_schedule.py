@@ -1,0 +1,99 @@
+"""The `voters` schedule passes, and it fails when any one safeguard of `majority` is removed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+
+from cluster.config import SECOND
+from cluster.masters.election import Election, Quorum
+from cluster.membership.disks import DiskCommits
+from cluster.membership.founders import Founders
+from cluster.sim.options import draw_options
+from cluster.sim.schedules import draw_episodes
+from cluster.sim.trial import Result, run_trial
+from cluster.sim.voter_schedule import SCENARIOS
+
+LASTING_US = 8 * SECOND
+TRIES_MAX = 10
+
+
+def run_seed(seed: int) -> Result:
+    return run_trial(draw_options(seed, "voters", LASTING_US))
+
+
+@pytest.mark.parametrize("seed", [*range(1, 11), 34])
+def test_no_invariant_is_violated(seed: int) -> None:
+    result = run_seed(seed)
+    assert result.broken is None
+    assert result.operations["ok"] > 0
+    assert result.checked["linearizable"] > 0
+    assert result.checked["terms"] > 0
+
+
+def test_schedule_has_every_voter_fault_and_destroys_only_one_disk() -> None:
+    kinds: set[str] = set()
+    for seed in range(20):
+        episodes = draw_episodes(draw_options(seed, "voters", 60 * SECOND))
+        kinds |= {episode.kind for episode in episodes}
+        assert len({e.subject for e in episodes if e.kind in ("wipe", "restore", "rollback")}) <= 1
+    assert kinds >= {"late start", "restore", "rollback", "misconfigure"}
+
+
+def let_any_majority_found(patch: pytest.MonkeyPatch) -> None:
+    find_quorum = Election._find_quorum
+
+    def find_any_majority(self: Election) -> Quorum | None:
+        self.first_founders = frozenset()
+        return find_quorum(self) if len(self._granted()) >= self.needed else None
+
+    patch.setattr(Election, "_find_quorum", find_any_majority)
+
+
+def ignore_restored_flag(patch: pytest.MonkeyPatch) -> None:
+    boot = Election.boot
+
+    def boot_as_intact(self: Election) -> None:
+        self._members.disks.restored = False
+        boot(self)
+
+    patch.setattr(Election, "boot", boot_as_intact)
+
+
+def read_only_a_majority(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(Election, "is_doubtful", False)
+
+
+def ignore_commit_counts(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(DiskCommits, "told", lambda *_: None)
+
+
+def ignore_founders(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(Founders, "verify_disk", lambda *_: True)
+    patch.setattr(Founders, "differ", lambda *_: False)
+    patch.setattr(Founders, "accept_checksum", lambda *_: True)
+
+
+@pytest.mark.parametrize(
+    ("scenario", "plant", "codes"),
+    [
+        (0, let_any_majority_found, {"term-shared", "not-linearizable"}),
+        (1, ignore_restored_flag, {"not-linearizable"}),
+        (2, read_only_a_majority, {"not-linearizable"}),
+        (3, ignore_commit_counts, {"not-linearizable"}),
+        (4, ignore_founders, {"founders-differ", "not-linearizable"}),
+    ],
+)
+def test_missing_safeguard_is_found(
+    scenario: int, plant: Callable[[pytest.MonkeyPatch], None], codes: set[str]
+) -> None:
+    for seed in range(scenario, TRIES_MAX * len(SCENARIOS), len(SCENARIOS)):
+        with pytest.MonkeyPatch.context() as patch:
+            plant(patch)
+            broken = run_seed(seed).broken
+        if broken is not None:
+            assert broken.code in codes, f"seed {seed}: {broken.sentence}"
+            assert run_seed(seed).broken is None
+            return
+    pytest.fail(f"none of {TRIES_MAX} seeds found the missing safeguard")
