@@ -1,12 +1,15 @@
 """Real nodes under load while everything fails, for as long as asked; counts acknowledged writes that are lost.
 
-    python -m tests.bench.soak [--for 60] [--seed 1] [--nodes 5] [--profile demo]
+    python -m tests.bench.soak [--for 60] [--seed 1] [--nodes 5] [--profile demo] [--loopback]
 
-Needs root, `ip` and `nft`. Each node runs on a host of its own (a network namespace) with a small disk (a tmpfs).
+Without `--loopback`, the run needs root, `ip` and `nft`. Each node runs on a host of its own (a network namespace) with a small disk (a tmpfs).
 The seed draws what happens to each host, all at the same time: the process is killed or stopped, the date jumps by
 minutes to weeks, the disk is full; and, beside that, the kernel drops the packets between two groups of hosts. The
 clients are those of simulated worlds (values, deletions, counters, sets), and so are the judges. In the end all is
 healed, every key is read at every node, and one JSON line says what was done and what was lost.
+
+With `--loopback`, the nodes share a secret and run on loopback under a light load, without root. Their connections are
+reset, and they are killed and partitioned (`tests.bench.loopback_cluster`). The run also fails if a node exits by itself.
 """
 
 from __future__ import annotations
@@ -16,7 +19,6 @@ import asyncio
 import json
 import os
 import signal
-import subprocess
 import sys
 from collections import Counter
 from collections.abc import Callable
@@ -33,11 +35,14 @@ from msgspec.structs import replace
 
 from cluster.analysis.history import RunHistory
 from cluster.analysis.losses import measure
-from cluster.api.http_client import HttpApiError
+from cluster.api.client import Call, PeerClient
 from cluster.config import DEMO, SECOND
-from cluster.experiments.compare_real import ProcessNodes
+from cluster.effects import Response
+from cluster.experiments.compare_real import SLACK_S, ProcessNodes
+from cluster.experiments.compare_schedules import PATIENCE_US
 from cluster.membership.members import Address, NodeId
 from cluster.messages import GetRequest, ReadResponse, WriteResponse
+from cluster.sealing import Keyring
 from cluster.sim.clients import KeyOperation, MixedClients, values_of
 from cluster.sim.faults import Episode
 from cluster.sim.invariants import (
@@ -51,7 +56,9 @@ from cluster.sim.options import draw_options
 from cluster.sim.schedules import STEP_US
 from cluster.sim.world import RandomStreams, World
 from cluster.store.versions import Versions
-from tests.real.hosts import STARTED_WITHIN_S, HostedCluster, Hosts, run, until_whole
+from tests.bench.loopback_cluster import LoopbackCluster
+from tests.bench.supervised_cluster import SupervisedCluster
+from tests.real.hosts import HostedCluster, Hosts, run, until_whole
 
 HostFault = Literal["kill", "pause", "skew", "full disk"]
 HOST_GAP_S: Final = 25.0
@@ -63,18 +70,24 @@ SPLIT_LASTS_S: Final = (0.2, 30.0)
 
 DISK_BYTES: Final = 256 << 20
 CLIENTS: Final = 24
+LOOPBACK_CLIENTS: Final = 6
+LOOPBACK_KILL_GAP_S: Final = 50.0
+"""Mean time in seconds between two kills of one node. A restart is the most expensive part of the run."""
 THINK_US: Final = SECOND // 5
 KEYS_PER_S: Final = 1.0
 """New keys for each second of a run: each is changed about a hundred times."""
 TOLD_EVERY_S: Final = 60.0
-WHOLE_WITHIN_S: Final = 60.0
-SETTLED_WITHIN_S: Final = 120.0
+WHOLE_WITHIN_S: Final = 300.0
+SETTLED_WITHIN_S: Final = 300.0
+"""Both limits only end a run that hangs, so they allow for a busy machine."""
 READS: Final = 60
 """Of a key that nobody can answer for yet; one a second."""
 AT_ONCE: Final = 16
 
 
-def draw_faults(seed: int, hosts: int, lasting_s: float) -> list[list[Episode]]:
+def draw_faults(
+    seed: int, hosts: int, lasting_s: float, kinds: tuple[HostFault, ...], host_gap_s: float
+) -> list[list[Episode]]:
     """What happens to each host, and last the partitions. Those of one list do not overlap."""
     streams = RandomStreams(seed)
     numbers = count(1)
@@ -93,7 +106,7 @@ def draw_faults(seed: int, hosts: int, lasting_s: float) -> list[list[Episode]]:
         return found
 
     def of_host(rng: Random, name: str) -> Episode:
-        kind: HostFault = rng.choice(get_args(HostFault))
+        kind: HostFault = rng.choice(kinds)
         least, most = STEP_US
         step = int(least * (most / least) ** rng.random()) * rng.choice((-1, 1))
         return Episode(0, kind, 0, 0, name, (), step if kind == "skew" else 0)
@@ -107,23 +120,24 @@ def draw_faults(seed: int, hosts: int, lasting_s: float) -> list[list[Episode]]:
     for name in (f"n{number}" for number in range(1, hosts + 1)):
         rng = streams.stream(name)
         found.append(
-            drawn(rng, HOST_GAP_S, HOST_LASTS_S, lambda rng=rng, name=name: of_host(rng, name))
+            drawn(rng, host_gap_s, HOST_LASTS_S, lambda rng=rng, name=name: of_host(rng, name))
         )
     rng = streams.stream("partitions")
     return [*found, drawn(rng, SPLIT_GAP_S, SPLIT_LASTS_S, lambda: split(rng))]
 
 
-class FaultyCluster(HostedCluster):
+class FaultyCluster(HostedCluster, SupervisedCluster):
     """A node on each host, and what can be done to it. A node that ends by itself is started again."""
 
     def __init__(self, hosts: Hosts, data: Path, profile: str) -> None:
         super().__init__(hosts, data, profile)
-        self.names = [f"n{number}" for number in range(1, len(hosts.names) + 1)]
-        self.ended: list[str] = []
-        """Nodes that ended by themselves, and the last thing they said."""
         self._data_path = data
-        self._running: dict[str, subprocess.Popen[bytes]] = {}
-        self._down: set[str] = set()
+
+    def log(self, name: str) -> Path:
+        return self._data_path / f"{self.names.index(name)}.log"
+
+    def address(self, name: str) -> Address:
+        return Address(f"{self.hosts.addresses[self.names.index(name)]}:7400")
 
     def _date(self, host: int) -> Path:
         return self._data_path / f"{host}.date"
@@ -144,36 +158,11 @@ class FaultyCluster(HostedCluster):
             self._date(host).write_text("0")
             self.boot(name)
 
-    def running(self, name: str) -> bool:
-        return self._running[name].poll() is None
-
-    def stop(self, name: str) -> None:
-        """SIGKILL, which ends a stopped process too."""
-        self._running[name].kill()
-        self._running[name].wait()
-
-    def stop_all(self) -> None:
-        for name in self._running:
-            self.stop(name)
-
-    async def supervise(self) -> None:
-        """Until cancelled."""
-        while True:
-            for name in self.names:
-                if name not in self._down and not self.running(name):
-                    host = self.names.index(name)
-                    said = (self._data_path / f"{host}.log").read_text("utf-8", "replace")
-                    last = said.strip().splitlines()[-1] if said.strip() else "nothing"
-                    self.ended.append(f"{name} ({self._running[name].returncode}): {last}")
-                    self.boot(name)
-            await asyncio.sleep(0.5)
-
     def begin(self, fault: Episode) -> None:
         name = fault.subject
         host = self.names.index(name)
         match fault.kind:
             case "kill":
-                self._down.add(name)
                 self.stop(name)
             case "pause":
                 self._running[name].send_signal(signal.SIGSTOP)
@@ -191,7 +180,6 @@ class FaultyCluster(HostedCluster):
         match fault.kind:
             case "kill":
                 self.boot(name)
-                self._down.discard(name)
             case "pause":
                 self._running[name].send_signal(signal.SIGCONT)
             case "skew":
@@ -206,14 +194,6 @@ class FaultyCluster(HostedCluster):
         self._date(self.names.index(name)).write_text(str(ahead_s))
         self.stop(name)
         self.boot(name)
-
-    async def settled(self) -> bool:
-        """No hint waits and every partition is filled, as each node says."""
-        try:
-            said = [(await client.snapshot())[1] for client in self.clients]
-        except HttpApiError:
-            return False
-        return not any(each.filling or any(d.count for d in each.hints) for each in said)
 
 
 def _fill(path: Path) -> None:
@@ -230,16 +210,29 @@ def _fill(path: Path) -> None:
 class HostNodes(ProcessNodes):
     """The nodes as the simulator's clients know them."""
 
-    def __init__(self, cluster: FaultyCluster, seed: int) -> None:
+    def __init__(self, cluster: SupervisedCluster, seed: int, keyring: Keyring | None) -> None:
         super().__init__("")
         self.random = RandomStreams(seed)
         self._cluster = cluster
+        timeout_s = PATIENCE_US / SECOND + SLACK_S
+        self._clients = {
+            name: PeerClient(cluster.address(name), timeout_s=timeout_s, ring=keyring)
+            for name in cluster.names
+        }
 
     def takes(self, name: str) -> bool:
         return self._cluster.running(name)
 
     def address(self, name: str) -> Address:
-        return Address(f"{self._cluster.hosts.addresses[self._cluster.names.index(name)]}:7400")
+        return self._cluster.address(name)
+
+    async def call(self, name: str, request: Call) -> Response:
+        return await self._clients[name].call(request)
+
+    async def close(self) -> None:
+        await super().close()
+        for client in self._clients.values():
+            await client.close()
 
 
 class NoDiskLost:
@@ -284,7 +277,7 @@ class Judges:
 
 
 async def suffer(
-    cluster: FaultyCluster, faults: list[Episode], began: float, done: Counter[str]
+    cluster: SupervisedCluster, faults: list[Episode], began: float, done: Counter[str]
 ) -> None:
     """One thing after the other."""
     for fault in faults:
@@ -319,26 +312,35 @@ async def read_all(
     return final
 
 
-async def play(cluster: FaultyCluster, seed: int, lasting_s: float) -> bool:
+async def play(cluster: SupervisedCluster, seed: int, lasting_s: float) -> bool:
     """Load and faults, then the judgement. True if nothing was lost or wrong."""
+    loopback = cluster if isinstance(cluster, LoopbackCluster) else None
     options = replace(
         draw_options(seed, "hell", int(lasting_s * SECOND), len(cluster.names), rooms=0),
-        clients=CLIENTS,
+        clients=LOOPBACK_CLIENTS if loopback else CLIENTS,
         think_us=THINK_US,
         keys=max(50, int(lasting_s * KEYS_PER_S)),
         counters=max(10, int(lasting_s * KEYS_PER_S / 20)),
         sets=max(10, int(lasting_s * KEYS_PER_S / 5)),
     )
-    nodes = HostNodes(cluster, seed)
+    nodes = HostNodes(cluster, seed, loopback.keyring if loopback else None)
     clients = MixedClients(nodes, options, cluster.names)
     judges = Judges(clients)
     done: Counter[str] = Counter()
-    async with cluster:
-        supervising = asyncio.create_task(cluster.supervise())
-        await until_whole(cluster, STARTED_WITHIN_S)
+    async with cluster, asyncio.TaskGroup() as background:
+        supervising = background.create_task(cluster.supervise())
+        await until_whole(cluster, WHOLE_WITHIN_S)
         clients.start()
         began = monotonic()
-        streams = draw_faults(seed, len(cluster.names), lasting_s)
+        if loopback:
+            loopback.resetting = True
+            streams = draw_faults(
+                seed, len(cluster.names), lasting_s, ("kill",), LOOPBACK_KILL_GAP_S
+            )
+        else:
+            streams = draw_faults(
+                seed, len(cluster.names), lasting_s, get_args(HostFault), HOST_GAP_S
+            )
         async with asyncio.TaskGroup() as hurting:
             for faults in streams:
                 hurting.create_task(suffer(cluster, faults, began, done))
@@ -346,6 +348,8 @@ async def play(cluster: FaultyCluster, seed: int, lasting_s: float) -> bool:
                 await asyncio.sleep(min(left, TOLD_EVERY_S))
                 print(f"{monotonic() - began:6.0f} s: {clients.history.counts()}", flush=True)
         clients.stop()
+        if loopback:
+            loopback.resetting = False
         whole_s = await until_whole(cluster, WHOLE_WITHIN_S)
         settled_by = monotonic() + SETTLED_WITHIN_S
         while clients.unanswered or not await cluster.settled():
@@ -355,7 +359,10 @@ async def play(cluster: FaultyCluster, seed: int, lasting_s: float) -> bool:
         final = await read_all(nodes, cluster.names, keys, judges)
         supervising.cancel()
         await nodes.close()
-    return tell(clients, judges, final, cluster.ended, done, whole_s)
+    cluster.stop_all()
+    done.update(cluster.figures())
+    intact = tell(clients, judges, final, cluster.ended, done, whole_s)
+    return intact and not (loopback and cluster.ended)
 
 
 def tell(
@@ -393,29 +400,51 @@ def tell(
     return not (registers.lost_count or judges.broken or unread)
 
 
+def start_on_hosts(args: argparse.Namespace, data: Path, ending: ExitStack) -> SupervisedCluster:
+    """Start each node in a network namespace, and move this thread to the namespace of their bridge."""
+    hosts = ending.enter_context(Hosts(args.nodes))
+    for host in range(args.nodes):
+        disk = data / str(host)
+        disk.mkdir()
+        run("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "soak", str(disk))
+        ending.callback(run, "umount", "--lazy", str(disk))
+    cluster = FaultyCluster(hosts, data, args.profile)
+    ending.callback(cluster.stop_all)
+    cluster.start_all()
+    hosts.enter_hub()
+    return cluster
+
+
+def start_on_loopback(args: argparse.Namespace, data: Path, ending: ExitStack) -> SupervisedCluster:
+    cluster = LoopbackCluster(
+        args.nodes, data, args.profile, RandomStreams(args.seed).stream("resets")
+    )
+    ending.callback(cluster.stop_all)
+    for name in cluster.names:
+        cluster.boot(name)
+    return cluster
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else "")
     parser.add_argument("--for", type=float, default=60.0, metavar="SECONDS", dest="lasting_s")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--nodes", type=int, default=5)
     parser.add_argument("--profile", choices=("demo", "lan"), default="demo")
+    parser.add_argument(
+        "--loopback",
+        action="store_true",
+        help="Run on loopback with a secret, connection resets, kills and partitions",
+    )
     args = parser.parse_args()
-    if os.geteuid() != 0 or not which("ip") or not which("nft"):
+    if not args.loopback and (os.geteuid() != 0 or not which("ip") or not which("nft")):
         parser.error("this needs root, ip (iproute2) and nft (nftables)")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up then too
     print(f"seed {args.seed}, {args.nodes} nodes, {args.lasting_s:g} s", flush=True)
     with ExitStack() as ending:
         data = Path(ending.enter_context(TemporaryDirectory(prefix="soak-")))
-        hosts = ending.enter_context(Hosts(args.nodes))
-        for host in range(args.nodes):
-            disk = data / str(host)
-            disk.mkdir()
-            run("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "soak", str(disk))
-            ending.callback(run, "umount", "--lazy", str(disk))
-        cluster = FaultyCluster(hosts, data, args.profile)
-        ending.callback(cluster.stop_all)
-        cluster.start_all()
-        hosts.enter_hub()
+        start = start_on_loopback if args.loopback else start_on_hosts
+        cluster = start(args, data, ending)
         return 0 if asyncio.run(play(cluster, args.seed, args.lasting_s)) else 1
 
 
