@@ -229,12 +229,13 @@ async def _upgraded(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
     await ws.prepare(request)
     feeding = asyncio.create_task(_send(ws, feed))
     listening = asyncio.create_task(_ignore(ws))
+    for task in (feeding, listening):
+        task.add_done_callback(_log_failure)
     try:
         await asyncio.wait((feeding, listening), return_when=asyncio.FIRST_COMPLETED)
         if feeding.done():
             async with asyncio.timeout(GOODBYE_S):
                 await ws.close(code=WSCloseCode.GOING_AWAY)
-            feeding.result()
     except TimeoutError:
         if request.transport is not None:
             request.transport.abort()
@@ -245,6 +246,12 @@ async def _upgraded(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
         feeding.cancel()
         listening.cancel()
     return ws
+
+
+def _log_failure(task: asyncio.Task[None]) -> None:
+    """Retrieve the exception of a WebSocket's task. An exception that is never retrieved stops the node."""
+    if not task.cancelled() and (error := task.exception()) is not None:
+        LOG.error("could not serve an observer because of a defect:", exc_info=error)
 
 
 async def _in_lines(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import logging
 import os
 import signal
 import sys
@@ -150,9 +151,18 @@ class ShutdownRequests:
                 self._ask("stdin")
 
     def _uncaught(self, _loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        """An exception that nobody caught: an `OSError` is harmless, any other is a defect of ours."""
+        """Stop the node for an uncaught exception, unless it concerns only the network.
+
+        An `OSError` is harmless. So is an error for which the event loop closes one connection, because
+        `Driver.feed` catches every exception that interrupts a change of the node's state.
+        """
         error = context.get("exception")
-        if error is not None and not isinstance(error, OSError):
+        if error is None or isinstance(error, OSError):
+            return
+        protocol = context.get("protocol")
+        if protocol is not None and not isinstance(protocol, asyncio.DatagramProtocol):
+            logging.getLogger("masterless").error("a connection failed:", exc_info=error)
+        else:
             self._on_defect(error)
 
     def _signalled(self, number: signal.Signals) -> None:

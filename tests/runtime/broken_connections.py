@@ -21,7 +21,7 @@ LOOPS: Final = {"node": new_event_loop, "asyncio": asyncio.new_event_loop}
 
 
 def escaped_exceptions(loop: str, scenario: Callable[[], Coroutine[Any, Any, None]]) -> list[str]:
-    """Run a scenario, and return the exceptions for which `ShutdownRequests` would stop a node."""
+    """Run a scenario, and return the exceptions other than `OSError` that reached the event loop."""
     escaped: list[str] = []
 
     def record(_loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
