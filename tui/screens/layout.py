@@ -15,3 +15,9 @@ def body_box(width: int, height: int) -> Box:
     """Return the area that a screen fills with its panels."""
     footer_rows = 2 if height >= TIMELINE_MIN_HEIGHT else 1
     return Box(0, HEADER_ROWS, width, max(0, height - HEADER_ROWS - footer_rows))
+
+
+def height_for_body(rows: int) -> int:
+    """Return the height of a screen whose `body_box` has this many rows."""
+    height = rows + HEADER_ROWS + 1
+    return height if height < TIMELINE_MIN_HEIGHT else height + 1

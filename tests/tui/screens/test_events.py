@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.membership.members import NodeId
-from tests.tui.picture import assert_golden, assert_known_roles
+from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import BACK, DEAD, QUIET, SECOND, START, scene_at
 from tui.scene import Scene
 from tui.screens.events import paint
@@ -17,7 +17,7 @@ from tui.view.model import EVENTS_MAX, ClusterView, EventLine
 @pytest.mark.parametrize(("moment", "at"), [("quiet", QUIET), ("dead", DEAD), ("back", BACK)])
 @pytest.mark.wording
 def test_golden(moment: str, at: int, width: int, height: int) -> None:
-    assert_golden(f"events-{moment}-{width}x{height}", paint(scene_at(at), width, height))
+    assert_golden_body(f"events-{moment}-{width}x{height}", paint(scene_at(at), width, height))
 
 
 @pytest.mark.parametrize("size", [(0, 0), (1, 1), (20, 4), (40, 9), (200, 60), (300, 3)])

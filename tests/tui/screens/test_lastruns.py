@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.analysis.incident_stages import Incident
-from tests.tui.picture import assert_golden, assert_known_roles
+from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, RECOVERED, SECOND, scene_at
 from tui.scene import Scene
 from tui.screens.recovery import paint
@@ -54,7 +54,7 @@ def row(scene: Scene, number: int, width: int = 120, height: int = 36) -> tuple[
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.wording
 def test_golden(width: int, height: int) -> None:
-    assert_golden(f"recovery-again-{width}x{height}", paint(beside(*THREE), width, height))
+    assert_golden_body(f"recovery-again-{width}x{height}", paint(beside(*THREE), width, height))
 
 
 @pytest.mark.parametrize("width", [40, 60, 80, 99, 100, 112, 120, 200])

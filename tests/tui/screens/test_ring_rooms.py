@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.tui.narrator import MS, N4
-from tests.tui.picture import assert_golden, assert_known_roles
+from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.rooms_story import (
     CALM,
     EMPTYING,
@@ -54,9 +54,9 @@ def inside(frame: Frame, scene: Scene) -> dict[str, int]:
 @pytest.mark.wording
 def test_the_ring_with_rooms_looks_as_it_did(width: int, height: int) -> None:
     calm = scene_at(CALM, fallen, selected=None)
-    assert_golden(f"ring-rooms-{width}x{height}", paint(calm, width, height))
+    assert_golden_body(f"ring-rooms-{width}x{height}", paint(calm, width, height))
     emptying = scene_at(EMPTYING, fallen, selected=None)
-    assert_golden(f"ring-rooms-emptying-{width}x{height}", paint(emptying, width, height))
+    assert_golden_body(f"ring-rooms-emptying-{width}x{height}", paint(emptying, width, height))
 
 
 @pytest.mark.parametrize("size", [*SIZES, (40, 12), (200, 60), (60, 20)])

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.membership.members import NodeId
 from cluster.store.versions import Context, CopyShown, RoomCopyShown, SiblingShown
-from tests.tui.picture import assert_golden, assert_known_roles
+from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.status.diagnoses import figures
 from tests.tui.status.test_stories import view as real_view
 from tests.tui.story import DEAD, N4, QUIET, SECOND, START, scene_at, view_at
@@ -90,7 +90,9 @@ MOMENTS = {"asked": lambda: Inspection(typing="room:7/"), "whole": whole, "forke
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("moment", MOMENTS)
 def test_golden(moment: str, width: int, height: int) -> None:
-    assert_golden(f"key-{moment}-{width}x{height}", paint(scene(MOMENTS[moment]()), width, height))
+    assert_golden_body(
+        f"key-{moment}-{width}x{height}", paint(scene(MOMENTS[moment]()), width, height)
+    )
 
 
 @given(st.integers(1, 220), st.integers(1, 70), st.sampled_from(sorted(MOMENTS)))

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.membership.members import Address, MemberState, NodeId
 from cluster.snapshot import EngineInfo, ProcessRow, RunningApplication, SupervisedProcess
-from tests.tui.picture import assert_golden
+from tests.tui.picture import assert_golden_body
 from tests.tui.story import START
 from tui.cli.status_text import status, status_text
 from tui.draw.frame import Frame
@@ -109,7 +109,7 @@ def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> N
     frame = recovery.paint(scene(), *size)
     assert any("times ± 0.25 s; it suspects nobody" in line for line in said(frame))
     assert not any("2 suspect" in line for line in said(frame))
-    assert_golden(f"foreign-erlang-recovery-{size[0]}x{size[1]}", frame)
+    assert_golden_body(f"foreign-erlang-recovery-{size[0]}x{size[1]}", frame)
 
 
 @pytest.mark.wording
@@ -139,13 +139,15 @@ def test_the_log_names_nodes_without_their_host() -> None:
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_a_node_shows_what_it_told_of_itself(size: tuple[int, int]) -> None:
-    assert_golden(f"foreign-erlang-node-{size[0]}x{size[1]}", node_screen.paint(scene(), *size))
+    assert_golden_body(
+        f"foreign-erlang-node-{size[0]}x{size[1]}", node_screen.paint(scene(), *size)
+    )
 
 
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_an_application_is_shown_as_a_tree(size: tuple[int, int]) -> None:
-    assert_golden(
+    assert_golden_body(
         f"foreign-erlang-applications-{size[0]}x{size[1]}", applications.paint(scene(), *size)
     )
 

@@ -1,0 +1,87 @@
+"""Explains the labels on the screens: what each means, and its current value.
+
+Each area of the dashboard has a module with a table `ENTRIES`. To explain a new label, add an entry
+to the module of its screen. If two entries list the same label, the one that names the screen wins,
+and otherwise the later one in `EXPLANATIONS`. `tests/tui/test_explanations.py` reports labels that
+have no entry.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import cache
+from typing import Final, NamedTuple
+
+from tui.names import ScreenName
+from tui.screens.glossary import engines, general, keys, messages, overview, panels, recovery, ring
+from tui.screens.glossary.entry import E, Explanation, Words, explain, meaning
+from tui.screens.glossary.figures import MOST, about_node
+
+__all__ = [
+    "CLOCK",
+    "EXPLANATIONS",
+    "MOST",
+    "E",
+    "Explanation",
+    "FoundWord",
+    "Words",
+    "about_node",
+    "explain",
+    "explained_words",
+    "meaning",
+]
+
+CLOCK: Final = E((), "The time of the event, by the clock of the node that reported it.")
+
+EXPLANATIONS: Final[tuple[Explanation, ...]] = tuple(
+    entry
+    for area in (general, overview, ring, recovery, keys, messages, panels, engines)
+    for entry in area.ENTRIES
+)
+
+
+class FoundWord(NamedTuple):
+    """A word of a line that can be explained."""
+
+    start: int
+    end: int
+    explanation: Explanation
+
+
+class _Vocabulary(NamedTuple):
+    pattern: re.Pattern[str]
+    explanations: tuple[Explanation, ...]
+    """Of each group of the pattern."""
+
+
+_TEXT_BEGINS: Final = r"(?:^|(?<=^ )|(?<=  )|(?<=│ ))"
+_WORD_BEGINS: Final = r"(?<![\w/-])"
+
+
+@cache
+def _vocabulary(screen: ScreenName) -> _Vocabulary:
+    """The words of one screen: its own before those that are meant everywhere."""
+    here = [e for e in EXPLANATIONS if screen in e.screens]
+    everywhere = [e for e in EXPLANATIONS if not e.screens]
+    by_word = {word: each for each in (*everywhere, *here) for word in each.words}
+    longest = sorted(by_word, key=lambda word: (len(word.strip()), word[0] == " "), reverse=True)
+    either = "|".join(
+        f"({_TEXT_BEGINS if word[0] == ' ' else _WORD_BEGINS}{re.escape(word.strip())})"
+        for word in longest
+    )
+    # Looked at first: hundreds of words are then tried only where one can begin.
+    first = "".join(sorted({word.strip()[0] for word in longest}))
+    begins = rf"{_WORD_BEGINS}(?=[{re.escape(first)}])"
+    return _Vocabulary(
+        re.compile(rf"{begins}(?:{either})(?![\w/-])"), tuple(by_word[w] for w in longest)
+    )
+
+
+def explained_words(line: str, screen: ScreenName) -> list[FoundWord]:
+    """The words of a line that can be explained, from left to right."""
+    pattern, explanations = _vocabulary(screen)
+    return [
+        FoundWord(match.start(), match.end(), explanations[match.lastindex - 1])
+        for match in pattern.finditer(line)
+        if match.lastindex is not None
+    ]

@@ -1,0 +1,230 @@
+"""Sentences with live figures, which follow the definition in an explanation."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from cluster.membership.members import NodeId
+from tui.scene import Scene
+from tui.screens.glossary.entry import Words
+from tui.status.agreement import agreement, is_live
+from tui.status.coverage import StateName, common_ring, node_states, places, served
+from tui.status.masters import architecture_of, leaders
+from tui.status.node_detail import NOW_US, node_sentence, trend
+from tui.view.format import counted, duration, joined, latency, listed
+from tui.view.model import NodeView, Sample
+from tui.view.series import operations
+
+MOST: Final = 3
+"""More than so many examples are only counted."""
+
+
+def abbreviated(parts: Iterable[str]) -> str:
+    """The first few, and how many more there are."""
+    found = list(parts)
+    more = [f"{len(found) - MOST + 1} more"] if len(found) > MOST else []
+    *before, last = [*(found[: MOST - 1] if more else found), *more] or [""]
+    return f"{', '.join(before)} and {last}" if before else last
+
+
+def live_nodes(scene: Scene) -> list[NodeView]:
+    return [node for node in scene.view.nodes.values() if is_live(node, scene.now)]
+
+
+def in_state(*words: StateName) -> Words:
+    """A sentence that names the nodes in one of these states."""
+
+    def said(scene: Scene) -> str:
+        states = node_states(scene.view, scene.now)
+        found = {name: state.said for name, state in states.items() if state.word in words}
+        if not found:
+            return f"No node is {words[0]} now."
+        if len(found) > MOST:
+            return f"{len(found)} of {len(states)} nodes are {words[0]} now."
+        return f"Now {abbreviated(f'{name} is {word}' for name, word in found.items())}."
+
+    return said
+
+
+def alive_now(scene: Scene) -> str:
+    states = node_states(scene.view, scene.now)
+    well = sum(state.well for state in states.values())
+    others = [f"{name} is {state.said}" for name, state in states.items() if not state.well]
+    if not others:
+        return f"All {well} nodes are alive now."
+    return f"Now {well} of {len(states)} are alive; {abbreviated(others)}."
+
+
+def nodes_now(scene: Scene) -> str:
+    live = len(live_nodes(scene))
+    return f"{live} of {len(scene.view.nodes)} nodes answer now."
+
+
+def selected_node_now(scene: Scene) -> str:
+    return about_node(scene, scene.selected) if scene.selected else ""
+
+
+def about_node(scene: Scene, name: NodeId) -> str:
+    """One node's state, in a sentence."""
+    return node_sentence(scene.view, name, scene.now).text if name in scene.view.nodes else ""
+
+
+def hints_now(scene: Scene) -> str:
+    kept = [
+        f"{node.name} keeps {depth.count:,} for {depth.target}"
+        for node in live_nodes(scene)
+        for depth in node.hints
+        if depth.count
+    ]
+    return f"Now {abbreviated(kept)}." if kept else "No node keeps any now."
+
+
+def partitions_now(scene: Scene) -> str:
+    ring = common_ring(scene.view.nodes, scene.now)
+    if ring is None:
+        return ""
+    if ring.slots:
+        return f"There are {ring.slots:,} slots, drawn as {counted(ring.partitions, 'partition')}."
+    return f"There are {ring.partitions}, with {counted(ring.replicas, 'copy', 'copies')} each."
+
+
+def replicas_now(scene: Scene) -> str:
+    counts = served(scene.view.nodes, agreement(scene.view, scene.now), scene.now)
+    if not counts:
+        return ""
+    full = len(counts) - 1
+    short = sum(counts[:full])
+    if not short:
+        return "Now every partition has all its owners."
+    return f"Now {short} of {sum(counts)} partitions cannot reach all their owners."
+
+
+def shares_now(scene: Scene) -> str:
+    ring = common_ring(scene.view.nodes, scene.now)
+    held = places(ring) if ring is not None else {}
+    total = sum(held.values())
+    if not total:
+        return ""
+    most = max(held, key=lambda name: held[name])
+    even = f"An even share is {100 / len(held):.1f}%"
+    return f"{even}; {most} has the most, {100 * held[most] / total:.1f}%."
+
+
+def keys_now(scene: Scene) -> str:
+    live = [node for node in live_nodes(scene) if node.keys]
+    return f"{live[0].name} stores {live[0].keys:,} of them." if live else ""
+
+
+def last_heard_now(scene: Scene) -> str:
+    last = {
+        name: max((node.heard.get(name, 0) for node in live_nodes(scene)), default=0)
+        for name in scene.view.nodes
+    }
+    known = {name: at for name, at in last.items() if at}
+    if not known:
+        return ""
+    longest = min(known, key=lambda name: known[name])
+    return f"Longest ago: {longest}, {duration(scene.now - known[longest])}."
+
+
+def agreement_now(scene: Scene) -> str:
+    judged = agreement(scene.view, scene.now)
+    if judged.parted:
+        return f"The cluster is split: {' | '.join(listed(list(s), 4) for s in judged.parted)}."
+    if len(judged.observers) < 2:
+        return ""
+    if judged.all:
+        return f"Now all {len(judged.observers)} views are the same."
+    return f"Now {judged.agreeing} of {len(judged.observers)} views are the same."
+
+
+def incarnations_now(scene: Scene) -> str:
+    raised = [
+        f"{node.name} has {node.incarnation}"
+        for node in scene.view.nodes.values()
+        if node.incarnation
+    ]
+    return f"Now {abbreviated(raised)}." if raised else "No node had to yet."
+
+
+def masters_now(scene: Scene) -> str:
+    found = leaders(scene.view, scene.now)
+    if architecture_of(scene.view) == "masterless" and not found:
+        return "This cluster has none."
+    verb = "is master" if len(found) == 1 else "are masters"
+    return f"Now {joined(found)} {verb}." if found else "Nobody is master now."
+
+
+def _latest(value: Callable[[Sample], int], what: str) -> Words:
+    """The largest of the last reports, in milliseconds."""
+
+    def said(scene: Scene) -> str:
+        found = {
+            node.name: max(
+                (value(sample) for sample in node.samples if sample.at > scene.now - NOW_US),
+                default=0,
+            )
+            for node in live_nodes(scene)
+        }
+        if not any(found.values()):
+            return ""
+        worst = max(found, key=lambda name: found[name])
+        return f"{what} {latency(found[worst])}, at {worst}."
+
+    return said
+
+
+p99_now: Final = _latest(lambda s: max(s.rates.put_p99_us, s.rates.get_p99_us), "Now it is at most")
+p50_now: Final = _latest(lambda s: max(s.rates.put_p50_us, s.rates.get_p50_us), "Now it is at most")
+lag_now: Final = _latest(lambda s: s.lag_us, "Now the worst is")
+
+
+def acknowledged_now(scene: Scene) -> str:
+    load = scene.view.load
+    if load is None or not load.acknowledged:
+        return ""
+    return f"{load.acknowledged:,} writes were acknowledged so far."
+
+
+def write_rate_now(scene: Scene) -> str:
+    last = scene.view.history[-1].answers_per_s if scene.view.history else -1.0
+    return f"Now {last:.0f}." if last >= 0 else ""
+
+
+def operations_now(scene: Scene) -> str:
+    rates = [trend(node, scene.now, operations).now for node in live_nodes(scene)]
+    known = [rate for rate in rates if rate >= 0]
+    return f"Now {sum(known):.0f} at all nodes together." if known else ""
+
+
+def rooms_now(scene: Scene) -> str:
+    rooms = scene.view.rooms.by_name
+    return f"There are {len(rooms):,}." if rooms else ""
+
+
+def incidents_now(scene: Scene) -> str:
+    past = scene.view.incidents
+    if not past:
+        return "Nothing has failed yet."
+    open_ = [incident.subject for incident in past if not incident.ended]
+    return f"Not over yet: {joined(list(dict.fromkeys(open_)))}." if open_ else "All are over."
+
+
+def facts_now(scene: Scene) -> str:
+    lost = f", {scene.view.lost:,} were missed" if scene.view.lost else ""
+    return f"{scene.view.facts:,} were heard{lost}."
+
+
+def suspicions_now(scene: Scene) -> str:
+    """The time until the next suspect is declared dead."""
+    due = [
+        (belief.deadline, name)
+        for node in live_nodes(scene)
+        for name, belief in node.beliefs.items()
+        if belief.deadline > scene.now and belief.state.word == "suspect"
+    ]
+    if not due:
+        return in_state("suspect")(scene)
+    at, name = min(due)
+    return f"{name} has {duration(at - scene.now)} left to answer."
