@@ -104,6 +104,18 @@ class PairRecord(Struct, frozen=True):
         return bool(self.claims) and all(claim.held for claim in self.claims)
 
 
+_WAY_PREFIXES: Final[dict[Way, str]] = {"wrong": "wrong way: ", "right": "right way: "}  # verbatim
+"""The format of a progress line. Lines cross a process boundary as strings."""
+
+
+def split_progress(line: str) -> tuple[Way | None, str]:
+    """Return the way that a progress line is about, if any, and the line's text."""
+    for way, prefix in _WAY_PREFIXES.items():
+        if line.startswith(prefix):
+            return way, line.removeprefix(prefix)
+    return None, line
+
+
 class PairRun:
     """One playing of a pair: its seed, and the steps of both ways as they are taken."""
 
@@ -120,7 +132,7 @@ class PairRun:
     def tell(self, way: Way, text: str) -> None:
         """Progress, for whoever waits. It is not written down."""
         if self._progress is not None:
-            self._progress(f"{way} way: {text}")
+            self._progress(f"{_WAY_PREFIXES[way]}{text}")
 
 
 class PairOutcome(Struct, frozen=True):

@@ -6,14 +6,10 @@ import argparse
 import os
 import re
 import sys
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from tui.cli.errors import WRONG_CALL, CommandError
 from tui.engines.registry import ENGINES, examples
-
-if TYPE_CHECKING:
-    pass
-
 
 ROOM_NAME: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
 """As `cluster.rooms.behaviour.ROOM_NAME_PATTERN`, which `--help` has no time to import."""

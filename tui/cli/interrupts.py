@@ -13,11 +13,7 @@ import os
 import signal
 import typing
 from types import FrameType
-from typing import TYPE_CHECKING, Final
-
-if TYPE_CHECKING:
-    pass
-
+from typing import Final
 
 _OURS: Final = signal.getsignal(signal.SIGINT) is signal.SIG_DFL
 """Python itself never leaves it so: the command did."""

@@ -6,13 +6,10 @@ import os
 import sys
 from collections.abc import Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, TextIO
+from typing import TextIO
 
 from tui.cli.errors import FINE
 from tui.terminal import harmless
-
-if TYPE_CHECKING:
-    pass
 
 
 def say(line: str) -> None:

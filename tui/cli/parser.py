@@ -10,14 +10,10 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Callable, Coroutine, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Final, Never
+from typing import Any, Final, Never
 
 from tui.cli.errors import WRONG_CALL
 from tui.cli.output import warn
-
-if TYPE_CHECKING:
-    pass
-
 
 Run = Callable[[argparse.Namespace], int]
 
