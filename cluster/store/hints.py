@@ -69,6 +69,7 @@ class Hints:
         self._placement = placement
         self._records = records
         self._index: dict[NodeId, dict[Place, _Note]] = {}
+        """The hints for each target, oldest first."""
         self._counts: dict[Place, int] = {}
         self._batches: dict[NodeId, _Batch] = {}
         self._numbers: dict[int, NodeId] = {}
@@ -78,9 +79,12 @@ class Hints:
         """This node gives up its places: what it cannot deliver, another shall keep."""
 
     def load(self) -> None:
-        """Read the hints of an earlier boot."""
-        for target, partition, key, at in self._records.hints():
-            self._note(target, (partition, key), at)
+        """Read the hints of an earlier boot, which storage returns in no particular order.
+
+        If the clock was set back, a hint from the future counts as new.
+        """
+        for target, partition, key, at in sorted(self._records.hints(), key=lambda hint: hint[3]):
+            self._note(target, (partition, key), min(at, self._out.now))
         for target in self._index:
             self._arm(target)
 
@@ -121,7 +125,7 @@ class Hints:
         if target not in self._index:
             self._arm(target)
         self._note(target, (partition, key), self._out.now)
-        return PutHint(target, partition, key, self._out.now)
+        return PutHint(target, partition, key, self._index[target][partition, key].at)
 
     def waiting(self, partition: int, key: bytes) -> bool:
         """Whether any member has yet to get this key from here."""

@@ -1,0 +1,80 @@
+"""Hints keep their age and their order across a restart, with simulated and with LMDB storage."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import DEMO, SECOND
+from cluster.effects import PutHint
+from cluster.facts import HintsExpired
+from cluster.membership.members import NodeId
+from cluster.runtime.disk import Store
+from cluster.snapshot import HintCount
+from cluster.store.hints import Hints
+from tests.runtime.soon import soon
+from tests.world import World
+
+ABSENT = NodeId("n9")
+CONFIG = replace(DEMO, data=replace(DEMO.data, hint_window_us=10 * SECOND))
+
+
+@pytest.fixture
+def lone() -> World:
+    world = World(1, config=CONFIG)
+    world.run(30)
+    return world
+
+
+def hints_of_mixed_age(now: int) -> tuple[PutHint, ...]:
+    """Return 20 recent hints, followed by 20 overdue hints of which the last is 20 seconds old."""
+    ages = [SECOND] * 20 + [20 * SECOND - index for index in reversed(range(20))]
+    return tuple(PutHint(ABSENT, 3, b"key%d" % i, now - age) for i, age in enumerate(ages))
+
+
+def test_overdue_hints_expire_after_a_restart(lone: World) -> None:
+    now = lone.now
+    lone.kill("n1")
+    lone.change_disk("n1", *hints_of_mixed_age(now))
+    lone.start("n1")
+    assert lone.node("n1").hints.depths() == (HintCount(ABSENT, 40, now - 20 * SECOND),)
+    lone.until(lambda: bool(lone.told(HintsExpired)), 5)
+    assert lone.told(HintsExpired) == [HintsExpired(ABSENT, 20, now - 20 * SECOND)]
+
+
+async def test_hints_from_lmdb_expire_oldest_first(lone: World, tmp_path: Path) -> None:
+    node, now = lone.node("n1"), lone.now
+    persisted: list[int] = []
+    store = Store(tmp_path / "n1", "n1", "test", 64)
+    try:
+        wake = asyncio.get_running_loop().call_soon_threadsafe
+        store.start(lambda run: run(), wake, persisted.append, print, print, None)
+        store.persist(1, hints_of_mixed_age(now))
+        await soon(lambda: persisted)
+        store.close()
+        store = Store(tmp_path / "n1", "n1", "test", 64)
+        hints = Hints(node.hints._out, CONFIG.data, node.members, node.placement, store)
+        hints.load()
+    finally:
+        store.close()
+    assert hints.depths() == (HintCount(ABSENT, 40, now - 20 * SECOND),)
+    hints.retry(ABSENT)
+    assert hints.depths() == (HintCount(ABSENT, 20, now - SECOND),)
+
+
+def test_rewriting_a_key_keeps_the_stored_age_of_its_hint(lone: World) -> None:
+    hints = lone.node("n1").hints
+    first = hints.keep(ABSENT, 3, b"key")
+    lone.run(2)
+    assert hints.keep(ABSENT, 3, b"key") == first
+
+
+def test_hint_from_the_future_does_not_hide_newer_hints(lone: World) -> None:
+    now = lone.now
+    lone.kill("n1")
+    lone.change_disk("n1", PutHint(ABSENT, 3, b"key", now + 3_600 * SECOND))
+    lone.start("n1")
+    assert lone.node("n1").hints.depths() == (HintCount(ABSENT, 1, now),)
