@@ -19,6 +19,19 @@ precondition, but they reject any write that specifies a quorum."""
 CHANGED: Final = Refusal(
     412, "changed", "not written: the key has changed since it was read; read it again"
 )
+UNSUPPORTED: Final = Refusal(
+    501,
+    "no conditions",
+    "not written: conditional writes require --architecture majority, because other architectures"
+    " can't guarantee a condition during a failure",
+)
+
+
+def is_conditional(request: PutRequest | DeleteRequest | UpdateRequest) -> bool:
+    """Return whether a write depends on the current version of its key."""
+    return request.condition is not None or (
+        not isinstance(request, UpdateRequest) and request.unchanged
+    )
 
 
 def holds(condition: Precondition, versions: Versions) -> bool:

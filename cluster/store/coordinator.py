@@ -3,6 +3,11 @@
 Any node coordinates any key. Refuses what is too large, too much or impossible before anything is
 done. One timer serves all open operations, because their deadlines come in the order in which they
 began. How writes and reads reach their quorums is in `writes` and `reads`.
+
+A removal from a set or a map affects only the additions that its replica has seen. The node that mints
+a removal therefore reads the key first, and rejects the removal if that read has no quorum. Setting a
+register also reads first, but proceeds without a quorum, because an unseen value is merely kept beside
+the new one.
 """
 
 from __future__ import annotations
@@ -13,11 +18,19 @@ from cluster.config import DataConfig, RingConfig
 from cluster.masters.policy import Masterless, Policy
 from cluster.membership.members import NodeId
 from cluster.membership.membership import Membership
-from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal
+from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, UpdateRequest
 from cluster.outbox import Outbox
 from cluster.rooms.behaviour import room_of
-from cluster.store.crdt import reserved
-from cluster.store.operations import DataRequest, Operation, Operations, ReplyTo, WriteRequest
+from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, is_conditional
+from cluster.store.crdt import is_removal, needs_read, reserved
+from cluster.store.operations import (
+    ClientResponse,
+    DataRequest,
+    Operation,
+    Operations,
+    ReplyTo,
+    WriteRequest,
+)
 from cluster.store.placement import Placement
 from cluster.store.reads import Reads
 from cluster.store.replica import Replica
@@ -79,7 +92,43 @@ class Coordinator:
 
     def carry_out(self, op: Operation) -> None:
         """Perform it by the owners on the ring."""
+        request = op.request
+        if (
+            isinstance(request, UpdateRequest)
+            and needs_read(request.update)
+            and self._placement.spares  # the other architectures apply updates to their only copy
+            and self.writes.mints_here(op)
+        ):
+            self._read_first(op, request)
+        else:
+            self._contact_replicas(op)
+
+    def _read_first(self, op: Operation, request: UpdateRequest) -> None:
+        read = self.operations.read_for(op, lambda result: self._after_read(op, request, result))
+        read.all_owners = is_removal(request.update)
+        self._contact_replicas(read)
+
+    def _after_read(self, op: Operation, request: UpdateRequest, result: ClientResponse) -> None:
+        if op.answered or not op.awaited_read:
+            return
+        op.awaited_read = 0
+        if isinstance(result, Refusal) and is_removal(request.update):
+            self._reject_unread(op, result.detail)
+            return
+        if isinstance(result, ReadResponse):
+            op.versions = result.versions
+        was = self._out.because(op.causes)
+        self._contact_replicas(op)
+        self._out.because(was)
+        self._wake_by(op.carried_at + self._config.replica_timeout_us)
+
+    def _reject_unread(self, op: Operation, reason: str) -> None:
+        detail = f"not written: this update must read the key from a quorum first ({reason})"
+        self.operations.finish(op, Refusal(503, "no quorum", detail), "not written")
+
+    def _contact_replicas(self, op: Operation) -> None:
         op.carried = True
+        op.carried_at = self._out.now
         self._fresh.append(op.number)
         request = op.request
         if isinstance(request, GetRequest):
@@ -109,6 +158,11 @@ class Coordinator:
             asked = max(request.r, request.pr)
         else:
             asked = max(request.w, request.pw)
+            if is_conditional(request):
+                if self._out.config.architecture.kind != "majority":
+                    return UNSUPPORTED
+                if request.condition is not None and request.pw == CONDITION_GUARD:
+                    asked = request.w
             if isinstance(request, PutRequest):
                 if len(request.value) > config.value_bytes_max:
                     limit = f"a value has at most {config.value_bytes_max} bytes"
@@ -139,7 +193,7 @@ class Coordinator:
             self._fresh.popleft()
         if self._fresh:
             fresh = self.operations.open[self._fresh[0]]
-            due = min(due, fresh.started + self._config.replica_timeout_us)
+            due = min(due, fresh.carried_at + self._config.replica_timeout_us)
         while self._reading and self._reading[0] not in self.operations.open:
             self._reading.popleft()
         if self._reading:
@@ -161,17 +215,21 @@ class Coordinator:
         self._speculate()
         while self._fresh:
             op = self.operations.open.get(self._fresh[0])
-            if op is not None and now - op.started < self._config.replica_timeout_us:
+            if op is not None and now - op.carried_at < self._config.replica_timeout_us:
                 break
             self._fresh.popleft()
             if op is not None:
                 for node in list(op.pending):
                     self._replace(op, node)
+                if op.on_result is not None and not op.all_owners and not op.answered:
+                    self.reads.expire(op)  # a register doesn't wait for slow replicas
         while self.operations.open:
             op = next(iter(self.operations.open.values()))
             if now - op.started < self._config.operation_timeout_us:
                 break
-            if not op.carried:
+            if op.awaited_read:
+                self._reject_unread(op, "the read timed out")
+            elif not op.carried:
                 self.policy.expired(op)
             elif isinstance(op.request, GetRequest):
                 self.reads.expire(op)

@@ -170,6 +170,18 @@ class MapRemove(Struct, frozen=True, array_like=True, tag=7):
 Update = CounterAdd | SetAdd | SetRemove | RegisterSet | LwwSet | MapUpdate | MapRemove
 
 
+def is_removal(update: Update) -> bool:
+    """Return whether an update removes set elements or a map field."""
+    change = update.update if isinstance(update, MapUpdate) else update
+    return isinstance(change, SetRemove | MapRemove)
+
+
+def needs_read(update: Update) -> bool:
+    """Return whether an update removes or replaces only the values that its replica has seen."""
+    change = update.update if isinstance(update, MapUpdate) else update
+    return isinstance(change, SetRemove | MapRemove | RegisterSet)
+
+
 # --- states --------------------------------------------------------------------------------------
 #
 # Each has the same methods: `delta`, the change alone, to be joined to any replica of the value;

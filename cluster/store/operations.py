@@ -97,6 +97,14 @@ class Operation(Struct):
     refusals: int = 0
     """How many of the nodes it was forwarded to have refused it."""
     trouble: str = ""
+    carried_at: int = 0
+    """The time at which the replicas were first contacted, in microseconds."""
+    awaited_read: int = 0
+    """The number of the read that this update is waiting for, or 0."""
+    on_result: Callable[[ClientResponse], None] | None = None
+    """The callback that receives the result of a read that precedes an update."""
+    all_owners: bool = False
+    """Whether this read waits for every responsive owner, even after it has a quorum."""
 
     @property
     def kind(self) -> ClientOperationKind:
@@ -229,6 +237,14 @@ class Operations:
         self.open[suboperation.number] = suboperation
         return suboperation
 
+    def read_for(self, op: Operation, on_result: Callable[[ClientResponse], None]) -> Operation:
+        """Open a read of the key of an update. The read isn't counted as a client operation."""
+        read = self.suboperation(op)
+        read.request = GetRequest(op.request.key)
+        read.on_result = on_result
+        op.awaited_read = read.number
+        return read
+
     def send(self, op: Operation, node: NodeId, body: Message) -> None:
         """Send a message that this operation needs."""
         address = self._members.address(node)
@@ -245,7 +261,10 @@ class Operations:
         """Answer; the operation may stay open for the replicas it still owes something."""
         op.answered = True
         if op.suboperation:
-            self.on_suboperation(op, response, outcome)
+            if op.on_result is not None:
+                op.on_result(response)
+            else:
+                self.on_suboperation(op, response, outcome)
             return
         took = self._out.now - op.started
         of_client = not op.reply_to.node and not op.reply_to.internal

@@ -60,6 +60,9 @@ class Reads:
             have = f"{len(op.readers)} of {needed} replicas can be reached"
             self._operations.finish(op, Refusal(503, "no quorum", have), "failed")
             return
+        if op.all_owners:
+            owners = self._placement.ring.owners[op.partition]
+            needed = max(needed, sum(node in owners for node in op.readers))
         first = op.readers[:needed]
         op.candidates = deque(op.readers[needed:])
         # All are pending before any answers: this node's own answer comes at once, and must not
@@ -133,11 +136,17 @@ class Reads:
         if op.answered:
             return
         if self._enough(op) and not (op.met_filling and op.pending):
-            self._conclude(op)
+            if not (op.all_owners and self._awaits_owner(op)):
+                self._conclude(op)
         elif not op.pending:
             self._ask_next(op)
             if not op.pending and not op.answered:
                 self._fail(op)
+
+    def _awaits_owner(self, op: Operation) -> bool:
+        """Return whether an owner has yet to respond and hasn't timed out."""
+        owners = self._placement.ring.owners[op.partition]
+        return any(node in op.pending and node not in op.covered for node in owners)
 
     def _conclude(self, op: Operation) -> None:
         """Enough have answered for what they hold; for that nobody holds anything, all are asked."""

@@ -146,12 +146,18 @@ class Replica:
         self._distrusted = self._serial
 
     def mint(
-        self, partition: int, request: WriteRequest, hint_for: NodeId, then: OnDisk
+        self,
+        partition: int,
+        request: WriteRequest,
+        hint_for: NodeId,
+        then: OnDisk,
+        observed: Versions = EMPTY,
     ) -> Versions | Refusal:
         """Give a client's write its dot, store it, and return all that is now known of the key.
 
         A refusal means that nothing was stored. Room for hints is asked for first: a write that
-        is refused by its own minter may not be sent to others.
+        is refused by its own minter may not be sent to others. `observed` is the result of a read,
+        which is merged into this replica's record before the write is applied.
         """
         key = request.key
         if not all(
@@ -166,6 +172,8 @@ class Replica:
             if held is not None
             else Versions(self._reaped_keys.context(partition, key), ())
         )
+        if observed.siblings:
+            before = merge(before, observed)
         after = self._after(before, actor, request)
         if isinstance(after, Refusal):
             return after

@@ -42,6 +42,12 @@ class Writes:
         self._replica = replica
         self._operations = operations
 
+    def mints_here(self, op: Operation) -> bool:
+        """Return whether `begin` would mint the write on this node instead of forwarding it."""
+        if op.reply_to.node and not op.reply_to.relayed:
+            return True
+        return any(t.node == self._out.name for t in self._placement.targets(op.partition))
+
     def begin(self, op: Operation, request: WriteRequest) -> None:
         """Mint here and send to the other replicas, or forward to a node that may mint."""
         targets = self._placement.targets(op.partition)
@@ -85,6 +91,7 @@ class Writes:
             request,
             own.hint_for,
             lambda refused: self.written(op.number, self._out.name, refused),
+            op.versions,
         )
         if isinstance(versions, Refusal):
             return versions
