@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any, Final, Literal, Protocol, TypeVar
 from urllib.parse import parse_qsl, unquote_to_bytes
 
@@ -16,6 +17,7 @@ import msgspec
 from msgspec import Struct, field
 
 from cluster.analysis.totals import NodeTotals
+from cluster.api.preconditions import CONDITION_HEADERS, Conditions, parse_conditions
 from cluster.config import Config
 from cluster.effects import Response
 from cluster.facts import Fact
@@ -69,6 +71,15 @@ class HttpRequest(Struct, frozen=True):
                 known = ", ".join(allowed) or "none"
                 raise HttpError(400, "unknown parameter", f"{name[:40]!r} (there are: {known})")
         return dict(pairs)
+
+    def conditions(self) -> Conditions | None:
+        """Return the conditions of the request, or None if it has no conditional header."""
+        if CONDITION_HEADERS.isdisjoint(self.headers):
+            return None
+        try:
+            return parse_conditions(self.headers)
+        except ValueError as error:
+            raise HttpError(400, "bad header", str(error)) from None
 
 
 class HttpResponse(Struct, frozen=True):
@@ -230,6 +241,53 @@ Handler = Callable[[ApiContext, Any, HttpRequest], Awaitable[HttpResponse]]
 """Its second argument is what the route's `argument` made of the path's upper-case word."""
 
 
+def not_modified(response: HttpResponse) -> HttpResponse:
+    """Return the 304 response that replaces a 200 response."""
+    return HttpResponse(304, b"", response.content_type, response.headers)
+
+
+def check_content(request: HttpRequest) -> None:
+    """Reject a body that is partial or compressed, because it would be taken for the whole value."""
+    if "content-range" in request.headers:
+        raise HttpError(400, "bad header", "Content-Range is not supported. Send the whole body.")
+    if request.headers.get("content-encoding", "").lower() not in ("", "identity"):
+        detail = "Content-Encoding is not supported. Send the body without a content coding."
+        raise HttpError(415, "bad header", detail, {"Accept-Encoding": "identity"})
+
+
+async def serve_untagged(
+    handler: Handler, api: ApiContext, argument: Any, request: HttpRequest
+) -> HttpResponse:
+    """Call the handler of a resource that has no ETag, if the conditions of the request allow it."""
+    if request.method in ("POST", "PUT"):
+        check_content(request)
+    conditions = request.conditions()
+    if conditions is None:
+        return await handler(api, argument, request)
+    if_match, if_none_match = conditions.if_match, conditions.if_none_match
+    no_match = if_match is not None and not if_match.wildcard
+    only_if_absent = if_none_match is not None and if_none_match.wildcard
+    failed = HttpError(412, "changed", "If-Match failed, because only /kv/KEY has ETags")
+    if request.method not in ("GET", "HEAD"):
+        if no_match:
+            raise failed
+        if if_match is not None or only_if_absent or conditions.dated:
+            detail = "nothing was changed, because only /kv/KEY supports conditional writes"
+            raise HttpError(501, "no conditions", detail)
+        return await handler(api, argument, request)
+    try:
+        response = await handler(api, argument, request)
+    except Upgrade:
+        if not (no_match or only_if_absent):
+            raise
+        response = HttpResponse(200, content_type=JSON_LINES)
+    if response.status != 200:
+        return response
+    if no_match:
+        raise failed
+    return not_modified(response) if only_if_absent else response
+
+
 def _as_it_is(_node: ServedNode, escaped: str) -> str:
     return escaped
 
@@ -246,6 +304,8 @@ class Route(Struct, frozen=True):
     """Reads what stands for the upper-case word, still percent-encoded. Raises HttpError."""
     right: Literal["", "none", "hurt"] = ""
     """What a token must allow (`cluster.api.access`); empty: to read for GET, else to write."""
+    tagged: bool = False
+    """Whether the resource has ETags. If so, its handlers check conditions and content headers."""
 
     def handler(self, method: str) -> Handler:
         """The handler of a method, or a 405. HEAD is GET, of which the server sends the head."""
@@ -254,7 +314,7 @@ class Route(Struct, frozen=True):
             usage = self.usage or f"{next(iter(self.methods))} {self.path}"
             allow = {"Allow": ", ".join(self.methods).replace("GET", "GET, HEAD")}
             raise HttpError(405, "method not allowed", usage, allow)
-        return found
+        return found if self.tagged else partial(serve_untagged, found)
 
     def around(self) -> tuple[str, str] | None:
         """The text before and after the upper-case word; None when there is none."""

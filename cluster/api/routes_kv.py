@@ -12,6 +12,9 @@ map       {"field": "score", "type": "counter", "add": 5}    any of the above bu
 
 The causal context travels in a header: send back what a read gave, and the write supersedes what was
 read. Siblings are shown, never chosen from (300). Every answer says what it proved.
+
+The ETag of a key is its context in double quotes. This module evaluates the conditions of a read. The
+conditions of a write travel with the write, and the master evaluates them (`cluster.store.conditions`).
 """
 
 from __future__ import annotations
@@ -19,9 +22,11 @@ from __future__ import annotations
 import re
 from base64 import b64decode, b64encode
 from binascii import Error as Base64Error
+from contextlib import suppress
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.api.http import (
     INERT,
@@ -34,19 +39,26 @@ from cluster.api.http import (
     Route,
     ServedNode,
     ask,
+    check_content,
     json_response,
+    not_modified,
+    serve_untagged,
     unescaped,
 )
+from cluster.api.preconditions import CONDITION_HEADERS, Conditions
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
+    Precondition,
     PutRequest,
     ReadResponse,
     UpdateRequest,
     WriteResponse,
 )
 from cluster.rooms.behaviour import decode_checkpoint
+from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, holds
 from cluster.store.crdt import TYPES, Shown, TypeName, Update, decode, plain, type_name, typed
+from cluster.store.operations import WriteRequest
 from cluster.store.versions import (
     Context,
     CopyShown,
@@ -127,71 +139,143 @@ def _copy_shown(sibling: Sibling) -> SiblingShown:
 CONTEXT: Final = "X-Masterless-Context"
 PROOF: Final = "X-Masterless-Proof"
 TYPE: Final = "X-Masterless-Type"
-CONDITIONS: Final = ("if-match", "if-none-match", "if-unmodified-since")
+CONDITIONS: Final = tuple(sorted(CONDITION_HEADERS))
 QUORUM_MAX: Final = 1_000
 
-_MEDIA_TYPE: Final = re.compile(r"[\w.+*-]+/[\w.+*-]+(;[ \w.+=\"-]*)*\Z", re.ASCII)
+_TOKEN: Final = r"[\w!#$%&'*+.^`|~-]+"
+_QUOTED: Final = r'"(?:[\t !#-\[\]-~]|\\[\t -~])*"'
+_PARAMETERS: Final = rf"(?:[ \t]*;(?:[ \t]*{_TOKEN}=(?:{_TOKEN}|{_QUOTED}))?)*[ \t]*"
+_LOOSE_PARAMETERS: Final = r';[ \w.+=";-]*'
+_MEDIA_TYPE: Final = re.compile(
+    rf"{_TOKEN}/{_TOKEN}(?:{_PARAMETERS}|{_LOOSE_PARAMETERS})\Z", re.ASCII
+)
+"""A media type of RFC 9110, section 8.3.1. Malformed parameters of harmless characters also pass."""
 _MEDIA_TYPE_CHARS_MAX: Final = 200
 
 _context = msgspec.msgpack.Decoder(ShownContext)
+_encode_sorted = msgspec.msgpack.Encoder(order="deterministic").encode
 
 
 async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     """`?r=`, `?pr=`: how many replicas, how many of them owners, must answer. `?here=1`: a copy."""
     if "here" in request.query:
-        return await read_copy(api.node, key, request)
+        return await serve_untagged(_read_here, api, key, request)
     quorum = _quorums(request.parameters("r", "pr"), "r", "pr")
-    response = await ask(api.node, GetRequest(key, quorum["r"], quorum["pr"]), ReadResponse)
-    return _value_response(response)
+    conditions = request.conditions()
+    result = await ask(api.node, GetRequest(key, quorum["r"], quorum["pr"]), ReadResponse)
+    response = _value_response(result)
+    if conditions is None or response.status != 200:
+        return response
+    condition = _precondition(conditions)
+    if not holds(Precondition(one_of=condition.one_of), result.versions):
+        detail = "If-Match failed, because the key has another ETag"
+        raise HttpError(412, "changed", detail, {"ETag": response.headers["ETag"]})
+    return response if holds(condition, result.versions) else not_modified(response)
+
+
+async def _read_here(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
+    return await read_copy(api.node, key, request)
 
 
 async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     """Stores the body. `?w=`, `?pw=`: how many disks, how many of them owners', must have it."""
     quorum = _quorums(request.parameters("w", "pw"), "w", "pw")
+    check_content(request)
     media = request.headers.get("content-type", RAW)
     if len(media) > _MEDIA_TYPE_CHARS_MAX or not _MEDIA_TYPE.match(media):
-        raise HttpError(400, "bad header", "Content-Type is not a media type")
-    context, unchanged = _seen(api.node, request)
-    put = PutRequest(key, request.body, media, context, quorum["w"], quorum["pw"], unchanged)
-    return _write_response(await ask(api.node, put, WriteResponse))
+        detail = f"Content-Type must be a media type of at most {_MEDIA_TYPE_CHARS_MAX} characters"
+        raise HttpError(400, "bad header", detail)
+    condition = _write_condition(api.node, request)
+    context = context_from(request.headers.get(CONTEXT.lower(), ""))
+    put = PutRequest(key, request.body, media, context, quorum["w"], quorum["pw"])
+    return _write_response(await _submit(api.node, put, condition))
 
 
 async def delete(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
-    """Stores a tombstone."""
+    """Delete the values that the request's context covers, or else those that a quorum read returns."""
     quorum = _quorums(request.parameters("w", "pw"), "w", "pw")
-    context, unchanged = _seen(api.node, request)
-    tombstone = DeleteRequest(key, context, quorum["w"], quorum["pw"], unchanged)
-    return _write_response(await ask(api.node, tombstone, WriteResponse), deleted=True)
+    condition = _write_condition(api.node, request)
+    header = request.headers.get(CONTEXT.lower(), "")
+    context = context_from(header)
+    if not header and api.node.config.architecture.kind not in ("majority", "failover"):
+        context = await _current_context(api.node, key)
+    tombstone = DeleteRequest(key, context, quorum["w"], quorum["pw"])
+    return _write_response(await _submit(api.node, tombstone, condition), deleted=True)
+
+
+async def _current_context(node: ServedNode, key: bytes) -> Context:
+    try:
+        return (await ask(node, GetRequest(key), ReadResponse)).versions.context
+    except HttpError as error:
+        detail = f"not written: a DELETE without a context reads the key first ({error.detail})"
+        raise HttpError(error.status, error.error, detail) from None
 
 
 async def update(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     """`?type=`: changes a typed value as the body says."""
     given = request.parameters("type", "w", "pw")
+    check_content(request)
     change = update_from(given.pop("type", ""), request.body)
     quorum = _quorums(given, "w", "pw")
+    condition = _write_condition(api.node, request)
     typed_change = UpdateRequest(key, change, quorum["w"], quorum["pw"])
-    return _write_response(await ask(api.node, typed_change, WriteResponse))
+    return _write_response(await _submit(api.node, typed_change, condition))
 
 
-def _seen(node: ServedNode, request: HttpRequest) -> tuple[Context, bool]:
-    """The context that the writer has seen of the key, and whether to write only if that is still all.
-
-    Such a write must not be done, and called ok, where nobody can know that.
-    """
-    conditions = [name for name in CONDITIONS if name in request.headers]
-    if not conditions:
-        return context_from(request.headers.get(CONTEXT.lower(), "")), False
+def _write_condition(node: ServedNode, request: HttpRequest) -> Precondition | None:
+    """Return the precondition of a write. Reject the write if the cluster can't guarantee it."""
+    conditions = request.conditions()
+    if conditions is None or conditions == Conditions():
+        return None
     if node.config.architecture.kind != "majority":
-        detail = "both sides of a split take writes, so nobody can promise it; --architecture majority can"
-        raise HttpError(501, "no conditions", detail)
-    given = request.headers[conditions[0]]
-    if conditions == ["if-none-match"] and given == "*":
-        return {}, True
-    tag = re.fullmatch(r'"([^"]+)"', given)
-    if conditions != ["if-match"] or tag is None:
-        detail = "write If-Match: and the ETag that a read gave, or If-None-Match: *"
+        raise HttpError(UNSUPPORTED.status, UNSUPPORTED.error, UNSUPPORTED.detail)
+    if conditions.dated:
+        detail = "keys have no modification date. Use If-Match instead of If-Unmodified-Since."
         raise HttpError(400, "bad header", detail)
-    return context_from(tag[1]), True
+    return _precondition(conditions)
+
+
+def _precondition(conditions: Conditions) -> Precondition:
+    """Translate ETags to contexts. `If-Match` compares strongly, and `If-None-Match` weakly."""
+    match, none_match = conditions.if_match, conditions.if_none_match
+    return Precondition(
+        present=match is not None and match.wildcard,
+        absent=none_match is not None and none_match.wildcard,
+        one_of=None if match is None or match.wildcard else _contexts(match.strong),
+        none_of=() if none_match is None else _contexts(none_match.strong + none_match.weak),
+    )
+
+
+def _contexts(tags: tuple[str, ...]) -> tuple[Context, ...]:
+    """Decode ETags. A tag that no node can have issued matches nothing, so it is left out."""
+    contexts: list[Context] = []
+    for tag in tags:
+        with suppress(HttpError):
+            contexts.append(context_from(tag))
+    return tuple(filter(None, contexts))
+
+
+async def _submit(
+    node: ServedNode, request: WriteRequest, condition: Precondition | None
+) -> WriteResponse:
+    """Send a write to the node, with its precondition if it has one."""
+    if condition is None or request.w or request.pw:  # `majority` rejects an explicit quorum
+        return await ask(node, request, WriteResponse)
+    if not isinstance(request, UpdateRequest):
+        # Masters of earlier releases understand these two forms.
+        if condition == Precondition(absent=True):
+            return await ask(node, replace(request, context={}, unchanged=True), WriteResponse)
+        if condition.one_of and condition == Precondition(one_of=condition.one_of[:1]):
+            unchanged = replace(request, context=condition.one_of[0], unchanged=True)
+            return await ask(node, unchanged, WriteResponse)
+    try:
+        guarded = replace(request, pw=CONDITION_GUARD, condition=condition)
+        return await ask(node, guarded, WriteResponse)
+    except HttpError as error:
+        if error.error not in ("quorum fixed", "quorum too large"):
+            raise
+        detail = "not written: the master's release doesn't support this condition. Upgrade it."
+        raise HttpError(501, "no conditions", detail) from None
 
 
 def _key(node: ServedNode, escaped: str) -> bytes:
@@ -210,6 +294,7 @@ ROUTES: Final = (
         {"GET": read, "PUT": write, "DELETE": delete, "POST": update},
         "GET, PUT, DELETE or POST a key",
         _key,
+        tagged=True,
     ),
 )
 
@@ -225,7 +310,8 @@ def context_from(header: str) -> Context:
 
 
 def context_header(context: Context) -> str:
-    return b64encode(msgspec.msgpack.encode(context)).decode()
+    """Encode a context. Actors are sorted, so that every node returns the same ETag."""
+    return b64encode(_encode_sorted(context)).decode()
 
 
 def _quorums(given: dict[str, str], *names: str) -> dict[str, int]:

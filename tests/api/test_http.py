@@ -91,13 +91,12 @@ async def test_a_body_may_come_in_chunks() -> None:
     assert put.value == b"abcde"
 
 
-async def test_a_body_is_stored_as_it_came_whatever_its_encoding() -> None:
+async def test_body_with_a_content_coding_is_rejected() -> None:
     node = FakeNode()
     async with window(node) as address:
-        await exchange(address, http("PUT", "/kv/a", b"not gzip", Content_Encoding="gzip"))
-    (put,) = node.asked
-    assert isinstance(put, PutRequest)
-    assert put.value == b"not gzip"
+        sent = http("PUT", "/kv/a", b"not gzip", Content_Encoding="gzip")
+        status, headers, _ = parse(await exchange(address, sent))
+    assert (status, headers["accept-encoding"], node.asked) == (415, "identity", [])
 
 
 @pytest.mark.parametrize(

@@ -101,7 +101,8 @@ async def test_a_write_that_did_not_replace_everything_says_what_would(
     method: str, siblings: int, has_note: bool
 ) -> None:
     answer = WriteResponse("ok", TWO, 2, CONTEXT, siblings)
-    status, _, body = await ask(FakeNode(), answer, http(method, "/kv/a"))
+    sent = http(method, "/kv/a", X_Masterless_Context=context_header(CONTEXT))
+    status, _, body = await ask(FakeNode(), answer, sent)
     detail = msgspec.json.decode(body).get("detail")
     assert status == 200
     assert "X-Masterless-Context" in detail if has_note else detail is None
@@ -235,5 +236,30 @@ async def test_a_write_that_depends_on_what_was_read_goes_to_a_majority_only() -
         DeleteRequest(b"a", CONTEXT, unchanged=True),
         PutRequest(b"a", b"x", unchanged=True),
     ]
-    for odd in ({"If_Match": "*"}, {"If_None_Match": tag}, {"If_Match": "x"}):
-        assert (await ask(node, OK, http("PUT", "/kv/a", b"x", **odd)))[0] == 400
+    assert (await ask(node, OK, http("PUT", "/kv/a", b"x", If_Match="x")))[0] == 400
+
+
+async def test_not_modified_keeps_the_headers_of_the_value() -> None:
+    tag = f'"{context_header(CONTEXT)}"'
+    sent = http("GET", "/kv/a", If_None_Match=tag)
+    status, headers, body = await ask(FakeNode(), read(live(b"x")), sent)
+    assert (status, headers["etag"], body) == (304, tag, b"")
+    assert headers.get("content-type", "text/plain") == "text/plain"
+
+
+@pytest.mark.parametrize(
+    "media",
+    [
+        'application/ld+json; profile="https://example.org/p"',
+        'video/mp4; codecs="avc1.42E01E, mp4a.40.2"',
+        "text/plain ; charset=utf-8",
+        'a!b/c#d;e="\\"";;f=g',
+        "text/plain; flag",
+    ],
+)
+async def test_media_type_is_stored_and_returned_unchanged(media: str) -> None:
+    node = FakeNode()
+    await ask(node, OK, http("PUT", "/kv/a", b"x", Content_Type=media))
+    assert node.asked == [PutRequest(b"a", b"x", media)]
+    _, headers, _ = await ask(node, read(live(b"x", content_type=media)), http("GET", "/kv/a"))
+    assert headers["content-type"] == media
