@@ -157,19 +157,12 @@ class Coordinator:
         if isinstance(request, GetRequest):
             asked = max(request.r, request.pr)
         else:
-            asked = max(request.w, request.pw)
-            if is_conditional(request):
-                if self._out.config.architecture.kind != "majority":
-                    return UNSUPPORTED
-                if request.condition is not None and request.pw == CONDITION_GUARD:
-                    asked = request.w
-            if isinstance(request, PutRequest):
-                if len(request.value) > config.value_bytes_max:
-                    limit = f"a value has at most {config.value_bytes_max} bytes"
-                    return Refusal(413, "value too long", limit)
-                if reserved(request.content_type):
-                    why = f"only updates store {request.content_type}"
-                    return Refusal(400, "reserved type", why)
+            if is_conditional(request) and self._out.config.architecture.kind != "majority":
+                return UNSUPPORTED
+            guarded = request.condition is not None and request.pw == CONDITION_GUARD
+            asked = request.w if guarded else max(request.w, request.pw)
+            if isinstance(request, PutRequest) and (refusal := _refuse_value(request, config)):
+                return refusal
         if asked and self._out.config.architecture.kind != "masterless":
             why = f"a {self._out.config.architecture.kind} cluster decides how many copies it asks"
             return Refusal(400, "quorum fixed", f"{why}: leave r, w, pr and pw out")
@@ -260,6 +253,14 @@ class Coordinator:
         for op in list(self.operations.open.values()):
             if op.carried and name in op.pending:
                 self._replace(op, name)
+
+
+def _refuse_value(request: PutRequest, config: DataConfig) -> Refusal | None:
+    if len(request.value) > config.value_bytes_max:
+        return Refusal(413, "value too long", f"a value has at most {config.value_bytes_max} bytes")
+    if reserved(request.content_type):
+        return Refusal(400, "reserved type", f"only updates store {request.content_type}")
+    return None
 
 
 def _not_for_clients(request: WriteRequest) -> Refusal | None:
