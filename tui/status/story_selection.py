@@ -21,6 +21,7 @@ from tui.status.stories import (
     chosen,
     topic_of,
 )
+from tui.status.story_playback import NO_STORIES, KeptStories
 from tui.status.trace_index import TraceIndex
 from tui.view.model import ClusterView
 
@@ -43,6 +44,15 @@ class StorySelection(Struct, frozen=True):
     """Time runs down, a row for each moment, however long it took."""
     zoom: int = 0
     """How many times the picture was narrowed around the chosen step; 0: all of the story."""
+    true_scale: bool = False
+    """Whether the true-scale diagram replaces the sequence diagram."""
+    row: int = 0
+    """The selected row of the sequence diagram, because one step can have two rows."""
+    entry: str = ""
+    """The identifier of the selected entry of the story list. Empty if the story is not listed."""
+    kept: KeptStories = NO_STORIES
+    pictured: Story | None = None
+    """The story whose `step` the cluster picture shows in place of the playing story."""
 
 
 NOTHING = StorySelection()

@@ -49,6 +49,8 @@ class _Index(Struct, frozen=True):
     since: int
     until: int
     """When the first and the last of its facts were made, by their nodes."""
+    openers: dict[str, list[Fact]] = {}
+    """Sent messages that have no traced cause, by message kind."""
 
 
 _INDEXES: Final = Memo[_Index](96)
@@ -66,8 +68,10 @@ def _index(facts: tuple[Fact, ...]) -> _Index:
         for cause in fact.causes:
             index.effects.setdefault(cause, []).append(fact)
         match fact.payload:
-            case MessageSent(number=number):
+            case MessageSent(number=number, kind=kind):
                 index.sendings[fact.node, fact.epoch, number] = fact
+                if not fact.causes:
+                    index.openers.setdefault(kind, []).append(fact)
             case MessageReceived(sender=sender, sender_epoch=epoch, number=number):
                 index.arrivals[sender, epoch, number] = fact
             case OperationStarted(number=number):
@@ -117,6 +121,11 @@ class TraceIndex:
         """The beginnings of operations, the last folded first."""
         for part in reversed(self._parts):
             yield from reversed(part.begins.values())
+
+    def openers(self, kind: str) -> Iterator[Fact]:
+        """Yield the sent messages of one kind that have no traced cause, newest first."""
+        for part in reversed(self._parts):
+            yield from reversed(part.openers.get(kind, ()))
 
     def accusations(self) -> Iterator[Fact]:
         """Whatever accuses somebody, the last folded first."""

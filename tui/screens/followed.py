@@ -1,0 +1,74 @@
+"""The key and the story that all panels follow together."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from cluster.membership.members import NodeId
+from tui.scene import Scene
+from tui.status.sequence import CLIENT, SequenceRow, sequence_of
+from tui.status.stories import Story
+from tui.status.story_playback import KeptStories, refresh_stories, rows_played
+
+ARROWS_MAX: Final = 4
+
+
+class ShownArrow(NamedTuple):
+    """A traced message between two nodes, for the cluster picture."""
+
+    source: NodeId
+    target: NodeId
+    label: str
+    """A word or two, such as "write" or "hint"."""
+    role: str
+    lost: bool = False
+    reply: bool = False
+
+
+def kept_stories(scene: Scene) -> KeptStories:
+    return refresh_stories(scene.look.kept, scene.view, scene.now, scene.followed_key)
+
+
+def followed_key(scene: Scene) -> str:
+    """Return the user's key, or else the key of the playing story. It is empty if there is neither."""
+    if scene.followed_key:
+        return scene.followed_key
+    story = scene.look.pictured or kept_stories(scene).playing
+    return story.key if story is not None else ""
+
+
+def playing_rows(scene: Scene) -> tuple[Story | None, int]:
+    """Return the playing story and the number of its rows that have played."""
+    kept = kept_stories(scene)
+    if kept.playing is None:
+        return None, 0
+    count = len(sequence_of(kept.playing, scene.view).rows)
+    return kept.playing, min(count, rows_played(kept, scene.now)) if scene.motion else count
+
+
+def shown_arrows(scene: Scene) -> tuple[ShownArrow, ...]:
+    """Return the requests of the playing story so far, at most one for each pair of nodes.
+
+    On the Messages tab, return only the selected step.
+    """
+    if (story := scene.look.pictured) is not None:
+        rows = sequence_of(story, scene.view).rows
+        selected = [row for row in rows if row.fact.id == scene.look.step and _joins_nodes(row)]
+        return tuple(map(_arrow, selected))
+    story, played = playing_rows(scene)
+    if story is None:
+        return ()
+    requests: dict[frozenset[NodeId], SequenceRow] = {}
+    for row in sequence_of(story, scene.view).rows[:played]:
+        if row.shape == "request" and _joins_nodes(row):
+            requests.setdefault(frozenset((row.source, row.target)), row)
+    return tuple(map(_arrow, list(requests.values())[-ARROWS_MAX:]))
+
+
+def _joins_nodes(row: SequenceRow) -> bool:
+    return row.source != row.target and CLIENT not in (row.source, row.target)
+
+
+def _arrow(row: SequenceRow) -> ShownArrow:
+    label = next((label for label in row.labels if len(label) <= 8), row.labels[-1])
+    return ShownArrow(row.source, row.target, label, row.role, row.lost, row.shape == "reply")

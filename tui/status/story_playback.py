@@ -1,0 +1,216 @@
+"""Chooses the story that plays in slow motion, and keeps the stories that the user might open later.
+
+The trace covers only a few seconds, which is less than a person needs to read one story. The
+dashboard therefore passes `KeptStories` from frame to frame through `refresh_stories`. A caller
+without that state, such as an export, starts from `NO_STORIES` and gets a story that depends only
+on the view and the time.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
+from cluster.outbox import key_text
+from tui.status.sequence import has_client, sequence_of
+from tui.status.stories import (
+    FRESH_US,
+    SETTLED_US,
+    Story,
+    StoryTopic,
+    beginnings,
+    build_story,
+)
+from tui.status.trace_index import TraceIndex
+from tui.view.model import ClusterView, Memo
+from tui.view.trace import Trace
+
+ROW_US: Final = 600_000
+"""Time for which each row of a playing story is the current one."""
+PLAY_US: Final = 7_200_000
+"""Minimum time for which a story stays, including the pause after its last row."""
+REFRESH_US: Final = 200_000
+"""Minimum time between two searches of the trace."""
+CANDIDATES_MAX: Final = 24
+"""Number of recent operations among which the most instructive one is chosen."""
+USER_STORIES_MAX: Final = 4
+RECENT_CHUNKS: Final = 3
+"""Number of packed chunks of the trace in which new operations are searched."""
+_AFTER_CHANGE_US: Final = SETTLED_US + 400_000
+"""Time after a fault or a membership change by which operations that show it have been reported."""
+
+
+class KeptStories(Struct, frozen=True):
+    at: int = 0
+    """When the trace was last searched. Zero if it never was."""
+    key: str = ""
+    """The followed key at that time."""
+    yours: tuple[Story, ...] = ()
+    """The latest operation of each kind on the keys that the user has followed, oldest first."""
+    detection: Story | None = None
+    """The detection of the latest failure."""
+    first_hint: Story | None = None
+    """The first traced write that left a hint for the node of `detection`."""
+    playing: Story | None = None
+    playing_since: int = 0
+
+
+NO_STORIES: Final = KeptStories()
+_FROM_SCRATCH: Final = Memo[KeptStories](8)
+_BEST: Final = Memo[Story](8)
+
+
+def refresh_stories(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptStories:
+    """Return the kept stories at `now`. `key` is the user's key, or empty."""
+    if kept.at and key == kept.key and 0 <= now - kept.at < REFRESH_US:
+        return kept
+    if not kept.at:
+        memo_key = (now // REFRESH_US, key)
+        return _FROM_SCRATCH.of((view.trace, view.marks), memo_key, lambda: _search(kept, view, now, key))  # fmt: skip
+    return _search(kept, view, now, key)
+
+
+def rows_played(kept: KeptStories, now: int) -> int:
+    """Return the number of rows that have played. It keeps growing after the last row."""
+    return max(0, now - kept.playing_since) // ROW_US + 1
+
+
+def _search(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptStories:
+    continuous = 0 <= now - kept.at < SETTLED_US * 2
+    trace = view.trace
+    recent = Trace(trace.chunks[-RECENT_CHUNKS:], trace.tail) if continuous else trace
+    yours = _user_stories(kept.yours, TraceIndex(recent), now, key) if key else kept.yours
+    detection, first_hint = _failure_stories(kept, view, now)
+    playing, since = _next_playing(kept, yours, view, now, key)
+    return KeptStories(now, key, yours, detection, first_hint, playing, since)
+
+
+def operation_kind(story: Story) -> str:
+    """Return "put", "get" and so on, or an empty string for a story that is not an operation."""
+    root = story.step(story.root)
+    request = root.fact.payload if root is not None else None
+    return request.kind if isinstance(request, OperationStarted) else ""
+
+
+def _fuller(old: Story | None, new: Story) -> Story:
+    """Return the new story, unless it is the old one unchanged or with steps missing."""
+    if old is None or old.root != new.root:
+        return new
+    return old if len(new.steps) < len(old.steps) or new == old else new
+
+
+def _user_stories(
+    stories: tuple[Story, ...], index: TraceIndex, now: int, key: str
+) -> tuple[Story, ...]:
+    latest = {(operation_kind(story), story.key): story for story in stories}
+    topic = StoryTopic("operation", key_text(key.encode(errors="replace")))
+    for root in reversed(beginnings(index, now, USER_STORIES_MAX, topic)):
+        story = build_story(index, root, now)
+        slot = operation_kind(story), story.key
+        old = latest.get(slot)
+        if has_client(story) and (old is None or old.began <= story.began):
+            latest[slot] = _fuller(old, story)
+    return tuple(sorted(latest.values(), key=lambda story: story.began)[-USER_STORIES_MAX:])
+
+
+def _failure_stories(
+    kept: KeptStories, view: ClusterView, now: int
+) -> tuple[Story | None, Story | None]:
+    detection, first_hint = kept.detection, kept.first_hint
+    accused_at = next(
+        (mark.at for mark in reversed(view.marks) if mark.kind in ("suspect", "dead")), None
+    )
+    if accused_at is None or (kept.at and kept.at - accused_at > 4 * SETTLED_US and now >= kept.at):
+        return detection, first_hint
+    index = TraceIndex(view.trace)
+    for root in beginnings(index, now, 0)[:1]:
+        story = build_story(index, root, now)
+        if detection is None or story.root != detection.root:
+            first_hint = None
+        detection = _fuller(detection, story)
+    if detection is not None and first_hint is None:
+        first_hint = _first_hint(index, detection, now)
+    return detection, first_hint
+
+
+def _first_hint(index: TraceIndex, detection: Story, now: int) -> Story | None:
+    hints = (
+        fact
+        for fact in index.between(detection.began, now - SETTLED_US)
+        if isinstance(fact.payload, HintStored) and fact.payload.target == detection.about
+    )
+    for fact in islice(hints, CANDIDATES_MAX):
+        while causes := index.causes(fact):
+            fact = causes[0]
+        if isinstance(fact.payload, OperationStarted):
+            return build_story(index, fact, now)
+    return None
+
+
+def _next_playing(
+    kept: KeptStories, yours: tuple[Story, ...], view: ClusterView, now: int, key: str
+) -> tuple[Story | None, int]:
+    """Return the story to play and its start time.
+
+    A story that predates the latest fault or membership change is replaced, because it would
+    contradict the other panels.
+    """
+    changed_at = next((m.at for m in reversed(view.marks) if m.at + _AFTER_CHANGE_US <= now), 0)
+    playing, since = kept.playing, kept.playing_since
+    running = playing is not None and since <= now < since + _play_time(playing, view)
+    shown_key = key_text(key.encode(errors="replace"))
+    own = [story for story in yours if story.key == shown_key and changed_at <= story.began <= now]
+    if own:
+        known = {story.root for story in kept.yours}
+        current = next((s for s in own if playing is not None and s.root == playing.root), None)
+        if current is not None and running and own[-1].root in known:
+            return current, since
+        if own[-1].root not in known or current is None:
+            return own[-1], now if kept.at else now - (now - own[-1].began) % PLAY_US
+        return own[(own.index(current) + 1) % len(own)], now
+    if running and since >= changed_at + _AFTER_CHANGE_US:
+        return playing, since
+    since = now if kept.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
+    index = TraceIndex(view.trace)
+    story = _background(index, since, changed_at, now) or _background(index, now, 0, now)
+    return story, since
+
+
+def _play_time(story: Story, view: ClusterView) -> int:
+    return max(PLAY_US, (len(sequence_of(story, view).rows) + 2) * ROW_US)
+
+
+def _background(index: TraceIndex, until: int, changed_at: int, now: int) -> Story | None:
+    """Return the best recent operation, or else a failure detection, or else a probe."""
+    until -= SETTLED_US
+    since = max(changed_at, until - FRESH_US)
+    operations = (f for f in index.operations() if since <= f.at <= until and not f.causes)
+    roots: list[Fact] = list(islice(operations, CANDIDATES_MAX))
+    if roots:
+        return _BEST.of(
+            roots, None, lambda: max((build_story(index, r, now) for r in roots), key=_merit)
+        )
+    roots = [fact for fact in beginnings(index, until, 0) if until - fact.at < FRESH_US]
+    root = next(iter(roots), None) or next(
+        (fact for kind in ("ping", "herald") for fact in index.openers(kind) if fact.at <= until),
+        None,
+    )
+    return build_story(index, root, now) if root is not None else None
+
+
+def _merit(story: Story) -> tuple[bool, ...]:
+    """Rank operations: complete writes of clients first, and among them those that show a failure."""
+    payloads = [step.fact.payload for step in story.steps]
+    starts = sum(isinstance(payload, OperationStarted) for payload in payloads)
+    ends = sum(isinstance(payload, OperationFinished) for payload in payloads)
+    forwarded = any(arrow.kind in ("forward", "relay") and not arrow.lost for arrow in story.arrows)
+    return (
+        has_client(story) and ends == starts > forwarded,
+        not story.key.startswith("room/"),
+        operation_kind(story) != "get",
+        any(isinstance(payload, HintStored) for payload in payloads),
+        forwarded,
+    )
