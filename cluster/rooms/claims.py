@@ -368,7 +368,7 @@ class RoomClaims:
             self._reject_quarantined(claim, newest, context)
             return None
         claim.revived = newest is not None and newest.failed
-        if claim.revived or newest is None:
+        if claim.revived or (newest is None and not claim.givers):
             self.user_rooms.failures.forget(claim.name)
         for given in claim.givers:
             give = given.give

@@ -117,10 +117,19 @@ class JsonRoom:
 
 def join(a: Any, b: Any) -> Any:
     """The least JSON that says no less than both."""
-    if isinstance(a, dict) and isinstance(b, dict):
-        ours: State = a
-        return {**ours, **{key: join(ours[key], b[key]) if key in ours else b[key] for key in b}}
-    return max(a, b, key=_rank)
+    root: State = {"": a}
+    pending: list[tuple[State, State]] = [(root, {"": b})]
+    while pending:  # Recursion would overflow the stack for states that are still valid JSON.
+        target, source = pending.pop()
+        for key, value in source.items():
+            if key not in target:
+                target[key] = value
+            elif isinstance(target[key], dict) and isinstance(value, dict):
+                target[key] = dict(target[key])
+                pending.append((target[key], value))
+            else:
+                target[key] = max(target[key], value, key=_rank)
+    return root[""]
 
 
 def _rank(value: Any) -> tuple[int, Any, bytes]:

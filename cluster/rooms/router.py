@@ -674,7 +674,8 @@ class RoomService:
         self, process: RoomProcess, queue: tuple[QueuedMessage, ...], reason: str
     ) -> None:
         self._heirs.forget(process.name)
-        blob = process.behaviour.checkpoint(process.safe)
+        # During a merge, the context already covers versions whose content is not in `safe` yet.
+        blob = process.behaviour.checkpoint(process.safe if process.stored else process.state)
         record = process.record(blob, failed=True, reason=reason)
         if process.pending is None:
             self.runner.store_failed(process.name, record, process.context)

@@ -75,6 +75,7 @@ class UserRooms:
                 on_result(result)
                 return
             self.failures.record_failure(room, result, self._out.now)
+            self.jobs.warn(f"{room} is merged by the default rule: {result.detail}")
             fallback = replace(job, callback="default-merge")
             self.jobs.submit(PendingJob(behaviour, lambda: fallback, finish))
 

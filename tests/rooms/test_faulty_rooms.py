@@ -11,8 +11,8 @@ import pytest
 from cluster.config import DEMO
 from cluster.facts import Fact, PulseReported, RoomExited, SnapshotTaken
 from cluster.inputs import DrainCommand, RequestId, SnapshotQuery
-from cluster.messages import Refusal, RoomRequest, RoomResponse
-from cluster.rooms.behaviour import Keep
+from cluster.messages import GetRequest, ReadResponse, Refusal, RoomRequest, RoomResponse
+from cluster.rooms.behaviour import Keep, decode_checkpoint
 from cluster.rooms.execution import WorkerBehaviour, execute_in_process
 from cluster.rooms.jobs import REMINDERS_MAX, JobResult, RoomJob, WorkerReport, failed
 from cluster.rooms.json_room import (
@@ -259,6 +259,37 @@ def test_a_room_whose_init_fails_on_every_restart_is_quarantined(
         show.refused("n1", "r", {"run": "1 / 0"})
     show.world.run(1)
     assert show.refused("n1", "r", {}).error == "given up"
+
+
+def test_a_quarantine_during_a_merge_keeps_the_calls_of_both_sides() -> None:
+    show = start(5)
+    world = show.world
+    open_room(show, "r", awake="assert not (state.get('left') and state.pop('right', 0))")
+    world.partition(("n1", "n2"), ("n3", "n4", "n5"))
+    world.until(lambda: len(show.processes("r")) == 2, 30, "one process on each side")
+    world.run(3)
+    show.say("n1", "r", {"run": "state['left'] = 1"})
+    show.say("n4", "r", {"run": "state['right'] = 1"})
+    for node, process in show.processes("r"):
+        process.retry_at = world.now + 60_000_000  # The merged state is not checkpointed in time.
+        for _ in range(STALLS):
+            world.node(node).rooms.claims.user_rooms.failures.record_failure("r", KILLED, world.now)
+    world.heal()
+    world.until(lambda: bool(quarantined(show)), 30, "a quarantine")
+    world.run(0.05)
+    node = next(node for node in world.hosts if world.told(RoomExited, node))
+    read = world.call(node, GetRequest(b"room/r"))
+    assert isinstance(read, ReadResponse)
+    records = [decode_checkpoint(sibling) for sibling in read.versions.siblings]
+    states = [json.loads(r.state) for r in records if r is not None and r.failed and r.state]
+    assert [(state.get("left"), state.get("right")) for state in states] == [(1, 1)]
+
+
+def test_deeply_nested_states_can_be_merged() -> None:
+    a, b, both = (
+        b'{"k":' * 700 + leaf + b"}" * 700 for leaf in (b'{"a":1}', b'{"b":1}', b'{"a":1,"b":1}')
+    )
+    assert JsonBehaviour(Scripted()).merge(a, b) == both
 
 
 def test_crashes_of_one_room_do_not_restart_another() -> None:
