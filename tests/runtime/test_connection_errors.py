@@ -69,7 +69,7 @@ def test_node_serves_again_after_it_ran_out_of_file_descriptors(tmp_path: Path) 
         async with HttpApiClient(http) as client:
             assert (await client.put("later", b"3", query="?w=1")).status == 201
         peer_client = PeerClient(gossip)
-        assert not isinstance(await peer_client.put(b"after", b"3"), Refusal)
+        assert not isinstance(await peer_client.put(b"after", b"3", w=1), Refusal)
         await peer_client.close()
 
     def count_descriptors() -> int:
