@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from cluster.config import DEMO
-from cluster.facts import Fact, PulseReported, RoomExited, SnapshotTaken
+from cluster.facts import Fact, PulseReported, RoomExited, RoomMoveBegan, SnapshotTaken
 from cluster.inputs import DrainCommand, RequestId, SnapshotQuery
 from cluster.messages import GetRequest, ReadResponse, Refusal, RoomRequest, RoomResponse
 from cluster.rooms.behaviour import Keep, decode_checkpoint
@@ -345,12 +345,36 @@ class SimulatedWorker:
         self._world.at(self._world.now + delay_us, lambda: self._report(result))
 
 
+def test_a_result_that_arrives_after_the_handoff_is_discarded() -> None:
+    show = start(5, in_worker=True)
+    world = show.world
+    for node in world.hosts:
+        SimulatedWorker(world, node, 100_000)
+    open_room(show, "r", "memory")
+    show.say("n1", "r", {})
+    home = show.runner("r")
+    calls = [world.ask(home, request("r", {})) for _ in range(20)]
+    world.ask(home, DrainCommand(on=True))
+    world.until(lambda: bool(world.told(RoomMoveBegan)), 5, "a move")
+    world.cut(world.told(RoomMoveBegan)[0].to, home)
+    world.run(0.2)
+    world.heal()
+    world.until(lambda: all(call in world.replies for call in calls), 6, "all responses")
+    assert all(isinstance(world.replies[call], RoomResponse) for call in calls)
+    assert show.say("n1", "r", {}) == len(calls) + 2
+
+
+@pytest.mark.parametrize("merge_kills", [False, True])
 @pytest.mark.parametrize("seed", range(1, 7))
-def test_no_acknowledged_call_is_lost_while_jobs_overlap_moves_and_splits(seed: int) -> None:
+def test_no_acknowledged_call_is_lost_while_jobs_overlap_moves_and_splits(
+    seed: int, merge_kills: bool
+) -> None:
     show = start(5, seed, in_worker=True)
     world = show.world
     for node in world.hosts:
-        SimulatedWorker(world, node, 7_000 * seed, lambda job: seed > 4 and job.callback == "merge")
+        SimulatedWorker(
+            world, node, 7_000 * seed, lambda job: merge_kills and job.callback == "merge"
+        )
     open_room(show, "r")
     calls: list[RequestId] = []
 
