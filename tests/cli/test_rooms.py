@@ -12,7 +12,7 @@ from cluster.api.routes_rooms import rooms_shown
 from cluster.effects import ClusterRooms
 from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import ROOM_NAME_PATTERN, Token
-from cluster.snapshot import RoomRow
+from cluster.snapshot import RoomRow, RoomState
 from tests.cli.scenarios import N1, N2, N10, judged, missing, place
 from tests.cli.test_calls import run
 from tui.cli.argument_types import ROOM_NAME
@@ -77,6 +77,19 @@ def test_rooms_that_were_given_up_are_named_and_many_are_counted() -> None:
     assert (one.fine, one.failed) == (False, ["b"])
     many = judged(*(place(name, N1, "failed") for name in "abcd"))
     assert many.failed == list("abcd")
+
+
+@pytest.mark.parametrize(
+    ("state", "error"),
+    [("failed", "given up"), ("starting", "unknown behaviour"), ("serving", "no worker")],
+)
+def test_a_room_with_an_error_is_not_fine_and_its_cause_is_printed(
+    state: RoomState, error: str
+) -> None:
+    row = RoomRow("b", "shopping", Token(), state, 0, 0, 0, error=error, detail="CAUSE\x1b")
+    report = judged(place("a"), (N2, row))
+    assert not report.fine
+    assert "b: CAUSE\\x1b" in rooms_text(report)
 
 
 def test_a_node_that_did_not_answer_may_have_rooms() -> None:
