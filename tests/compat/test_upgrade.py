@@ -21,6 +21,7 @@ from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 ROOT = Path(__file__).parents[2]
 RELEASES = sorted(path.parent.name for path in Path(__file__).parent.glob("*/disks.tar.gz"))
 NAMES = ("n1", "n2", "n3")
+MAJORITY = ("--architecture", "majority", "--founders", ",".join(NAMES))
 
 
 def source(release: str, path: Path) -> Path:
@@ -86,16 +87,18 @@ def masterless(*words: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.xdist_group("real")
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize(
+    ("release", "architecture"), [*((release, ()) for release in RELEASES), ("72649a08", MAJORITY)]
+)
 async def test_an_upgrade_node_by_node_and_partly_back_loses_nothing(
-    release: str, tmp_path: Path
+    release: str, architecture: tuple[str, ...], tmp_path: Path
 ) -> None:
     before = source(release, tmp_path / "release")
     with nodes_in(tmp_path) as nodes:
 
         async def replace(name: str, program: Path, *options: str) -> None:
             await asyncio.to_thread(nodes.end, name)
-            await asyncio.to_thread(nodes.start, name, program, *options)
+            await asyncio.to_thread(nodes.start, name, program, *architecture, *options)
             window = nodes.places[name]["window"]
             said = await asyncio.to_thread(masterless, "status", window, "--wait", "90", "--json")
             assert said.returncode == 0, said.stdout + said.stderr
@@ -104,9 +107,14 @@ async def test_an_upgrade_node_by_node_and_partly_back_loses_nothing(
             assert [node["state"] for node in status["nodes"]] == ["alive"] * 3
 
         for name in NAMES:
-            nodes.start(name, before)
+            nodes.start(name, before, *architecture)
         async with Clients([Address(nodes.places[name]["window"]) for name in NAMES]) as clients:
-            await until_whole(clients, STARTED_WITHIN_S)
+            if architecture:  # `until_whole` writes with `w=3`, which only `masterless` accepts.
+                first = nodes.places["n1"]["window"]
+                ready = await asyncio.to_thread(masterless, "status", first, "--wait", "90")
+                assert ready.returncode == 0, ready.stdout + ready.stderr
+            else:
+                await until_whole(clients, STARTED_WITHIN_S)
             writing = asyncio.create_task(clients.write())
             for name in NAMES:
                 await replace(name, ROOT, "--keep-places")

@@ -1,0 +1,36 @@
+"""A `masterless` node detects an older copy of its disk from the counts that its peers have seen."""
+
+from __future__ import annotations
+
+from cluster.config import DEMO, SECOND
+from cluster.messages import PutRequest
+from cluster.sim.cluster import SimulatedCluster
+from cluster.sim.world import World
+
+
+def test_older_copy_is_detected_after_its_count_has_overtaken_the_original() -> None:
+    world = World(1, DEMO)
+    SimulatedCluster(world).found(3)
+
+    def write(count: int) -> None:
+        for number in range(count):
+            world.ask("n2", PutRequest(b"k%d" % number, b"v"), lambda _response: None)
+        world.run(world.now + SECOND)
+
+    world.run(world.now + 3 * SECOND)
+    host = world.host("n2")
+    backup = host.disk.backup()
+    write(1)
+    original_commits = host.disk.commits
+    world.kill("n2")
+    host.disk = backup
+    for peer in ("n1", "n3"):
+        world.network.cut(host.name, world.host(peer).name)
+    world.start("n2")
+    write(20)
+    assert host.halted is None
+    assert host.disk.commits > original_commits
+    world.network.heal()
+    assert world.until(lambda: host.halted is not None, 20 * SECOND)
+    assert host.halted is not None
+    assert host.halted.kind == "older-copy"
