@@ -46,6 +46,7 @@ from cluster.api.http import (
     unescaped,
 )
 from cluster.api.preconditions import CONDITION_HEADERS, Conditions
+from cluster.membership.members import NodeId
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -67,6 +68,7 @@ from cluster.store.versions import (
     ShownContext,
     Sibling,
     SiblingShown,
+    Versions,
     readable,
     replica_of,
 )
@@ -107,10 +109,12 @@ async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpR
     if request.parameters("here") != {"here": "1"}:
         raise HttpError(400, "bad number", "here is 1, or left out")
     held = await ask(node, GetRequest(key, here=True), ReadResponse)
-    siblings = tuple(map(_copy_shown, held.versions.siblings))
-    return json_response(
-        CopyShown(held.replicas[0], held.primaries > 0, held.versions.context, siblings)
-    )
+    return json_response(describe_copy(held.replicas[0], held.primaries > 0, held.versions))
+
+
+def describe_copy(node: NodeId, owner: bool, versions: Versions) -> CopyShown:
+    """Return the record that a node stores in the form that `?here=1` serves."""
+    return CopyShown(node, owner, versions.context, tuple(map(_copy_shown, versions.siblings)))
 
 
 def _copy_shown(sibling: Sibling) -> SiblingShown:
@@ -139,6 +143,7 @@ def _copy_shown(sibling: Sibling) -> SiblingShown:
 CONTEXT: Final = "X-Masterless-Context"
 PROOF: Final = "X-Masterless-Proof"
 TYPE: Final = "X-Masterless-Type"
+TRACE: Final = "X-Masterless-Trace"
 CONDITIONS: Final = tuple(sorted(CONDITION_HEADERS))
 QUORUM_MAX: Final = 1_000
 
@@ -162,7 +167,8 @@ async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespons
         return await serve_untagged(_read_here, api, key, request)
     quorum = _quorums(request.parameters("r", "pr"), "r", "pr")
     conditions = request.conditions()
-    result = await ask(api.node, GetRequest(key, quorum["r"], quorum["pr"]), ReadResponse)
+    get = GetRequest(key, quorum["r"], quorum["pr"], trace=_asks_for_trace(request))
+    result = await ask(api.node, get, ReadResponse)
     response = _value_response(result)
     if conditions is None or response.status != 200:
         return response
@@ -171,6 +177,10 @@ async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespons
         detail = "If-Match failed, because the key has another ETag"
         raise HttpError(412, "changed", detail, {"ETag": response.headers["ETag"]})
     return response if holds(condition, result.versions) else not_modified(response)
+
+
+def _asks_for_trace(request: HttpRequest) -> bool:
+    return request.headers.get(TRACE.lower()) == "1"
 
 
 async def _read_here(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
@@ -187,7 +197,8 @@ async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespon
         raise HttpError(400, "bad header", detail)
     condition = _write_condition(api.node, request)
     context = context_from(request.headers.get(CONTEXT.lower(), ""))
-    put = PutRequest(key, request.body, media, context, quorum["w"], quorum["pw"])
+    trace = _asks_for_trace(request)
+    put = PutRequest(key, request.body, media, context, quorum["w"], quorum["pw"], trace=trace)
     return _write_response(await _submit(api.node, put, condition))
 
 

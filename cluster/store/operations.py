@@ -181,6 +181,8 @@ def _percentile(ordered: list[int], percent: int) -> int:
 ClientResponse = WriteResponse | ReadResponse | Refusal
 MESSAGES_PER_OPERATION = 6
 """What tracing an operation costs of the budget: its messages are traced all or none."""
+REQUESTED_TRACES_PER_S: Final = 10
+"""Operations per second that a node traces because their clients ask for it."""
 
 
 class Operations:
@@ -192,6 +194,8 @@ class Operations:
         self._number = out.numbers
         self.open: dict[int, Operation] = {}
         self.latencies = Latencies()
+        self._requested_traces: deque[int] = deque(maxlen=REQUESTED_TRACES_PER_S)
+        """The start times of the latest operations that were traced on request."""
         self.on_suboperation: Callable[[Operation, ClientResponse, Outcome], None] = _nothing
         """Called with what came of a suboperation."""
         self.on_internal: Callable[[int, ClientResponse], None] = lambda _number, _response: None
@@ -211,7 +215,7 @@ class Operations:
             request=request,
             partition=partition,
             started=self._out.now,
-            traced=self._out.may_trace(MESSAGES_PER_OPERATION),
+            traced=self._grants_trace(request) or self._out.may_trace(MESSAGES_PER_OPERATION),
         )
         self.open[op.number] = op
         if op.traced:
@@ -219,6 +223,16 @@ class Operations:
             began = self._out.emit(OperationStarted(op.number, op.kind, shown, partition, owners))
             op.causes = (began.id,)
         return op
+
+    def _grants_trace(self, request: DataRequest) -> bool:
+        """Return whether the request asks to be traced and is within the rate limit."""
+        if not (isinstance(request, PutRequest | GetRequest) and request.trace):
+            return False
+        recent, now = self._requested_traces, self._out.now
+        if len(recent) == REQUESTED_TRACES_PER_S and now - recent[0] < 1_000_000:
+            return False
+        recent.append(now)
+        return True
 
     def suboperation(self, op: Operation) -> Operation:
         """Repeat an operation on behalf of the first, whose client need not wait for it: it has the whole time

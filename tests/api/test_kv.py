@@ -263,3 +263,20 @@ async def test_media_type_is_stored_and_returned_unchanged(media: str) -> None:
     assert node.asked == [PutRequest(b"a", b"x", media)]
     _, headers, _ = await ask(node, read(live(b"x", content_type=media)), http("GET", "/kv/a"))
     assert headers["content-type"] == media
+
+
+@pytest.mark.parametrize("method", ["GET", "PUT"])
+@pytest.mark.parametrize("header", ["1", "0"])
+async def test_trace_header_asks_the_node_to_trace_the_operation(method: str, header: str) -> None:
+    traces: list[bool] = []
+
+    def answer(request: Request) -> Response:
+        assert isinstance(request, GetRequest | PutRequest)
+        traces.append(request.trace)
+        return read(live(b"a")) if isinstance(request, GetRequest) else OK
+
+    node = FakeNode()
+    node.answer = answer
+    async with window(node) as address:
+        await exchange(address, http(method, "/kv/a", X_Masterless_Trace=header))
+    assert traces[-1] == (header == "1")
