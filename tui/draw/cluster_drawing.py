@@ -1,0 +1,373 @@
+"""Draws the cluster picture from a `Drawing`, which describes it without reference to a cluster.
+
+Layers are drawn in order of importance: the band, walls, nodes, the key's tag, other labels, arrows,
+and last the links and unnamed nodes. Every node and label reserves its cells, and later layers avoid
+reserved cells, so no label overlaps another. A label that finds no room is left out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import lru_cache
+from math import atan2, hypot, tau
+from typing import Final, NamedTuple
+
+from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, Point, ink_index
+from tui.draw.node_box import FILLS, NodeBox, drawn_area, paint_node
+from tui.draw.node_layout import (
+    SPLIT_LABEL,
+    Arena,
+    box_near,
+    circle_layout,
+    nearby,
+    overlaps,
+    scatter,
+    walls,
+)
+from tui.draw.panel import Box
+from tui.draw.ring_band import Arc, Band, draw_band
+from tui.glyphs import SETS, GlyphSet
+
+KEY_MARK: Final = "◆"
+HINT_MARK: Final = "◇"
+_HEADS: Final[dict[GlyphSet, str]] = {
+    "braille": "▶◢▼◣◀◤▲◥",
+    "block": "▶▶▼◀◀◀▲▶",
+    "ascii": ">>v<<<^>",
+}
+"""Arrowheads for eight directions, clockwise from the right."""
+_NAMED_MAX: Final = 14
+"""Number of nodes that get a box when there are too many to name all."""
+_ARROW_CELLS_MIN: Final = 3
+
+
+class Arrow(NamedTuple):
+    sender: str
+    receiver: str
+    label: str
+    role: str
+    lost: bool = False
+
+
+class Pin(NamedTuple):
+    """The mark of a key or a partition on the band."""
+
+    turn: float
+    label: str
+    caption: str = ""
+
+
+class Range(NamedTuple):
+    """Consecutive partitions with one master, from one fraction of a turn to another."""
+
+    start: float
+    end: float
+    owner: str
+
+
+class Drawing(NamedTuple):
+    """The content of the cluster picture. Without `arcs` it has no band."""
+
+    sides: tuple[tuple[NodeBox, ...], ...]
+    """The nodes on each side of a split, or all nodes as one side."""
+    arcs: tuple[Arc, ...] = ()
+    ranges: tuple[Range, ...] = ()
+    pin: Pin | None = None
+    links: tuple[tuple[str, str], ...] = ()
+    arrows: tuple[Arrow, ...] = ()
+    scale: tuple[str, ...] = ()
+    """The numbers of the first, the middle and the last partition, to be written around the band."""
+    glyphs: GlyphSet = "braille"
+    colour: bool = True
+
+
+@lru_cache(maxsize=16)
+def draw_cluster(drawing: Drawing, width: int, height: int) -> Frame:
+    """Return a shared frame with the picture. Its click targets are the nodes."""
+    return _Painter(drawing, width, height).paint()
+
+
+class _Painter:
+    def __init__(self, drawing: Drawing, width: int, height: int) -> None:
+        self.drawing = drawing
+        self.nodes = [node for side in drawing.sides for node in side]
+        self.band = band = Band(width, height, 1 if drawing.scale else 0)
+        gaps = tuple(part.start for part in drawing.ranges) if len(drawing.ranges) > 1 else ()
+        self.frame = draw_band(band, drawing.arcs, drawing.glyphs, gaps).copy()
+        self.arena = Arena(
+            width,
+            height,
+            band.inner_radius - 0.5 if drawing.arcs else height * DOTS_Y / 2,
+            enclosed=bool(drawing.arcs),
+            sides=tuple(map(len, drawing.sides)),
+            rotation=0.5 if drawing.ranges else 0.0,
+        )
+        self.walls = walls(self.arena)
+        self.reserved: list[Box] = list(self.walls)
+        self.areas: dict[str, Box] = {}
+
+    def paint(self) -> Frame:
+        self._paint_walls()
+        unnamed = self._paint_nodes()
+        if self.drawing.pin is not None and self.drawing.arcs:
+            self._paint_pin(self.drawing.pin)
+        self._paint_range_names()
+        self._paint_scale()
+        self._paint_arrows()
+        self._paint_links()
+        self._paint_dots(unnamed)
+        return self.frame
+
+    # --- labels ----------------------------------------------------------------------------------
+
+    def _is_free(self, box: Box, *, over_band: bool = False) -> bool:
+        frame = self.frame
+        if box.x < 0 or box.right > frame.width or not 0 <= box.y < frame.height:
+            return False
+        if not over_band and "".join(frame.chars[box.y][max(0, box.x - 1) : box.right + 1]).strip():
+            return False
+        return not overlaps(box, self.reserved, 1)
+
+    def _label(
+        self, text: str, places: Iterable[Box], ink: Ink, *, over_band: bool = False
+    ) -> Box | None:
+        """Write a label at the first free place, and return that place."""
+        box = next((box for box in places if self._is_free(box, over_band=over_band)), None)
+        if box is not None:
+            self.frame.text(box.x, box.y, text, ink.fg, bg=ink.bg, bold=ink.bold)
+            self.reserved.append(box)
+        return box
+
+    def _outside_band(self, home: Box, rows: int) -> Iterable[Box]:
+        """Yield the places near `home` whose middle is outside the band."""
+        centre_x, centre_y = self.band.centre
+        for box in nearby(home, home.width // 2 + 4, rows):
+            x, y = _centre(box)
+            if hypot(x - centre_x, y - centre_y) > self.band.radius:
+                yield box
+
+    def _paint_pin(self, pin: Pin) -> None:
+        """Put the mark exactly on the band, and its label beside the mark or as near as possible."""
+        x, y = self.band.cell_at(pin.turn)
+        ink, width = Ink("badge", "accent", bold=True), len(pin.label) + 4
+        choices = [
+            (f" {KEY_MARK} {pin.label} ", Box(x - 1, y, width, 1)),
+            (f" {pin.label} {KEY_MARK} ", Box(x + 2 - width, y, width, 1)),
+        ]
+        for text, box in choices if pin.turn < 0.5 else reversed(choices):
+            if self._label(text, [box], ink, over_band=True):
+                break
+        else:
+            self.frame.text(x, y, KEY_MARK, ink.fg, bg=ink.bg, bold=True)
+            self.reserved.append(Box(x, y, 1, 1))
+            text, box = choices[0]
+            self._label(text, nearby(box._replace(x=x - width // 2), width, 2), ink, over_band=True)
+        if pin.caption:
+            home = Box(x - len(pin.caption) // 2, y, len(pin.caption), 1)
+            self._label(pin.caption, self._outside_band(home, 3), Ink("accent"))
+
+    def _paint_range_names(self) -> None:
+        for part in self.drawing.ranges:
+            if not part.owner:
+                continue
+            text, span = f" {part.owner} ", part.end - part.start
+            cells = (self.band.cell_at(part.start + span * at) for at in (0.5, 0.35, 0.65, 0.2, 0.8))
+            last = self.frame.width - len(text)
+            places = (Box(max(0, min(last, x - len(text) // 2)), y, len(text), 1) for x, y in cells)
+            self._label(text, places, Ink("title", "done.bg", bold=True), over_band=True)
+
+    def _paint_scale(self) -> None:
+        if not self.drawing.scale:
+            return
+        first, middle, last = self.drawing.scale
+        x, rows = self.frame.width // 2, self.band.radius / DOTS_Y
+        top, bottom = int(self.frame.height / 2 - rows) - 1, int(self.frame.height / 2 + rows + 0.9)
+        for text, left, y in (
+            (f"{last} ╎ {first}", x - len(last) - 1, top),
+            (middle, x - len(middle) // 2, bottom),
+        ):
+            self._label(text, [Box(left, y, len(text), 1)], Ink("faint"))
+
+    # --- nodes and walls -------------------------------------------------------------------------
+
+    def _paint_walls(self) -> None:
+        for label in self.walls[:1]:
+            self.frame.text(label.x, label.y, SPLIT_LABEL, "badge", bg="bad", bold=True)
+        for cell in self.walls[1:]:
+            dashed = len(self.drawing.sides) == 2 and (cell.y - self.walls[0].y) % 3 == 2
+            self.frame.text(cell.x, cell.y, "▀" if dashed else "█", "bad")
+
+    def _paint_node(self, node: NodeBox, box: Box) -> None:
+        drawing = self.drawing
+        paint_node(self.frame, node, box, colour=drawing.colour, blocks=drawing.glyphs != "ascii")
+        self.areas[node.name] = drawn_area(node, box)
+        self.reserved.append(self.areas[node.name])
+
+    def _paint_nodes(self) -> list[tuple[NodeBox, Point]]:
+        """Draw the nodes that get a box, and return the others with their positions."""
+        boxes = circle_layout(self.arena, max((len(node.label) for node in self.nodes), default=0))
+        if boxes is not None:
+            for node, box in zip(self.nodes, boxes, strict=True):
+                self._paint_node(node, box)
+            return []
+        ends = {name for arrow in self.drawing.arrows for name in (arrow.sender, arrow.receiver)}
+
+        def importance(node: NodeBox) -> tuple[bool, ...]:
+            marks = [tag.symbol for tag in node.tags]
+            down = node.condition == "down"
+            return node.selected, KEY_MARK in marks, down, bool(node.symbol), node.name in ends
+
+        homes = list(zip(self.nodes, scatter(self.arena), strict=True))
+        notable = [home for home in homes if any(importance(home[0]))]
+        notable.sort(key=lambda home: importance(home[0]), reverse=True)
+        for node, point in notable[:_NAMED_MAX]:
+            box = box_near(self.arena, point, len(node.label) + 3, self.reserved)
+            if box is not None:
+                self._paint_node(node, box)
+        return [home for home in homes if home[0].name not in self.areas]
+
+    def _paint_dots(self, unnamed: list[tuple[NodeBox, Point]]) -> None:
+        """Draw each unnamed node as a symbol, or as a braille dot if there are too many for that."""
+        if not unnamed:
+            return
+        frame, glyphs = self.frame, self.drawing.glyphs
+        dense = len(unnamed) > self.arena.radius**2 / 12
+        dots = DotRaster(frame.width, frame.height)
+        covered, healthy = self._reserved_cells(), ink_index(Ink("band"))
+        for node, (x, y) in unnamed:
+            column, row = int(x // DOTS_X), int(y // DOTS_Y)
+            if (column, row) in covered or not frame.is_blank(column, row):
+                continue
+            if node.condition != "up":
+                frame.text(column, row, node.symbol, FILLS[node.condition])
+            elif dense:
+                dots.dot(x, y, healthy)
+                continue
+            else:
+                frame.put(column, row, SETS[glyphs].alive, healthy)
+            frame.hit(column, row, 1, 1, node.name)
+        dots.onto(frame, 0, 0, glyphs, free=True)
+
+    def _reserved_cells(self) -> set[tuple[int, int]]:
+        return {
+            (x, y)
+            for box in self.reserved
+            for x in range(box.x, box.right)
+            for y in range(box.y, box.bottom)
+        }
+
+    # --- links and arrows ------------------------------------------------------------------------
+
+    def _paint_links(self) -> None:
+        if not self.drawing.links:
+            return
+        dots, covered = DotRaster(self.frame.width, self.frame.height), self._reserved_cells()
+        for one, other in self.drawing.links:
+            if one in self.areas and other in self.areas:
+                points = _curve(_centre(self.areas[one]), _centre(self.areas[other]), 0.0)
+                visible = [point for point in points[::2] if _cell(point) not in covered]
+                dots.dots(visible, ink_index(Ink("faint" if self.drawing.arrows else "band")))
+        dots.onto(self.frame, 0, 0, self.drawing.glyphs, free=True)
+
+    def _paint_arrows(self) -> None:
+        frame, glyphs = self.frame, self.drawing.glyphs
+        obstacles = tuple(self.reserved[len(self.walls) :])
+        pairs = {(arrow.sender, arrow.receiver) for arrow in self.drawing.arrows}
+        drawn: list[tuple[Arrow, tuple[Point, ...]]] = []
+        for arrow in self.drawing.arrows:
+            source, target = self.areas.get(arrow.sender), self.areas.get(arrow.receiver)
+            if source is not None and target is not None and source != target:
+                two_way = (arrow.receiver, arrow.sender) in pairs
+                route = _route(self.arena, source, target, obstacles, two_way, arrow.lost)
+                if route:
+                    drawn.append((arrow, route))
+        if not drawn:
+            return
+        dots, covered = DotRaster(frame.width, frame.height), self._reserved_cells()
+        thick = self.arena.radius > 34 and glyphs == "braille"
+        for rank, (arrow, route) in enumerate(drawn):
+            points = [p for step, p in enumerate(route) if not arrow.lost or step % 6 < 4]
+            if thick:
+                steep = abs(route[-1][1] - route[0][1]) > abs(route[-1][0] - route[0][0])
+                points += [(x + steep, y + (not steep)) for x, y in points]
+            visible = [point for point in points if _cell(point) not in covered]
+            dots.dots(visible, ink_index(Ink(arrow.role)), rank)
+        dots.onto(frame, 0, 0, glyphs, free=True)
+        for arrow, route in drawn:
+            self._paint_head(arrow, route, covered)
+        for arrow, route in drawn:
+            self._paint_arrow_label(arrow, route)
+
+    def _paint_head(
+        self, arrow: Arrow, route: tuple[Point, ...], covered: set[tuple[int, int]]
+    ) -> None:
+        (x0, y0), (x1, y1) = route[max(0, len(route) - 6)], route[-1]
+        head = _HEADS[self.drawing.glyphs][round(atan2(y1 - y0, x1 - x0) / tau * 8) % 8]
+        symbol, role = (SETS[self.drawing.glyphs].no, "bad") if arrow.lost else (head, arrow.role)
+        for x, y in map(_cell, reversed(route)):
+            if (x, y) not in covered:
+                self.frame.text(x, y, symbol, role, bold=True)
+                self.reserved.append(Box(x, y, 1, 1))
+                covered.add((x, y))
+                return
+
+    def _paint_arrow_label(self, arrow: Arrow, route: tuple[Point, ...]) -> None:
+        width = len(arrow.label)
+        cells = [_cell(route[int(len(route) * at)]) for at in (0.5, 0.35, 0.65, 0.2, 0.8)]
+        shifts = [(2, 0), (-width - 1, 0), (3, 0), (-width - 2, 0), (-width // 2, -1)]
+        shifts += [(-width // 2, 1), (1, -1), (-width, -1), (1, 1), (-width, 1)]
+        places = (Box(x + dx, y + dy, width, 1) for x, y in cells for dx, dy in shifts)
+        inside = (box for box in places if self.arena.contains(box))
+        self._label(arrow.label, inside, Ink(arrow.role, bold=True))
+
+
+def _centre(box: Box) -> Point:
+    return (box.x + box.width / 2) * DOTS_X, (box.y + box.height / 2) * DOTS_Y
+
+
+def _cell(point: Point) -> tuple[int, int]:
+    return int(point[0] // DOTS_X), int(point[1] // DOTS_Y)
+
+
+def _curve(start: Point, end: Point, bend: float) -> list[Point]:
+    """Return points about one dot apart on a parabola whose middle is `bend` dots to the right."""
+    dx, dy = end[0] - start[0], end[1] - start[1]
+    length = hypot(dx, dy) or 1.0
+    steps = int(length + 1.5 * abs(bend)) + 1
+    points: list[Point] = []
+    for step in range(steps + 1):
+        t = step / steps
+        aside = 4 * t * (1 - t) * bend / length
+        points.append((start[0] + dx * t - dy * aside, start[1] + dy * t + dx * aside))
+    return points
+
+
+@lru_cache(maxsize=256)
+def _route(
+    arena: Arena, source: Box, target: Box, obstacles: tuple[Box, ...], two_way: bool, lost: bool
+) -> tuple[Point, ...]:
+    """Return the straightest path between two nodes that avoids the obstacles, or the best there is.
+
+    Arrows in opposite directions bend apart, and a lost message ends at a wall.
+    """
+    others = [box for box in obstacles if box not in (source, target)]
+    best: tuple[int, tuple[Point, ...]] | None = None
+    for bend in (3, 7, 11, -7, 16, -12) if two_way else (0, 5, -5, 9, -9, 14, -14):
+        points: list[Point] = []
+        cells: dict[Box, bool] = {}
+        for point in _curve(_centre(source), _centre(target), bend):
+            cell = Box(*_cell(point), 1, 1)
+            if cell not in cells:
+                if lost and overlaps(cell, walls(arena)):
+                    break
+                cells[cell] = not overlaps(cell, (source, target))
+            if cells[cell]:
+                points.append(point)
+        path = [cell for cell, visible in cells.items() if visible]
+        faults = sum(overlaps(cell, others) or not arena.contains(cell) for cell in path)
+        faults += max(0, _ARROW_CELLS_MIN - len(path))
+        if best is None or faults < best[0]:
+            best = faults, tuple(points)
+        if not faults:
+            break
+    return best[1] if best else ()

@@ -1,0 +1,153 @@
+"""A node in the cluster picture: a filled box, or a hollow frame if the node is down."""
+
+from __future__ import annotations
+
+from typing import Final, Literal, NamedTuple
+
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting
+
+Condition = Literal["up", "joining", "doubtful", "down"]
+
+FILLS: Final[dict[Condition, str]] = {
+    "up": "node.bg",
+    "joining": "joining",
+    "doubtful": "warn",
+    "down": "bad",
+}
+LARGE_ROWS: Final = 5
+"""Height of a box whose name is drawn in large letters."""
+_FONT: Final = {
+    "n": "... ... ##. #.# #.#",
+    "0": "### #.# #.# #.# ###",
+    "1": ".#. ##. .#. .#. ###",
+    "2": "### ..# ### #.. ###",
+    "3": "### ..# .## ..# ###",
+    "4": "#.# #.# ### ..# ..#",
+    "5": "### #.. ### ..# ###",
+    "6": "### #.. ### #.# ###",
+    "7": "### ..# ..# ..# ..#",
+    "8": "### #.# ### #.# ###",
+    "9": "### #.# ### ..# ###",
+}
+
+
+class Tag(NamedTuple):
+    """A label on a node's bottom row. A node of one row shows only the symbol."""
+
+    symbol: str
+    texts: tuple[str, ...]
+    """Variants of the text after the symbol, longest first."""
+    role: str
+
+
+class NodeBox(NamedTuple):
+    """Everything that is drawn for one node."""
+
+    name: str
+    label: str
+    """The name, shortened if it is long."""
+    condition: Condition = "up"
+    symbol: str = ""
+    """The symbol of the node's state, or the mark of a master. Empty for other healthy nodes."""
+    caption: str = ""
+    """The state or the role, in one word."""
+    tags: tuple[Tag, ...] = ()
+    selected: bool = False
+
+
+def drawn_area(node: NodeBox, box: Box) -> Box:
+    """Return the cells that a node covers. A hollow frame is larger than a filled box."""
+    if box.height == 1:
+        return box if node.tags else box._replace(width=box.width - 1)
+    if node.condition == "down":
+        return Box(box.x - 1, box.y, box.width + 2, box.height + 1)
+    return box
+
+
+def node_colours(node: NodeBox) -> tuple[str, str]:
+    """Return the roles of the text and the background of a filled node."""
+    if node.selected and node.condition == "up":
+        return "badge", "selection"
+    return "title" if node.condition == "up" else "badge", FILLS[node.condition]
+
+
+def paint_node(frame: Frame, node: NodeBox, box: Box, *, colour: bool, blocks: bool) -> None:
+    """Draw a node. `blocks` says whether the glyph set has half blocks for large letters."""
+    area = drawn_area(node, box)
+    # White alone marks the selection only on a healthy node, and only in colour.
+    pointed = node.selected and not (colour and node.condition == "up")
+    if box.height == 1:
+        _paint_chip(frame, node, box, pointed=pointed, colour=colour)
+    elif node.condition == "down":
+        _paint_hollow(frame, node, area, pointed=pointed, blocks=blocks)
+    else:
+        _paint_filled(frame, node, box, pointed=pointed, blocks=blocks)
+    frame.hit(*area, node.name)
+
+
+def _paint_chip(frame: Frame, node: NodeBox, box: Box, *, pointed: bool, colour: bool) -> None:
+    text_role, fill = node_colours(node)
+    text = f"{node.symbol or ' '}{node.label}".ljust(box.width - 1)
+    if node.condition == "down" and not colour:
+        text_role, fill = "bad", ""
+    frame.text(box.x, box.y, text, text_role, bg=fill, bold=True)
+    if pointed:
+        frame.text(box.right - 2, box.y, "◂", text_role, bg=fill, bold=True)
+    for tag in node.tags[:1]:
+        frame.text(box.right - 1, box.y, tag.symbol, "badge", bg=tag.role, bold=True)
+
+
+def _paint_filled(frame: Frame, node: NodeBox, box: Box, *, pointed: bool, blocks: bool) -> None:
+    text_role, fill = node_colours(node)
+    rows = [""] * box.height
+    letters = _large_letters(frame, node.label, box) if blocks else []
+    if letters:
+        rows[1:4] = letters
+        rows[0] = f"{node.symbol} {node.caption}".strip()
+    else:
+        middle = box.height // 2
+        rows[middle] = first_fitting([f"{node.symbol} {node.label}".strip(), node.label], box.width)
+        rows[middle - 1] = first_fitting([node.caption], box.width)
+    for row, text in enumerate(rows):
+        frame.text(box.x, box.y + row, text.center(box.width), text_role, bg=fill, bold=True)
+    if pointed:
+        frame.text(box.x, box.y + box.height // 2, "▸", text_role, bg=fill, bold=True)
+        frame.text(box.right - 1, box.y + box.height // 2, "◂", text_role, bg=fill, bold=True)
+    x = box.x
+    for index, tag in enumerate(node.tags):
+        # Only the last tag has a text, so that two tags fit on the row.
+        width = box.right - x if index == len(node.tags) - 1 else 1
+        variants = [f"{tag.symbol} {text}" for text in tag.texts]
+        text = first_fitting([*variants, tag.symbol], width).center(width)
+        x = frame.text(x, box.bottom - 1, text, "badge", bg=tag.role, bold=True)
+
+
+def _paint_hollow(frame: Frame, node: NodeBox, area: Box, *, pointed: bool, blocks: bool) -> None:
+    inner = area.inset(1, 1)
+    letters = _large_letters(frame, node.label, area) if blocks else []
+    name = f"{node.symbol} {node.label}"
+    caption = first_fitting([node.caption.upper()], inner.width)
+    rows = [*letters, f"{node.symbol} {caption}"] if letters else [name, caption]
+    rows = [""] * ((inner.height - len(rows)) // 2) + rows + [""] * inner.height
+    frame.text(area.x, area.y, f"█{'▀' * inner.width}█", "bad")
+    frame.text(area.x, area.bottom - 1, f"█{'▄' * inner.width}█", "bad")
+    for y, text in zip(range(inner.y, inner.bottom), rows, strict=False):
+        frame.text(area.x, y, f"█{' ' * inner.width}█", "bad")
+        frame.text(inner.x, y, text.center(inner.width), "title", bold=True)
+    if pointed:
+        frame.text(inner.x, inner.y, "▸", "selection", bold=True)
+        frame.text(inner.right - 1, inner.y, "◂", "selection", bold=True)
+
+
+def _large_letters(frame: Frame, name: str, box: Box) -> list[str]:
+    """Return a name as three rows of half blocks, or no rows if the box or the font lacks something."""
+    if box.height < LARGE_ROWS or len(name) > 3 or any(letter not in _FONT for letter in name):
+        return []
+    frame.say(name)
+    pixels = [".".join(_FONT[letter].split()[row] for letter in name) for row in range(5)]
+    pixels.append("." * len(pixels[0]))
+    return [
+        "".join(" ▀▄█"[(a == "#") + 2 * (b == "#")] for a, b in zip(upper, lower, strict=True))
+        for upper, lower in zip(pixels[::2], pixels[1::2], strict=True)
+    ]

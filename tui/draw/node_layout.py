@@ -1,0 +1,168 @@
+"""Positions of the nodes in the cluster picture.
+
+Nodes sit on a circle, in the largest size at which none overlaps another. In a network split each side
+gets one sector, with walls between the sectors. If even boxes of one row don't fit, the nodes are
+scattered over the disc as dots, and only some of them get a box.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
+from math import cos, hypot, sin, sqrt, tau
+from typing import Final, NamedTuple
+
+from tui.draw.frame import DOTS_X, DOTS_Y, Point
+from tui.draw.node_box import LARGE_ROWS
+from tui.draw.panel import Box
+
+SPLIT_LABEL: Final = " SPLIT "
+_TALL_NODES_MAX: Final = 6
+_CIRCLE_NODES_MAX: Final = 40
+_WALLS_MAX: Final = 6
+"""With more sides than this, walls would leave no room for the nodes."""
+_GOLDEN_TURN: Final = (3 - sqrt(5)) / 2
+
+
+class Arena(NamedTuple):
+    """The part of a picture in which nodes may be placed."""
+
+    width: int
+    height: int
+    radius: float
+    """Radius in dots of the disc inside the band."""
+    enclosed: bool
+    """Whether there is a band. Without one, nodes may use the corners of the picture."""
+    sides: tuple[int, ...]
+    """The number of nodes on each side of a split, or the number of all nodes."""
+    rotation: float = 0.0
+    """Position of the first node, as a fraction of the distance between two nodes."""
+
+    def point(self, turn: float, distance: float) -> Point:
+        """Return a position in dots. `distance` is 0 at the centre and 1 at the edge."""
+        across = self.radius if self.enclosed else min(self.width, 1.5 * self.radius)
+        return (
+            self.width * DOTS_X / 2 + distance * across * sin(turn * tau),
+            self.height * DOTS_Y / 2 - distance * self.radius * cos(turn * tau),
+        )
+
+    def contains(self, box: Box) -> bool:
+        if box.x < 0 or box.y < 0 or box.right > self.width or box.bottom > self.height:
+            return False
+        dx = max(abs(2 * box.x - self.width), abs(2 * box.right - self.width)) * DOTS_X / 2
+        dy = max(abs(2 * box.y - self.height), abs(2 * box.bottom - self.height)) * DOTS_Y / 2
+        return not self.enclosed or hypot(dx, dy) <= self.radius
+
+    def turn(self, side: int, fraction: float) -> float:
+        """Return the direction at a fraction of a side's sector. The first side is on the left."""
+        if len(self.sides) == 1:
+            return fraction
+        return 0.5 + (side + (fraction if side else 1 - fraction)) / len(self.sides)
+
+
+def overlaps(box: Box, others: Iterable[Box], gap: int = 0) -> bool:
+    """Return whether a box, widened by `gap` columns on each side, shares a cell with another."""
+    left, top, width, height = box
+    left, right, bottom = left - gap, left + width + gap, top + height
+    return any(x < right and left < x + w and y < bottom and top < y + h for x, y, w, h in others)
+
+
+def _box_at(point: Point, width: int, height: int) -> Box:
+    x, y = point[0] / DOTS_X - width / 2, point[1] / DOTS_Y - height / 2
+    return Box(int(x + 0.51), int(y + 0.51), width, height)
+
+
+@lru_cache(maxsize=16)
+def walls(arena: Arena) -> tuple[Box, ...]:
+    """Return the label in the centre and then the cells of the walls. Empty unless there is a split."""
+    if len(arena.sides) < 2:
+        return ()
+    label = Box(arena.width // 2 - len(SPLIT_LABEL) // 2, arena.height // 2, len(SPLIT_LABEL), 1)
+    cells: dict[Box, None] = {}
+    for side in range(len(arena.sides) if len(arena.sides) <= _WALLS_MAX else 0):
+        for step in range(int(arena.radius) - 1):
+            x, y = arena.point(0.5 + side / len(arena.sides), step / arena.radius)
+            cells[Box(int((x + 0.01) // DOTS_X), int(y // DOTS_Y), 1, 1)] = None
+    return label, *(cell for cell in cells if not overlaps(cell, [label]))
+
+
+@lru_cache(maxsize=16)
+def circle_layout(arena: Arena, label_width: int) -> tuple[Box, ...] | None:
+    """Return a box for every node, side by side, or None if they don't fit."""
+    count = sum(arena.sides)
+    if count > _CIRCLE_NODES_MAX:
+        return None
+    offset = arena.rotation if len(arena.sides) == 1 else 0.5
+    turns = [
+        arena.turn(side, (index + offset) / size)
+        for side, size in enumerate(arena.sides)
+        for index in range(size)
+    ]
+    sizes = [(label_width + 3, 1)]
+    if count <= _TALL_NODES_MAX and arena.radius >= 34:
+        sizes.insert(0, (max(8, label_width + 4), 3))
+    if count <= _TALL_NODES_MAX and arena.radius >= 66:
+        sizes.insert(0, (max(15, label_width + 4), LARGE_ROWS))
+    layouts = (_on_circle(arena, turns, width, height) for width, height in sizes)
+    return next((boxes for boxes in layouts if boxes is not None), None)
+
+
+def _on_circle(arena: Arena, turns: list[float], width: int, height: int) -> tuple[Box, ...] | None:
+    def reserved(box: Box) -> Box:
+        """Leave room for the hollow frame, so that no node moves when one dies."""
+        return box if height == 1 else Box(box.x - 1, box.y, width + 2, height + 1)
+
+    def farthest(turn: float) -> float:
+        distances = (percent / 100 for percent in range(90, 0, -2))
+        boxes = ((d, reserved(_box_at(arena.point(turn, d), width, height))) for d in distances)
+        return next((distance for distance, box in boxes if arena.contains(box)), 0.0)
+
+    limits = [farthest(turn) for turn in turns] if len(turns) > 1 else [0.0] * len(turns)
+    # A true circle looks best. Pushing each node out as far as it goes makes room for more.
+    for distances in ([min([0.8, *limits])] * len(turns), limits):
+        boxes: list[Box] = []
+        taken = list(walls(arena))
+        for turn, distance in zip(turns, distances, strict=True):
+            box = _box_at(arena.point(turn, distance), width, height)
+            if not arena.contains(reserved(box)) or overlaps(reserved(box), taken):
+                break
+            boxes.append(box)
+            taken.append(reserved(box))
+        else:
+            return tuple(boxes)
+    return None
+
+
+@lru_cache(maxsize=4)
+def scatter(arena: Arena) -> tuple[Point, ...]:
+    """Return an evenly spread position for every node, like the seeds of a sunflower."""
+    margin = 0.06 if len(arena.sides) > 1 else 0.0
+    return tuple(
+        arena.point(
+            arena.turn(side, margin + (1 - 2 * margin) * (index * _GOLDEN_TURN % 1.0)),
+            0.9 * sqrt(1 - index / size),
+        )
+        for side, size in enumerate(arena.sides)
+        for index in range(size)
+    )
+
+
+def box_near(arena: Arena, point: Point, width: int, taken: Sequence[Box]) -> Box | None:
+    """Return a free box of one row close to a point, without crossing a wall."""
+    home = _box_at(point, width, 1)
+    for box in nearby(home, width // 2 + 2, 2):
+        if arena.contains(box) and not overlaps(box, taken, 1):
+            return box
+    return None
+
+
+def nearby(box: Box, columns: int, rows: int) -> Iterator[Box]:
+    """Yield a box and its shifted copies, nearest first."""
+    for dx, dy in _shifts(columns, rows):
+        yield Box(box.x + dx, box.y + dy, box.width, box.height)
+
+
+@lru_cache(maxsize=64)
+def _shifts(columns: int, rows: int) -> list[tuple[int, int]]:
+    shifts = [(dx, dy) for dx in range(-columns, columns + 1) for dy in range(-rows, rows + 1)]
+    return sorted(shifts, key=lambda shift: hypot(shift[0], 2 * shift[1]))
