@@ -171,7 +171,9 @@ class _Painter:
             if not part.owner:
                 continue
             text, span = f" {part.owner} ", part.end - part.start
-            cells = (self.band.cell_at(part.start + span * at) for at in (0.5, 0.35, 0.65, 0.2, 0.8))
+            cells = (
+                self.band.cell_at(part.start + span * at) for at in (0.5, 0.35, 0.65, 0.2, 0.8)
+            )
             last = self.frame.width - len(text)
             places = (Box(max(0, min(last, x - len(text) // 2)), y, len(text), 1) for x, y in cells)
             self._label(text, places, Ink("title", "done.bg", bold=True), over_band=True)

@@ -22,7 +22,9 @@ from tui.scene import Scene
 from tui.screens.followed import shown_arrows
 from tui.screens.ring_state import (
     RingState,
+    has_masters,
     key_location,
+    master_word,
     node_labels,
     ring_state,
     shorten,
@@ -101,7 +103,7 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box) -> None:
         legend=legend(scene, summary, location),
     )
     arrows = tuple(
-        Arrow(arrow.sender, arrow.receiver, arrow.label, arrow.role, arrow.lost)
+        Arrow(arrow.source, arrow.target, arrow.label, arrow.role, arrow.lost)
         for arrow in shown_arrows(scene)
     )
     paint_picture(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
@@ -257,21 +259,8 @@ def _ring_status(scene: Scene, ring: RingTable, health: RingHealth) -> tuple[lis
     return [f"{symbol} {count} of {ring.partitions} {word}", f"{symbol} {count} {word}"], role
 
 
-def _master_word(scene: Scene) -> str:
-    """Return "leader" for an external system that elects one node for all keys, otherwise "master"."""
-    external = engine_info(scene.view) is not None
-    return "leader" if external and not ring_state(scene).has_ring else "master"
-
-
-def _has_masters(scene: Scene) -> bool:
-    return architecture_of(scene.view) != "masterless" or any(
-        node.rule.leads or node.rule.master or (node.ring is not None and node.ring.led)
-        for node in scene.view.nodes.values()
-    )
-
-
 def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
-    view, glyphs, word = scene.view, SETS[scene.glyphs], _master_word(scene)
+    view, glyphs, word = scene.view, SETS[scene.glyphs], master_word(scene)
     engine, masters = engine_info(view), leaders(view, scene.now)
     nodes = counted(len(state.states), "node")
     kind = engine.engine if engine else _ARCHITECTURES.get(architecture_of(view), "")
@@ -283,7 +272,7 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
         status, role = f"{glyphs.dead} {len(state.judged.parted)} sides", "bad"
     elif masters:
         status, role = f"{word} {shorten(masters[0], 14)}", "warn" if unwell else "good"
-    elif _has_masters(scene):
+    elif has_masters(scene):
         status, role = f"{glyphs.dead} no {word}", "bad"
     elif unwell:
         status, role = f"{glyphs.suspect} {len(state.states) - unwell} of {nodes} up", "warn"
@@ -301,12 +290,12 @@ def legend(scene: Scene, summary: ClusterSummary, location: Location | None) -> 
         if entry.count
     ]
     line = swatch(Arc("band", "line"), scene.glyphs)
-    if _has_masters(scene):
-        entries.append([(glyphs.crown, "title"), (f" {_master_word(scene)}", "muted")])
+    if has_masters(scene):
+        entries.append([(glyphs.crown, "title"), (f" {master_word(scene)}", "muted")])
         entries.append([line, (" follows", "muted")])
     elif not state.has_ring and _links(scene, state):
         entries.append([line, (" see each other as alive", "muted")])
-    if state.has_ring and state.judged.parted and not _has_masters(scene):
+    if state.has_ring and state.judged.parted and not has_masters(scene):
         entries.append([(HINT_MARK, "warn"), (" hints", "muted")])
     if location is not None and location.key:
         entries.append([(KEY_MARK, "accent"), (f" key “{shorten(location.key, 16)}”", "muted")])
@@ -322,7 +311,9 @@ def _pin(ring: RingTable, location: Location, box: Box) -> Pin:
         place = f"slot {location.slot}" if location.key else f"{first}-{first + size - 1}"
     if not location.key:
         return Pin(turn, place if ring.slots or box.height >= 20 else str(location.partition))
-    return Pin(turn, shorten(location.key, max(7, box.width // 4)), place if box.height >= 20 else "")
+    return Pin(
+        turn, shorten(location.key, max(7, box.width // 4)), place if box.height >= 20 else ""
+    )
 
 
 def _ranges(ring: RingTable, labels: dict[str, str]) -> tuple[Range, ...]:
@@ -397,7 +388,7 @@ def _node_boxes(
         if node is not None and node.rule.leads and condition != "down":
             if role := mastership(scene.view, node, scene.now):
                 symbol = glyphs.crown if role == "acting" else glyphs.shadow
-                caption = caption or _master_word(scene)
+                caption = caption or master_word(scene)
         selected = name == scene.selected
         boxes[name] = NodeBox(
             name, labels[name], condition, symbol, caption, tags.get(name, ()), selected
@@ -409,7 +400,7 @@ def _links(scene: Scene, state: RingState) -> tuple[tuple[str, str], ...]:
     """Return each follower with its master or, without masters and a ring, the connected peers."""
     nodes, judged = scene.view.nodes, state.judged
     side_of = {name: index for index, side in enumerate(judged.parted) for name in side}
-    if _has_masters(scene):
+    if has_masters(scene):
         pairs = [(name, nodes[name].rule.master) for name in judged.observers]
         pairs = [pair for pair in pairs if state.conditions.get(pair[1], "down") != "down"]
     elif state.has_ring:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -12,6 +13,7 @@ from tui.scene import Scene
 from tui.screens.followed import followed_key
 from tui.status.agreement import Agreement, agreement
 from tui.status.coverage import NodeState, StateName, common_ring, node_states
+from tui.status.foreign import engine_info
 from tui.status.masters import architecture_of
 from tui.status.placement import Location, fallbacks, locate_key, locate_partition
 from tui.view.format import short_names
@@ -71,6 +73,19 @@ def _ring_state(scene: Scene) -> RingState:
     return RingState(table, has_ring, agreement(view, scene.now), states, conditions)
 
 
+def master_word(scene: Scene) -> str:
+    """Return "leader" for an external system that elects one node for all keys, otherwise "master"."""
+    external = engine_info(scene.view) is not None
+    return "leader" if external and not ring_state(scene).has_ring else "master"
+
+
+def has_masters(scene: Scene) -> bool:
+    return architecture_of(scene.view) != "masterless" or any(
+        node.rule.leads or node.rule.master or (node.ring is not None and node.ring.led)
+        for node in scene.view.nodes.values()
+    )
+
+
 def key_location(scene: Scene) -> Location | None:
     """Return the location of the followed key, or None without a key or a table."""
     table = ring_state(scene).table
@@ -98,6 +113,20 @@ def stand_ins(state: RingState, location: Location) -> dict[NodeId, NodeId]:
         return {}
     ranked = fallbacks(state.table, location.partition)
     return dict(zip((n for n in ranked if state.conditions[n] == "up"), down, strict=False))
+
+
+def rows_to_show(
+    scene: Scene, names: list[NodeId], rows: int, preferred: Collection[NodeId]
+) -> list[NodeId]:
+    """Return the nodes to list in a table. If not all fit, one row is left for a note that says so."""
+    if len(names) <= rows:
+        return names
+    conditions = ring_state(scene).conditions
+    ranked = sorted(
+        names, key=lambda n: (n != scene.selected, n not in preferred, conditions[n] == "up")
+    )
+    shown = set(ranked[: max(0, rows - 1)])
+    return [name for name in names if name in shown]
 
 
 @lru_cache(maxsize=16)

@@ -71,15 +71,20 @@ _OWNED: Final = Memo[dict[NodeId, frozenset[int]]](8)
 
 def partitions_by_node(ring: RingTable) -> dict[NodeId, frozenset[int]]:
     """Return the partitions of which each member has a replica. The result is shared."""
+    return _OWNED.get(ring, None, lambda: _collect(ring, None))
 
-    def collect() -> dict[NodeId, frozenset[int]]:
-        owned: list[list[int]] = [[] for _ in ring.members]
-        for partition, owners in enumerate(ring.owners):
-            for owner in owners:
-                owned[owner].append(partition)
-        return dict(zip(ring.members, map(frozenset, owned), strict=True))
 
-    return _OWNED.get(ring, None, collect)
+def partitions_led(ring: RingTable) -> dict[NodeId, frozenset[int]]:
+    """Return the partitions of which each member is the first owner. The result is shared."""
+    return _OWNED.get(ring, 1, lambda: _collect(ring, 1))
+
+
+def _collect(ring: RingTable, owners_max: int | None) -> dict[NodeId, frozenset[int]]:
+    owned: list[list[int]] = [[] for _ in ring.members]
+    for partition, owners in enumerate(ring.owners):
+        for owner in owners[:owners_max]:
+            owned[owner].append(partition)
+    return dict(zip(ring.members, map(frozenset, owned), strict=True))
 
 
 class MasterRange(NamedTuple):
