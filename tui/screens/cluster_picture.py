@@ -385,10 +385,10 @@ def _node_boxes(
         symbol, caption = "", ""
         if condition != "up":
             symbol, caption = node_state.glyph(scene.glyphs), node_state.said
-        if node is not None and node.rule.leads and condition != "down":
-            if role := mastership(scene.view, node, scene.now):
-                symbol = glyphs.crown if role == "acting" else glyphs.shadow
-                caption = caption or master_word(scene)
+        role = mastership(scene.view, node, scene.now) if node is not None else ""
+        if role and condition != "down":
+            symbol = glyphs.crown if role == "acting" else glyphs.shadow
+            caption = caption or master_word(scene)
         selected = name == scene.selected
         boxes[name] = NodeBox(
             name, labels[name], condition, symbol, caption, tags.get(name, ()), selected

@@ -189,10 +189,10 @@ def _draw_marks(grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: in
             frame.text(grid.x(start), y, *_mark(row, run, glyphs))
         if not grid.slots and total:
             count, down = f"{len(row.owned):>3}", row.condition == "down"
-            share = "unreachable" if down else f"{len(row.owned) / grid.partitions:.0%} of keys"
+            share = "unreachable" if down else f"{len(row.owned) / grid.partitions:.0%} of the ring"
             variants = [f"{count} replicas, {share}", f"{count} replicas", count]
             room = width - grid.right - 2
-            longest = [f"{count} replicas, 100% of keys", *variants[1:]]
+            longest = [f"{count} replicas, 100% of the ring", *variants[1:]]
             fitting = (v for v, most in zip(variants, longest, strict=True) if len(most) <= room)
             frame.text(grid.right + 1, y, next(fitting, ""), "bad" if down else "muted")
     return frame
