@@ -356,7 +356,9 @@ def test_a_result_that_arrives_after_the_handoff_is_discarded() -> None:
     calls = [world.ask(home, request("r", {})) for _ in range(20)]
     world.ask(home, DrainCommand(on=True))
     world.until(lambda: bool(world.told(RoomMoveBegan)), 5, "a move")
-    world.cut(world.told(RoomMoveBegan)[0].to, home)
+    receiver = world.node(world.told(RoomMoveBegan)[0].to)
+    world.until(lambda: "r" in receiver.rooms.claims.open, 2, "the receiver has the state")
+    world.cut(receiver.name, home)
     world.run(0.2)
     world.heal()
     world.until(lambda: all(call in world.replies for call in calls), 6, "all responses")
