@@ -592,16 +592,16 @@ class Majority:
 
     def heard(self, body: PolicyMessage, sender: NodeId) -> None:
         match body:
-            case Relayed():
-                self._relays.answered(body, sender)
-            case Accept():
-                self._on_accept(body, sender)
             case HeartbeatAck() | Accepted():
                 self._members.note_commits(sender, body.commits)
                 self._follower_spoke(body, sender)
             case Heartbeat():
                 self._members.note_commits(sender, body.commits)
                 self._on_heartbeat(body, sender)
+            case Accept():
+                self._on_accept(body, sender)
+            case Relayed():
+                self._relays.answered(body, sender)
             case VoteRequest():
                 self._on_vote_request(body, sender)
             case Vote():
@@ -630,23 +630,20 @@ class Majority:
 
     def _on_heartbeat(self, body: Heartbeat, sender: NodeId) -> None:
         election, copy = self._election, self._copy
-        if not self._members.founders.accept_checksum(body.voters, sender):
+        # Every read causes a heartbeat, so a master is checked only once per term.
+        known = copy.master == sender and copy.term == body.term == election.promised
+        if not known and not self._accept_master(body, sender):
             return
-        if election.has_other_origin(body.origin):
-            if body.serves:
-                self._halt_with_other_history(sender)
-            return
-        if body.term < election.promised:
-            self._refuse(body, sender)
-            return
-        if not self._is_cleared(sender, to_vote=False):
-            return
-        self._follow(body, sender)
-        # A master of an earlier release doesn't report confirmed rounds.
-        self._master_confirmed = not body.voters or body.confirmed >= self._first_round
-        if body.founding and not body.serves and election.voted_for(sender):
-            election.copied(body.origin)  # A new cluster has no data to copy.
-        self._note_complete_copy()
+        self._heard_at = self._out.now
+        self._postpone_candidacy()
+        if self._master != sender:
+            self._choose(sender, f"it was elected in term {body.term}")
+        if not election.current:
+            # A master of an earlier release doesn't report confirmed rounds.
+            self._master_confirmed = not body.voters or body.confirmed >= self._first_round
+            if body.founding and not body.serves and election.voted_for(sender):
+                election.copied(body.origin)  # A new cluster has no data to copy.
+            self._note_complete_copy()
         if body.serves:
             election.served(body.enrolled)
             if body.voters:
@@ -661,17 +658,26 @@ class Majority:
         )
         self._out.send(sender, self._members.address(sender), "stream", ack)
 
-    def _follow(self, body: Heartbeat, sender: NodeId) -> None:
-        if body.term > self._election.promised:
+    def _accept_master(self, body: Heartbeat, sender: NodeId) -> bool:
+        """Begin to follow the sender of a heartbeat. Return False if this node must not follow it."""
+        election = self._election
+        if not self._members.founders.accept_checksum(body.voters, sender):
+            return False
+        if election.has_other_origin(body.origin):
+            if body.serves:
+                self._halt_with_other_history(sender)
+            return False
+        if body.term < election.promised:
+            self._refuse(body, sender)
+            return False
+        if not self._is_cleared(sender, to_vote=False):
+            return False
+        if body.term > election.promised:
             self._enter_term(body.term, sender)
-        self._heard_at = self._out.now
-        self._postpone_candidacy()
-        if (self._copy.master, self._copy.term) != (sender, body.term):
-            self._origin, self._first_round = body.origin, body.round
-            self._election.replace_origin(body.origin)
-            self._copy.follow(sender, body.term)
-        if self._master != sender:
-            self._choose(sender, f"it was elected in term {body.term}")
+        self._origin, self._first_round, self._master_confirmed = body.origin, body.round, False
+        election.replace_origin(body.origin)
+        self._copy.follow(sender, body.term)
+        return True
 
     def _on_accept(self, body: Accept, sender: NodeId) -> None:
         election = self._election

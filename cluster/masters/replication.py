@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -64,10 +65,15 @@ def stamp_of(versions: Versions) -> WriteStamp:
     if not versions.siblings:
         return NO_WRITE
     sibling = versions.siblings[0]
-    found = _ACTOR.fullmatch(sibling.actor)
-    if found is None:
-        return NO_WRITE
-    return WriteStamp(int(found[2], 16), sibling.counter, NodeId(found[1]))
+    found = _parse_actor(sibling.actor)
+    return NO_WRITE if found is None else WriteStamp(found[0], sibling.counter, found[1])
+
+
+@lru_cache(maxsize=256)
+def _parse_actor(actor: str) -> tuple[int, NodeId] | None:
+    """Return the term and the master that an actor names. A follower needs them three times per write."""
+    found = _ACTOR.fullmatch(actor)
+    return None if found is None else (int(found[2], 16), NodeId(found[1]))
 
 
 def is_stamped(versions: Versions) -> bool:
