@@ -49,13 +49,16 @@ def playing_rows(scene: Scene) -> tuple[Story | None, int]:
 def shown_arrows(scene: Scene) -> tuple[ShownArrow, ...]:
     """Return the requests of the playing story so far, at most one for each pair of nodes.
 
-    On the Messages tab, return only the selected step.
+    On the Messages tab, return the selected step if there is one.
     """
     if (story := scene.look.pictured) is not None:
         rows = sequence_of(story, scene.view).rows
-        selected = [row for row in rows if row.fact.id == scene.look.step and _joins_nodes(row)]
-        return tuple(map(_arrow, selected))
-    story, played = playing_rows(scene)
+        if scene.look.step is not None:
+            selected = (row for row in rows if row.fact.id == scene.look.step)
+            return tuple(_arrow(row) for row in selected if _joins_nodes(row))
+        played = len(rows)
+    else:
+        story, played = playing_rows(scene)
     if story is None:
         return ()
     requests: dict[frozenset[NodeId], SequenceRow] = {}

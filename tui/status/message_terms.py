@@ -54,7 +54,7 @@ _TERMS: Final[dict[str, MessageTerms]] = {
         "{source} probes {target} to check that it is alive. Every node probes the other members in turn."),
     "ack": _reply("ack", "Probe", "{source} responds to the probe from {target}."),
     "pingreq": _request(
-        "ping-req: probe it for me|ping-req|req", "Indirect probe",
+        "ping-req|req", "Indirect probe",
         "{source} asks {target} to probe the silent node, because only one link might be broken. "
         "One response clears the node. This is how SWIM reduces false alarms."),
     "nack": _reply("nack", "Indirect probe", "{source} reports to {target} that its probe also got no response."),

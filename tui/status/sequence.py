@@ -41,7 +41,7 @@ RowShape = Literal["request", "reply", "decision", "note"]
 
 _FORWARDS: Final = ("forward", "relay")
 _RESULTS: Final = ("forwarded", "relayed")
-_FAMILY_ROLES: Final = {"probe": "gossip", "gossip": "gossip", "data": "accent", "repair": "muted"}
+FAMILY_ROLES: Final = {"probe": "gossip", "gossip": "gossip", "data": "accent", "repair": "muted"}
 
 
 class SequenceRow(Struct, frozen=True):
@@ -111,12 +111,15 @@ def _message_row(fact: Fact, arrow: Arrow) -> SequenceRow:
     if arrow.lost:
         first = explanation.partition(". ")[0].removesuffix(".")
         explanation = f"{first}. {arrow.to} never reported its arrival, so it is presumed lost."
-    role = _FAMILY_ROLES[family_of(arrow.kind)]
+    role = FAMILY_ROLES[family_of(arrow.kind)]
     if terms.reply and role == "accent":
         role = "good"
     shape = "reply" if terms.reply else "request"
+    labels = terms.labels
+    if isinstance(sent := fact.payload, MessageSent) and sent.kind == "pingreq" and sent.about:
+        labels = (f"ping-req: probe {sent.about} for me", *labels)
     return SequenceRow(
-        fact, shape, fact.node, arrow.to, terms.labels, role, terms.topic, explanation, arrow.lost
+        fact, shape, fact.node, arrow.to, labels, role, terms.topic, explanation, arrow.lost
     )
 
 

@@ -8,6 +8,7 @@ on the view and the time.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 
@@ -23,6 +24,7 @@ from tui.status.stories import (
     StoryTopic,
     beginnings,
     build_story,
+    operation_kind,
 )
 from tui.status.trace_index import TraceIndex
 from tui.view.model import ClusterView, Memo
@@ -39,7 +41,7 @@ CANDIDATES_MAX: Final = 24
 USER_STORIES_MAX: Final = 4
 RECENT_CHUNKS: Final = 3
 """Number of packed chunks of the trace in which new operations are searched."""
-_AFTER_CHANGE_US: Final = SETTLED_US + 400_000
+_AFTER_CHANGE_US: Final = SETTLED_US + 900_000
 """Time after a fault or a membership change by which operations that show it have been reported."""
 
 
@@ -86,13 +88,6 @@ def _search(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptSto
     detection, first_hint = _failure_stories(kept, view, now)
     playing, since = _next_playing(kept, yours, view, now, key)
     return KeptStories(now, key, yours, detection, first_hint, playing, since)
-
-
-def operation_kind(story: Story) -> str:
-    """Return "put", "get" and so on, or an empty string for a story that is not an operation."""
-    root = story.step(story.root)
-    request = root.fact.payload if root is not None else None
-    return request.kind if isinstance(request, OperationStarted) else ""
 
 
 def _fuller(old: Story | None, new: Story) -> Story:
@@ -171,8 +166,10 @@ def _next_playing(
         if own[-1].root not in known or current is None:
             return own[-1], now if kept.at else now - (now - own[-1].began) % PLAY_US
         return own[(own.index(current) + 1) % len(own)], now
-    if running and since >= changed_at + _AFTER_CHANGE_US:
-        return playing, since
+    if playing is not None and running:
+        current_enough = playing.began >= changed_at or since >= changed_at + _AFTER_CHANGE_US
+        if current_enough:
+            return playing, since
     since = now if kept.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
     index = TraceIndex(view.trace)
     story = _background(index, since, changed_at, now) or _background(index, now, 0, now)
@@ -187,18 +184,24 @@ def _background(index: TraceIndex, until: int, changed_at: int, now: int) -> Sto
     """Return the best recent operation, or else a failure detection, or else a probe."""
     until -= SETTLED_US
     since = max(changed_at, until - FRESH_US)
-    operations = (f for f in index.operations() if since <= f.at <= until and not f.causes)
-    roots: list[Fact] = list(islice(operations, CANDIDATES_MAX))
-    if roots:
-        return _BEST.of(
-            roots, None, lambda: max((build_story(index, r, now) for r in roots), key=_merit)
-        )
+    operations = (fact for fact in index.operations() if since <= fact.at <= until)
+    if (story := best_operation(index, operations, now)) is not None:
+        return story
     roots = [fact for fact in beginnings(index, until, 0) if until - fact.at < FRESH_US]
     root = next(iter(roots), None) or next(
         (fact for kind in ("ping", "herald") for fact in index.openers(kind) if fact.at <= until),
         None,
     )
     return build_story(index, root, now) if root is not None else None
+
+
+def best_operation(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story | None:
+    """Return the most instructive story among the first operations of `starts`."""
+    roots = list(islice((fact for fact in starts if not fact.causes), CANDIDATES_MAX))
+    if not roots:
+        return None
+    stories = (build_story(index, root, now) for root in roots)
+    return _BEST.of(roots, None, lambda: max(stories, key=_merit))
 
 
 def _merit(story: Story) -> tuple[bool, ...]:

@@ -1,7 +1,7 @@
-"""The viewer's choices on the flow screen, and moving in them: along steps, to causes and effects, to another story.
+"""The user's selection on the Messages tab, and the shortcuts and clicks that change it.
 
-Choosing anything holds the story, so that a live picture does not take it away. A held story is kept whole, because the
-trace forgets.
+Selecting a story or a step holds the story, so that newer traffic doesn't replace it. The
+selection contains the whole story, because the trace keeps only the last few seconds.
 """
 
 from __future__ import annotations
@@ -12,7 +12,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.facts import Fact, FactId
+from tui.names import Action
+from tui.status.sequence import SequenceDiagram, sequence_of
 from tui.status.stories import (
+    FRESH_US,
     SETTLED_US,
     Story,
     StoryTopic,
@@ -21,66 +24,170 @@ from tui.status.stories import (
     chosen,
     topic_of,
 )
-from tui.status.story_playback import NO_STORIES, KeptStories
+from tui.status.story_list import entry_id, open_entry, story_entries
+from tui.status.story_playback import NO_STORIES, KeptStories, refresh_stories
 from tui.status.trace_index import TraceIndex
 from tui.view.model import ClusterView
 
 ONLY_MAX: Final = 40
-"""Beginnings about one key or node that can be walked through."""
+"""Number of stories about one key or node that the user can page through."""
+STORY_TARGET: Final = "story/"
+"""Prefix of the click target of an entry in the story list."""
+ROW_TARGET: Final = "step/"
+"""Prefix of the click target of a row in the sequence diagram."""
 
 
 class StorySelection(Struct, frozen=True):
-    """The viewer's choices on the flow screen."""
+    """The state of the Messages tab."""
 
     story: Story | None = None
-    """The story that is held; None: the most telling one of the moment."""
+    """The held story. If it is None, the tab shows the most relevant recent story."""
     step: FactId | None = None
-    """The chosen step."""
+    """The selected step."""
     only: StoryTopic | None = None
-    """Only stories of one key, or of the doubts about one node; None: all."""
+    """The key or node to which the stories are restricted."""
     gossip: bool = False
-    """Gossip of the same time is drawn too, though it is no part of the story."""
+    """Whether the true-scale diagram also shows unrelated gossip from the same period."""
     turned: bool = False
-    """Time runs down, a row for each moment, however long it took."""
+    """Whether time runs down in the true-scale diagram, with one row for each moment."""
     zoom: int = 0
-    """How many times the picture was narrowed around the chosen step; 0: all of the story."""
+    """Zoom level of the true-scale diagram. Level 0 shows the whole story."""
     true_scale: bool = False
     """Whether the true-scale diagram replaces the sequence diagram."""
     row: int = 0
     """The selected row of the sequence diagram, because one step can have two rows."""
-    entry: str = ""
-    """The identifier of the selected entry of the story list. Empty if the story is not listed."""
     kept: KeptStories = NO_STORIES
     pictured: Story | None = None
-    """The story whose `step` the cluster picture shows in place of the playing story."""
+    """The story that the cluster picture shows in place of the playing story."""
 
 
 NOTHING = StorySelection()
 ZOOMS: Final = 3
-"""Ways to look: all, and two times narrower."""
+"""Number of zoom levels."""
 ZOOM: Final = 3
-"""The factor by which each level has fewer steps."""
+"""Factor by which each zoom level reduces the number of steps."""
 ZOOM_LEAST: Final = 5
-"""Fewer steps are not looked at more closely."""
+"""Minimum number of steps in a zoomed diagram."""
+
+
+def keep_stories(
+    look: StorySelection, view: ClusterView, now: int, followed_key: str
+) -> StorySelection:
+    """Update the kept stories. The dashboard calls this before it draws a frame."""
+    kept = refresh_stories(look.kept, view, now, followed_key)
+    return look if kept is look.kept else replace(look, kept=kept)
+
+
+def after_story_key(
+    look: StorySelection, action: Action, view: ClusterView, now: int
+) -> StorySelection | None:
+    """Return the selection after a shortcut, or None if the Messages tab doesn't handle it."""
+    match action:
+        case "next_node" | "previous_node":
+            move = step_beside if look.true_scale else _row_beside
+            return move(view, now, look, 1 if action == "next_node" else -1)
+        case "right" | "left":
+            move = along if look.true_scale else _entry_beside
+            return move(view, now, look, 1 if action == "right" else -1)
+        case "older" | "newer":
+            return story_beside(view, now, look, 1 if action == "newer" else -1)
+        case "only":
+            return narrowed(view, now, look)
+        case "zoom" if look.true_scale:
+            zoomed = closer(view, now, look)
+            return replace(zoomed, true_scale=zoomed.zoom > 0)
+        case "zoom":
+            return replace(held(view, now, look), true_scale=True)
+        case "gossip":
+            return replace(look, gossip=not (look.gossip and look.true_scale), true_scale=True)
+        case "turn":
+            return replace(look, turned=not (look.turned and look.true_scale), true_scale=True)
+        case "back":
+            return released(look)
+        case _:
+            return None
+
+
+def after_story_click(
+    look: StorySelection, target: str, view: ClusterView
+) -> StorySelection | None:
+    """Return the selection after a click on a story or a step, or None for any other target."""
+    now = max(view.at, look.kept.at)
+    if target.startswith(ROW_TARGET):
+        story = shown(view, now, look)
+        row = int(target.removeprefix(ROW_TARGET))
+        return look if story is None else _select_row(view, look, story, row)
+    if not target.startswith(STORY_TARGET):
+        return None
+    index, kept = TraceIndex(view.trace), _kept(view, now, look)
+    for entry in story_entries(index, kept, now, look.story):
+        if STORY_TARGET + entry.id == target and (story := open_entry(index, kept, entry, now)):
+            return replace(look, story=story, step=None, only=None)
+    return look
+
+
+def selected_row(diagram: SequenceDiagram, look: StorySelection) -> int | None:
+    """Return the index of the selected row, or None if the selected step has no row."""
+    rows = [index for index, row in enumerate(diagram.rows) if row.fact.id == look.step]
+    return look.row if look.row in rows else next(iter(rows), None)
+
+
+def _select_row(view: ClusterView, look: StorySelection, story: Story, row: int) -> StorySelection:
+    rows = sequence_of(story, view).rows
+    if not rows:
+        return replace(look, story=story)
+    row %= len(rows)
+    return replace(look, story=story, step=rows[row].fact.id, row=row)
+
+
+def _row_beside(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
+    story = shown(view, now, look)
+    if story is None:
+        return look
+    row = selected_row(sequence_of(story, view), look)
+    return _select_row(view, look, story, min(0, step) if row is None else row + step)
+
+
+def _entry_beside(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
+    """Open the next or previous entry of the story list. With a filter, page through its stories."""
+    if look.only is not None:
+        return story_beside(view, now, look, step)
+    index, kept, current = TraceIndex(view.trace), _kept(view, now, look), shown(view, now, look)
+    entries = story_entries(index, kept, now, current)
+    ids = [entry.id for entry in entries]
+    current_id = entry_id(current, kept) if current is not None else ""
+    place = ids.index(current_id) if current_id in ids else -1 if step > 0 else 0
+    for distance in range(1, len(entries) + 1):
+        entry = entries[(place + step * distance) % len(entries)]
+        if (story := open_entry(index, kept, entry, now)) is not None:
+            return replace(look, story=story, step=None)
+    return look
 
 
 def released(look: StorySelection) -> StorySelection | None:
-    """After escape: gives up the held story, then the filter; None: there was nothing to give up."""
+    """Leave the true scale, or else release the story, or else clear the filter.
+
+    Return None if there is nothing to leave.
+    """
+    if look.true_scale:
+        return replace(look, true_scale=False, zoom=0)
     if look.story is not None or look.step is not None:
-        return replace(look, story=None, step=None)
+        return replace(look, story=None, step=None, row=0)
     return replace(look, only=None, zoom=0) if look.only or look.zoom else None
 
 
 def narrowed(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
-    """Sets the filter to the topic of the drawn story, or removes it."""
+    """Restrict the stories to the key or node of the shown story, or clear that filter."""
     if look.only is not None:
         return replace(look, only=None)
     story = shown(view, now, look)
-    return look if story is None else replace(look, only=topic_of(story))
+    if story is None or story.subject == "exchange":
+        return look
+    return replace(look, only=topic_of(story))
 
 
 def closer(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
-    """Zooms in on the chosen step, after the last level out again. Holds the story."""
+    """Hold the story and zoom in on the selected step. After the last level, zoom out."""
     story = shown(view, now, look)
     if story is None:
         return look
@@ -92,8 +199,7 @@ def closer(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
 
 
 def window(story: Story, look: StorySelection, most: int = 0) -> tuple[int, int]:
-    """The steps that are drawn, from place to place: all, or those around the chosen one. `most`: no
-    more than so many; 0: as many as there are."""
+    """Return the range of steps that the true-scale diagram draws. A nonzero `most` limits its length."""
     count = len(story.steps)
     wanted = max(ZOOM_LEAST, count // ZOOM**look.zoom) if look.zoom else count
     wanted = min(wanted, count, most or count)
@@ -104,26 +210,40 @@ def window(story: Story, look: StorySelection, most: int = 0) -> tuple[int, int]
 
 
 def shown(view: ClusterView, now: int, look: StorySelection) -> Story | None:
-    """The story to draw: the held one, told anew while its beginning is still kept."""
+    """Return the story to draw. A held story includes the facts that have arrived since it was selected."""
     index = TraceIndex(view.trace)
-    held = look.story
-    if held is None or held.began > now:
-        return chosen(index, now) if look.only is None else _latest(index, now, look.only)
-    root = index.fact(held.root)
+    story = look.story
+    if story is None or story.began > now:
+        if look.only is not None:
+            return _latest(index, _kept(view, now, look), now, look.only)
+        return _most_relevant(_kept(view, now, look), now) or chosen(index, now)
+    root = index.fact(story.root)
     if root is None:
-        return held
-    anew = build_story(index, root, now)
-    # The trace forgets from its old end, so an older telling may be the fuller one.
-    return anew if len(anew.steps) >= len(held.steps) else held
+        return story
+    rebuilt = build_story(index, root, now)
+    # The trace drops its oldest facts, so the held story can be the more complete one.
+    return rebuilt if len(rebuilt.steps) >= len(story.steps) and rebuilt != story else story
+
+
+def _kept(view: ClusterView, now: int, look: StorySelection) -> KeptStories:
+    return refresh_stories(look.kept, view, now, look.kept.key)
+
+
+def _most_relevant(kept: KeptStories, now: int) -> Story | None:
+    """Return the user's last operation or a recent failure, whichever is newer, or else the playing story."""
+    stories = [story for story in kept.yours if story.began <= now]
+    if kept.detection is not None and 0 <= now - kept.detection.began < FRESH_US:
+        stories.append(kept.detection)
+    return max(stories, key=lambda story: story.began, default=kept.playing)
 
 
 def held(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
-    """Holds the story that is drawn now."""
+    """Hold the story that is shown."""
     return replace(look, story=shown(view, now, look))
 
 
 def step_beside(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
-    """The next step in time, or the one before; round at the ends."""
+    """Select the next (1) or previous (-1) step of the true-scale diagram, wrapping at the ends."""
     story = shown(view, now, look)
     if story is None:
         return look
@@ -136,7 +256,7 @@ def step_beside(view: ClusterView, now: int, look: StorySelection, step: int) ->
 
 
 def along(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
-    """Moves to an effect of the chosen step, or (-1) to a cause; stays where there is none."""
+    """Select an effect (1) or a cause (-1) of the selected step, if it has one."""
     story = shown(view, now, look)
     here = story.step(look.step) if story is not None else None
     if story is None or here is None:
@@ -150,7 +270,7 @@ def along(view: ClusterView, now: int, look: StorySelection, step: int) -> Story
 
 
 def story_beside(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
-    """The story that began after the drawn one, or (-1) before it."""
+    """Select the story that began after (1) or before (-1) the shown one."""
     index = TraceIndex(view.trace)
     story = shown(view, now, look)
     roots = _about(index, now, look.only)[::-1]
@@ -160,18 +280,21 @@ def story_beside(view: ClusterView, now: int, look: StorySelection, step: int) -
     if story is None:
         place = len(roots) - 1
     elif story.root in names:
-        place = min(max(0, names.index(story.root) + step), len(roots) - 1)
-    else:  # forgotten: it is older than all of these
-        place = 0
-    return replace(look, story=build_story(index, roots[place], now), step=None)
+        place = names.index(story.root) + step
+    else:
+        place = sum(root.at < story.began for root in roots) + min(0, step)
+    root = roots[min(max(0, place), len(roots) - 1)]
+    return replace(look, story=build_story(index, root, now), step=None)
 
 
 def _about(index: TraceIndex, now: int, only: StoryTopic | None) -> list[Fact]:
-    """Beginnings of the stories that are wanted, newest first."""
+    """Return the first facts of the stories that pass the filter, newest first."""
     return beginnings(index, now) if only is None else beginnings(index, now, ONLY_MAX, only)
 
 
-def _latest(index: TraceIndex, now: int, only: StoryTopic) -> Story | None:
-    """The latest story about this of which all that belongs to it has been heard."""
-    roots = _about(index, now - SETTLED_US, only)
-    return build_story(index, roots[0], now) if roots else None
+def _latest(index: TraceIndex, kept: KeptStories, now: int, only: StoryTopic) -> Story | None:
+    """Return the latest complete story that passes the filter."""
+    if roots := _about(index, now - SETTLED_US, only):
+        return build_story(index, roots[0], now)
+    stories = (*reversed(kept.yours), kept.detection)
+    return next((s for s in stories if s and s.began <= now and topic_of(s) == only), None)

@@ -14,8 +14,8 @@ from cluster.membership.members import NodeId
 from cluster.store.versions import Context, CopyShown, RoomCopyShown, SiblingShown
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.status.diagnoses import figures
-from tests.tui.status.test_stories import view as real_view
 from tests.tui.story import DEAD, N4, QUIET, SECOND, START, scene_at, view_at
+from tests.tui.traced import view as real_view
 from tui.draw.frame import Frame
 from tui.key_inspector import KeyInspector
 from tui.scene import Scene

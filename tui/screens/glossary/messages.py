@@ -1,4 +1,4 @@
-"""Glossary entries for the Messages screen."""
+"""Glossary entries for the Messages tab and the Messages panel."""
 
 from __future__ import annotations
 
@@ -8,21 +8,51 @@ from tui.names import ScreenName
 from tui.screens.glossary.entry import E
 
 _FLOW: Final[tuple[ScreenName, ...]] = ("flow",)
+_BOTH: Final[tuple[ScreenName, ...]] = ("flow", "home")
 
 ENTRIES: Final = (
-    E(("coordinates",),
-      "It takes the client's request and asks the owners for it. Any node can.", screens=_FLOW),
+    E(("Stories", "story"),
+      "A story is the traced messages of one operation, one failure or one background exchange.", screens=_FLOW),
+    E(("Sequence", "time runs down", "Step", "step", "steps", "Summary"),
+      "A sequence diagram has one vertical line for each participant and one row for each step.", screens=_FLOW),
+    E(("YOURS",), "Your latest operations. Nodes always trace them.", screens=_FLOW),
+    E(("FAILURE OF", "detection"), "How the other nodes noticed the latest failure.", screens=_FLOW),
+    E(("first hint",), "The first traced write that a fallback stored for the failed node.", screens=_FLOW),
+    E(("BACKGROUND",), "Recent examples of the traffic that the cluster and its workload produce.", screens=_FLOW),
+    E(("slowed down", "slowed"),
+      "The steps of one real trace light up 0.6 s apart. The title shows the measured duration.", screens=_BOTH),
+    E(("per second",), "Messages that the nodes sent per second, including those that were not traced.", screens=_BOTH),
+    E(("client",), "The program that sent the request. It can connect to any node.", screens=_BOTH),
+    E(("entry point", "entry"), "The node that received the client's request and forwarded it.", screens=_FLOW),
+    E(("coordinator", "coord.", "coordinates"),
+      "The node that sends a request to the replicas and counts their responses.", screens=_FLOW),
+    E(("replica",), "One of the nodes that store this key.", screens=_FLOW),
+    E(("fallback",), "A node that stores a write as a hint while a replica is unavailable.", screens=_FLOW),
+    E(("put", "get", "delete"), "The client's operation, followed by its key.", screens=_BOTH),
+    E(("write", "read"), "The coordinator asks a replica to store or to return the value.", screens=_FLOW),
+    E(("forward", "fwd"), "A node that doesn't store a key passes the write to a replica, which coordinates it.", screens=_BOTH),
+    E(("ack", "hint stored"), "An acknowledgement. It confirms that a write is on disk, or it responds to a probe.", screens=_BOTH),
+    E(("ping",), "A probe. The receiver responds with an ack if it is alive.", screens=_BOTH),
+    E(("ping-req", "nack"),
+      "An indirect probe asks another node to ping a silent node. A nack reports that this also failed.", screens=_BOTH),
+    E(("push-pull", "member list"), "Two nodes exchange their whole member lists, to repair what gossip missed.", screens=_FLOW),
+    E(("Merkle roots", "differing leaves"),
+      "A Merkle tree hashes a partition's keys, so that replicas can find differences cheaply.", screens=_FLOW),
+    E(("request", "reply"), "Requests are solid arrows, and replies are dashed arrows.", screens=_FLOW),
+    E(("never arrived", "lost", "inferred"),
+      "No node reported that the message arrived, so it is presumed lost.", screens=_FLOW),
+    E(("traced", "not traced"), "Nodes report a sample of their messages one by one, and only count the others.", screens=_BOTH),
+    E(("took no part",), "These nodes sent and received no message in this story.", screens=_BOTH),
+    E(("started at", "ms"), "The margin shows milliseconds since the start, by each reporting node's clock.", screens=_FLOW),
+    E(("traffic by node", "messages/s", "sent/s", "received/s", "slowest ping", "peers alive"),
+      "No traced message is available, so the panel shows the totals that each node reports.", screens=_BOTH),
+    E(("True time scale", "One row per moment", "Details"),
+      "Each message is a slope from its departure to its arrival, so the delays are visible.", screens=_FLOW),
     E(("in view",), "The messages of this story that are drawn.", screens=_FLOW),
-    E(("not drawn",),
-      "Other messages of the same time, which have nothing to do with this story.", screens=_FLOW),
-    E(("traced", "not followed"), "Only some messages are followed one by one: all would be too many.", screens=_FLOW),
-    E(("chosen",), "The step that the arrows chose.", screens=_FLOW),
-    E(("because",), "What made the chosen step happen.", screens=_FLOW),
-    E(("led to",), "What the chosen step made happen.", screens=_FLOW),
-    E(("shapes", "sent", "arrived", "client told"),
-      "What the marks in the picture stand for.", screens=_FLOW),
-    E(("lost", "inferred"),
-      "Nobody reported that the message arrived, so it was probably lost.", screens=_FLOW),
-    E(("took no part",), "These nodes sent and received nothing in this story, so they have no line.", screens=_FLOW),
-    E(("cut",), "Time in which nothing happened is left out.", screens=_FLOW),
+    E(("not drawn",), "Traced messages from the same period that belong to other stories.", screens=_FLOW),
+    E(("selected",), "The step that you selected.", screens=_FLOW),
+    E(("cause",), "The step that caused the selected step.", screens=_FLOW),
+    E(("effect",), "The first step that the selected step caused.", screens=_FLOW),
+    E(("symbols", "sent", "arrived", "result"), "The meanings of the symbols on the lanes.", screens=_FLOW),
+    E(("gap", "cut"), "An idle period is cut out of the time axis.", screens=_FLOW),
 )  # fmt: skip

@@ -1,0 +1,89 @@
+"""The trace of five simulated nodes, and scenes that show its stories."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Any
+
+from msgspec.structs import replace
+
+from cluster.facts import Fact, OperationStarted
+from cluster.membership.members import MemberState
+from cluster.messages import GetRequest, PutRequest
+from tests.world import World
+from tui.draw.frame import Frame
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.status.stories import Story, beginnings, build_story
+from tui.status.story_selection import StorySelection
+from tui.status.trace_index import TraceIndex
+from tui.view.model import ClusterView
+
+KEY = b"room:7/a1"
+
+
+@lru_cache(maxsize=1)
+def told() -> tuple[tuple[Fact, ...], int]:
+    """Return the facts and the end time of a put, a get, the death of a replica and another put."""
+    world = World(5, seed=6)
+    world.until(world.agreed, 20, "one view")
+    world.run(2)
+    world.call("n1", PutRequest(KEY, b"red"))
+    world.run(1)
+    world.call("n2", GetRequest(KEY))
+    world.run(1)
+    partition_owners = next(
+        f.payload.owners for f in world.facts if isinstance(f.payload, OperationStarted)
+    )
+    victim = next(name for name in partition_owners if name not in ("n1", "n2"))
+    world.kill(victim)
+    world.run(0.05)
+    world.call("n1", PutRequest(KEY, b"blue"))
+    world.until(lambda: world.all_see(victim, MemberState.DEAD), 20, "dead for all")
+    world.run(0.6)
+    return tuple(sorted(world.facts, key=lambda fact: fact.at)), world.now
+
+
+@lru_cache(maxsize=1)
+def view() -> tuple[ClusterView, int]:
+    facts, now = told()
+    return fold(ClusterView(), facts), now
+
+
+def operations(index: TraceIndex, now: int) -> list[Story]:
+    """Oldest first."""
+    found = [f for f in beginnings(index, now) if isinstance(f.payload, OperationStarted)]
+    return [build_story(index, fact, now) for fact in reversed(found)]
+
+
+def accusation(index: TraceIndex, now: int) -> Story:
+    found = [f for f in beginnings(index, now) if not isinstance(f.payload, OperationStarted)]
+    return build_story(index, found[0], now)
+
+
+def text(frame: Frame) -> str:
+    return "\n".join(frame.lines())
+
+
+def put(number: int) -> Scene:
+    """Return a scene that holds one of the operations."""
+    seen, now = view()
+    found = operations(TraceIndex(seen.trace), now)
+    return Scene(seen, now, own=True, look=StorySelection(found[number]))
+
+
+def missed() -> Scene:
+    """Return a scene of the write that a replica missed, with its first message selected."""
+    scene = put(-1)
+    assert scene.look.story is not None
+    return replace(scene, look=StorySelection(scene.look.story, scene.look.story.arrows[0].sent))
+
+
+def death() -> Scene:
+    seen, now = view()
+    return Scene(seen, now, own=True)
+
+
+def looked(scene: Scene, **how: Any) -> Scene:
+    """Return the scene with other fields in its selection."""
+    return replace(scene, look=replace(scene.look, **how))

@@ -1,0 +1,112 @@
+"""The stories that the Messages tab lists: the user's, those of the latest failure, and background traffic."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from cluster.facts import Fact, MessageSent, OperationStarted
+from tui.status.sequence import operation_labels
+from tui.status.stories import SETTLED_US, Story, build_story, operation_kind
+from tui.status.story_playback import KeptStories, best_operation
+from tui.status.trace_index import TraceIndex
+
+YOURS: Final = "YOURS"
+BACKGROUND: Final = "BACKGROUND"
+
+_EXCHANGES: Final = {
+    "ping": ("a probe", "gossip"),
+    "gossip": ("gossip", "gossip"),
+    "pushpull": ("a push-pull", "gossip"),
+    "herald": ("a heartbeat", "gossip"),
+    "treeroots": ("anti-entropy", "muted"),
+    "fetch": ("a transfer", "muted"),
+    "roomask": ("a room call", "good"),
+}
+"""The label and the role of a background exchange, by the kind of its first message."""
+
+
+class StoryEntry(NamedTuple):
+    id: str
+    group: str
+    labels: tuple[str, ...]
+    """Variants of the label, longest first."""
+    role: str
+    story: Story | None = None
+    """None for background traffic, whose latest example is found when the entry is opened."""
+
+
+def story_entries(
+    index: TraceIndex, kept: KeptStories, now: int, current: Story | None
+) -> list[StoryEntry]:
+    """Return the entries in display order. The entry of `current` stays after the trace has dropped it."""
+    entries = [
+        StoryEntry(_own_id(story), YOURS, operation_labels(operation_kind(story), story.key), "accent", story)
+        for story in kept.yours
+        if story.began <= now
+    ]  # fmt: skip
+    accused = current is not None and current.subject == "accusation"
+    detection = current if accused else kept.detection
+    if detection is not None and detection.began <= now:
+        group = f"FAILURE OF {detection.about}"
+        entries.append(StoryEntry("detection", group, ("detection",), "gossip", detection))
+        same_node = kept.detection is not None and kept.detection.about == detection.about
+        if same_node and kept.first_hint is not None and kept.first_hint.began <= now:
+            entries.append(StoryEntry("hint", group, ("first hint",), "warn", kept.first_hint))
+    current_id = entry_id(current, kept) if current is not None else ""
+    background = {"write": ("a write", "accent"), "read": ("a read", "accent"), **_EXCHANGES}
+    for name, (label, role) in background.items():
+        if name == current_id or next(_roots(index, name, now), None) is not None:
+            entries.append(StoryEntry(name, BACKGROUND, (label,), role))
+    return entries
+
+
+def entry_id(story: Story, kept: KeptStories) -> str:
+    """Return the identifier of the entry under which a story is listed."""
+    match story.subject:
+        case "accusation":
+            return "detection"
+        case "exchange":
+            first = story.steps[0].fact.payload
+            return first.kind if isinstance(first, MessageSent) else ""
+        case "operation":
+            if any(_own_id(own) == _own_id(story) for own in kept.yours):
+                return _own_id(story)
+            if kept.first_hint is not None and kept.first_hint.root == story.root:
+                return "hint"
+            return "read" if operation_kind(story) == "get" else "write"
+
+
+def open_entry(index: TraceIndex, kept: KeptStories, entry: StoryEntry, now: int) -> Story | None:
+    """Return the story of an entry, or None if the trace no longer has an example."""
+    if entry.story is not None:
+        return entry.story
+    listed = {story.key for story in (*kept.yours, kept.first_hint) if story is not None}
+    roots = _roots(index, entry.id, now)
+    if entry.id not in _EXCHANGES:
+        others = (
+            root
+            for root in roots
+            if isinstance(root.payload, OperationStarted) and root.payload.key not in listed
+        )
+        return best_operation(index, others, now)
+    root = next(roots, None)
+    return build_story(index, root, now) if root is not None else None
+
+
+def _own_id(story: Story) -> str:
+    return f"{operation_kind(story)} {story.key}"
+
+
+def _roots(index: TraceIndex, name: str, now: int) -> Iterator[Fact]:
+    """Yield the first facts of the finished examples of a background entry, newest first."""
+    if name in _EXCHANGES:
+        facts = index.openers(name)
+    else:
+        facts = (
+            fact
+            for fact in index.operations()
+            if isinstance(fact.payload, OperationStarted)
+            and (fact.payload.kind == "get") == (name == "read")
+        )
+    return (fact for fact in facts if fact.at <= now - SETTLED_US and not fact.causes)
