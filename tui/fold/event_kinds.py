@@ -1,0 +1,78 @@
+"""Classifies the lines of the event log, so that screens can merge and rank them without reading their text."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from cluster.facts import (
+    Fact,
+    FaultHealed,
+    FaultInjected,
+    HintsDelivered,
+    HintStored,
+    MasterChosen,
+    MemberChanged,
+    OperationFinished,
+    ProbeMissed,
+    RingChanged,
+    SuspicionConfirmed,
+    SuspicionRaised,
+)
+from cluster.membership.members import MemberState, NodeId
+from tui.view.model import NodeView
+
+
+class EventTopic(NamedTuple):
+    """The structured fields of an `EventLine`."""
+
+    kind: str
+    subject: NodeId = NodeId("")
+    amount: int = 0
+
+
+def event_topic(fact: Fact, reporter: NodeView | None) -> EventTopic:
+    """Classify a fact, given its node's row before the fact. The default kind is the fact's tag."""
+    payload = fact.payload
+    match payload:
+        case MemberChanged():
+            return EventTopic(_membership_kind(payload, reporter), payload.claim.name)
+        case SuspicionRaised():
+            return EventTopic("suspect", payload.subject)
+        case SuspicionConfirmed():
+            return EventTopic("confirmed", payload.subject)
+        case ProbeMissed():
+            return EventTopic("probe", payload.target)
+        case FaultInjected() | FaultHealed():
+            scope = "link" if payload.subject == fact.node else "fault"
+            action = "begin" if isinstance(payload, FaultInjected) else "end"
+            return EventTopic(f"{scope}.{action}.{payload.kind}", payload.subject)
+        case RingChanged() if not payload.ring.led:
+            return EventTopic("ring", amount=len(payload.ring.members))
+        case RingChanged():
+            return EventTopic("slots")
+        case HintStored():
+            return EventTopic("hints.stored", payload.target)
+        case HintsDelivered():
+            return EventTopic("hints.delivered", payload.target)
+        case MasterChosen() if payload.master != fact.node:
+            return EventTopic("follows", NodeId(payload.master), amount=payload.term)
+        case OperationFinished():
+            return EventTopic("read.failed" if payload.kind == "get" else "write.failed")
+        case _:
+            return EventTopic(str(payload.__struct_config__.tag))
+
+
+def _membership_kind(payload: MemberChanged, reporter: NodeView | None) -> str:
+    claim = payload.claim
+    match claim.state:
+        case MemberState.ALIVE:
+            old = reporter.beliefs.get(claim.name) if reporter is not None else None
+            return "met" if old is None else "rejoined" if claim.epoch > old.epoch else "alive"
+        case MemberState.SUSPECT:
+            return "suspect"
+        case MemberState.DEAD:
+            return "dead"
+        case MemberState.REMOVED:
+            return "removed"
+        case MemberState.LEFT:
+            return "forgotten" if claim.forgotten else "left"

@@ -1,0 +1,287 @@
+"""The Recovery panel: the strip of stages, and what happens next.
+
+    ✓ Silent › ✓ Suspect › ✓ Dead › ▸ Hinted handoff › Re-replicate › Rejoin
+      0.30 s     0.25 s     3 ms     97 hints so far     in 5.6 s
+    Next, in 5.6 s ━━━━━╌╌╌ n3 leaves the ring.
+
+Each stage carries its own mark, because several stages can run at once and finish in any order. A narrow
+strip shows the stages near the current one, and `…` stands for those that it leaves out.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from cluster.analysis.incident_stages import Incident, IncidentStage
+from tui.draw.frame import Button, Frame, Jump
+from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
+from tui.glyphs import SETS
+from tui.keys import BY_ACTION, offered
+from tui.scene import Scene
+from tui.screens.chrome import fit
+from tui.screens.forecast import Due, forecasts
+from tui.screens.links import text_links
+from tui.screens.stages import (
+    TERMS,
+    StageState,
+    current_stage,
+    fault_label,
+    recent_incident,
+    remedy,
+    stage_amount,
+    stage_duration,
+    stage_state,
+    stage_titles,
+    stages_of,
+    wait_text,
+)
+from tui.status.alarms import unattended
+from tui.view.format import duration
+
+COUNTDOWN_COLUMNS: Final = 8
+_CHIP_ROLES: Final[dict[StageState, tuple[str, str]]] = {
+    "finished": ("title", "done.bg"),
+    "running": ("badge", "warn"),
+    "later": ("muted", "bar.bg"),
+    "skipped": ("faint", ""),
+}
+"""The text role and the background of a stage."""
+
+
+def paint_recovery_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the stages of the current incident and the next event. The panel needs 4 or 5 rows."""
+    incident = recent_incident(scene)
+    stages, due = stages_of(scene, incident), forecasts(scene)
+    countdowns_first = sorted(due, key=lambda each: each.left < 0)
+    advice = unattended(scene.view, scene.now)
+    strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
+    rows = max(1, box.height - 2 - strip_rows)
+    legend = _later_forecasts(countdowns_first[rows:], box.width - 6)
+    inner = paint_incident_border(frame, scene, box, incident, stages, legend, bool(due or advice))
+    if not inner.width or not inner.height:
+        return
+    strip, rest = inner.split_top(strip_rows)
+    paint_strip(frame, scene, strip, incident, stages, due)
+    for row, each in enumerate(countdowns_first[:rows]):
+        paint_forecast(frame, scene, Box(rest.x, rest.y + row, rest.width, 1), each, first=not row)
+    if not due:
+        paint_next_step(frame, scene, rest, incident, stages)
+
+
+def _later_forecasts(due: list[Due], width: int) -> str:
+    """Summarize the forecasts that have no row, for the bottom border."""
+    if not due:
+        return ""
+    more = f" (+{len(due) - 1} more)" if len(due) > 1 else ""
+    texts = [f"{due[0].when}: {text}{more}" for text in due[0].variants]
+    return first_fitting([*texts, f"+{len(due)} more on the Recovery tab"], width)
+
+
+def paint_incident_border(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    legend: str = "",
+    pending: bool = False,
+) -> Box:
+    """Draw the panel's border with the state of the incident, and return the content area."""
+    glyphs = SETS[scene.glyphs]
+    if incident is None:
+        status, role = ([], "muted") if pending else ([f"{glyphs.yes} idle"], "good")
+    elif incident.ended:
+        status, role = _outcome(scene, incident), "good" if incident.returned else "muted"
+    else:
+        age = f"{duration(scene.now - incident.began)} ago"
+        numbers = [str(index + 1) for index, stage in enumerate(stages) if stage.open]
+        position = f"stage{'s' if len(numbers) > 1 else ''} {', '.join(numbers)} of {len(stages)}"
+        event = f"{fault_label(incident)} {age}"
+        status, role = [f"{event} · {position}" if numbers else event, event, age], "warn"
+    return paint_panel(
+        frame,
+        box,
+        "Recovery",
+        tab="recovery",
+        status=status,
+        status_role=role,
+        legend=[[(legend, "muted")]] if legend else (),
+        border="warn" if role == "warn" else "border",
+    )
+
+
+def _outcome(scene: Scene, incident: Incident) -> list[str]:
+    took, mark = duration(incident.ended - incident.began), SETS[scene.glyphs].yes
+    if incident.false_alarm:
+        result = f"{mark} responded again after {took}"
+    elif incident.interrupted:
+        result = f"failed again after {took}"
+    elif incident.returned:
+        result = f"{mark} recovered in {took}"
+    else:
+        result = f"replaced after {took}" if incident.removed else f"ended after {took}"
+    return [f"{fault_label(incident)} · {result}", result]
+
+
+class _Cell(NamedTuple):
+    number: int
+    """The index of the stage."""
+    x: int
+    width: int
+
+
+@lru_cache(maxsize=32)
+def _strip_layout(
+    titles: tuple[str, ...], states: tuple[StageState, ...], current: int, width: int
+) -> tuple[_Cell, ...]:
+    """Choose the stages that fit under their full names, and share the spare columns among them."""
+    last = len(titles) - 1
+
+    def needed(shown: list[int]) -> int:
+        ellipses = (0 not in shown) + (last not in shown)
+        return sum(len(titles[index]) + 3 for index in shown) - 1 + ellipses
+
+    def importance(index: int) -> tuple[bool, bool, int, int]:
+        return states[index] == "running", states[index] != "skipped", -abs(index - current), index
+
+    shown = sorted(range(len(titles)), key=importance, reverse=True)
+    while shown and needed(shown) > width:
+        shown.pop()
+    widths = {index: len(titles[index]) + 2 for index in sorted(shown)}
+    spare = width - needed(shown) if shown else 0
+    for _ in range(min(spare, 2 * len(shown))):  # First pad the marks, starting at the left.
+        widths[min(widths, key=lambda index: widths[index] - len(titles[index]))] += 1
+    for _ in range(spare - 2 * len(shown)):
+        widths[min(widths, key=widths.__getitem__)] += 1
+    cells: list[_Cell] = []
+    x = int(0 not in shown)
+    for index, columns in widths.items():
+        cells.append(_Cell(index, x, columns))
+        x += columns + 1
+    return tuple(cells)
+
+
+def paint_strip(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    due: list[Due],
+) -> None:
+    """Draw the stages in the box's first row, and their figures in the second row if it has one."""
+    if not box.height:
+        return
+    glyphs = SETS[scene.glyphs]
+    marks = {"finished": f"{glyphs.yes} ", "running": f"{glyphs.here} ", "skipped": "– "}
+    titles, states = tuple(stage_titles(scene, stages)), tuple(map(stage_state, stages))
+    cells = _strip_layout(titles, states, current_stage(stages), box.width)
+    previous = -1
+    for index, offset, width in cells:
+        x, state = box.x + offset, states[index]
+        if index:
+            frame.text(x - 1, box.y, "›" if index == previous + 1 else "…", "faint")
+        previous = index
+        role, background = _CHIP_ROLES[state]
+        label = f"{marks.get(state, '')}{titles[index]}".center(width)
+        frame.text(x, box.y, label, role, bg=background, bold=state in ("finished", "running"))
+        if box.height > 1:
+            variants, role = _stage_figure(scene, incident, stages[index], due)
+            figure = first_fitting(variants, width).center(width)
+            frame.text(x, box.y + 1, figure, role, bold=state == "running")
+    if cells and previous < len(stages) - 1:
+        frame.text(box.x + cells[-1].x + cells[-1].width, box.y, "…", "faint")
+    target = Jump("recovery", incident.subject) if incident is not None else Button("recovery")
+    frame.hit(box.x, box.y, box.width, 1, target)
+
+
+def _stage_figure(
+    scene: Scene, incident: Incident | None, stage: IncidentStage, due: list[Due]
+) -> tuple[tuple[str, ...], str]:
+    """Return the variants and the role of the text under a stage."""
+    if incident is None:
+        return TERMS[stage.name].captions, "faint"
+    if stage.skipped:
+        return ("not needed", "skipped"), "faint"
+    if stage.began:
+        took, (amount, _) = stage_duration(scene, stage), stage_amount(stage)
+        if stage.ended:
+            return (f"{took}, {amount}" if amount else took, took), "muted"
+        return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"
+    if stage.name == "back" and (action := remedy(scene, incident)):
+        return action.labels, "accent"
+    starts = (each for each in due if each.stage == stage.name and incident.subject in each.nodes)
+    return tuple(each.when for each in starts), "muted"
+
+
+def paint_forecast(frame: Frame, scene: Scene, box: Box, due: Due, *, first: bool = False) -> None:
+    """Draw a forecast in one row: its time, its countdown bar if that fits, and the event."""
+    glyphs, timed = SETS[scene.glyphs], due.left >= 0
+    when = due.when[:1].upper() + due.when[1:]
+    key = ""
+    if due.user is not None and due.user == scene.selected and scene.takes_keys:
+        key = f" Press s to start {due.user}." if offered(BY_ACTION["start"], scene) else ""
+    texts = [f"{text}.{hint}" for hint in (key, "") for text in due.variants]
+    label = f"Next, {due.when}" if first and timed else when
+    has_bar = timed and bool(first_fitting(texts, box.width - len(label) - COUNTDOWN_COLUMNS - 2))
+    label = label if has_bar else f"{when}:"
+    x = frame.text(box.x, box.y, fit(label, box.width), "title", bold=True) + 1
+    if has_bar:
+        full = round(due.left * COUNTDOWN_COLUMNS)
+        x = frame.text(x, box.y, glyphs.bar * full, "warn")
+        x = frame.text(x, box.y, glyphs.ghost * (COUNTDOWN_COLUMNS - full), "border") + 1
+    if x >= box.right:
+        return
+    text = first_fitting(texts, box.right - x) or fit(texts[-1], box.right - x)
+    frame.text(x, box.y, text)
+    for start, end, jump in text_links(text, scene.view, "recovery"):
+        frame.hit(x + start, box.y, end - start, 1, jump)
+
+
+def paint_next_step(
+    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
+) -> None:
+    """Draw the row that replaces the forecasts when there are none: advice, a wait or a key to press."""
+    if advice := unattended(scene.view, scene.now):
+        frame.text(box.x, box.y, fit(advice, box.width), "warn")
+        return
+    action = remedy(scene, incident) if incident is not None else None
+    if incident is not None and action is not None:
+        state = "Nothing is scheduled."
+        offer = f"Press |{action.key}| to" if action.key else "Select the node to"
+        variants = [f"{state} {offer} {action.command}.", f"{offer} {action.command}."]
+    elif incident is not None and not incident.ended:
+        wait = wait_text(stages[current_stage(stages)], incident)
+        variants = [f"Waiting for {wait}."] if wait else []
+        variants.append("Recovery is in progress.")
+    else:
+        state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
+        offers = _offers(scene)
+        variants = [*(f"{state} {offer}" for offer in offers[:2]), *offers, state]
+    _paint_with_keys(frame, box, first_fitting(variants, box.width))
+
+
+def _offers(scene: Scene) -> list[str]:
+    """Return variants of the suggestion for a cluster at rest. Keys are enclosed in `|`."""
+    if not scene.takes_keys:
+        return []
+    can_write = scene.writable and not scene.frozen
+    if offered(BY_ACTION["start"], scene):
+        steps = [f"Press |s| to start {scene.selected}"]
+    elif offered(BY_ACTION["kill"], scene):
+        kill = f"Press |k| to kill {scene.selected}"
+        steps = [f"{kill} and watch these stages", kill]
+    elif scene.selected is None and offered(BY_ACTION["add"], scene):
+        steps = ["Select a node and press |k| to kill it"]
+    else:
+        return ["Press |w| to write a key."] if can_write else []
+    with_write = [f"{step}, or |w| to write a key." for step in steps] if can_write else []
+    return [*with_write, *(f"{step}." for step in steps)]
+
+
+def _paint_with_keys(frame: Frame, box: Box, text: str) -> None:
+    x = box.x
+    for index, part in enumerate(text.split("|")):
+        is_key = index % 2
+        x = paint_chip(frame, x, box.y, part, "accent") if is_key else frame.text(x, box.y, part)

@@ -1,0 +1,283 @@
+"""The stages of an incident as the screens present them: names, states, figures and explanations.
+
+All times come from the incident record (`cluster.analysis.incident_stages`) without adjustment. Stages
+can therefore overlap, and a later stage can finish before an earlier one.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.analysis.incident_stages import (
+    MASTERED_STAGES,
+    OPERATOR_WAITS,
+    STAGES,
+    Incident,
+    IncidentStage,
+    StageName,
+)
+from cluster.snapshot import ReportedFigure
+from tui.keys import BY_ACTION, offered
+from tui.names import Action
+from tui.scene import Scene
+from tui.status.foreign import engine_info, with_advice
+from tui.status.masters import architecture_of
+from tui.view.format import counted, duration, joined
+
+RECENT_US: Final = 20_000_000
+"""Time for which the Overview keeps showing an incident after its end."""
+
+StageState = Literal["finished", "running", "later", "skipped"]
+
+
+class StageTerms(NamedTuple):
+    title: str
+    captions: tuple[str, ...]
+    """Variants of a few words about the stage, longest first."""
+    explanation: str
+    """Sentences with the field `node`."""
+
+
+# fmt: off
+TERMS: Final[dict[StageName, StageTerms]] = {
+    "silent": StageTerms(
+        "Silent", ("a probe gets no ack", "no ack"),
+        "{node} has stopped responding, but no node suspects it yet. A node is suspected only after "
+        "a probe or heartbeat has timed out."),
+    "suspected": StageTerms(
+        "Suspect", ("other nodes probe it", "others try", "timeout"),
+        "{node} is suspected of having failed. It might only be slow, so it has until a timeout to "
+        "respond before it is declared dead."),
+    "dead": StageTerms(
+        "Dead", ("gossip spreads it", "gossip"),
+        "One node has declared {node} dead. The stage ends when the news has reached every live node."),
+    "promoted": StageTerms(
+        "Failover", ("a replica takes over", "new master"),
+        "{node} was a master. Its data can't be written until another node has been elected in its place."),
+    "covered": StageTerms(
+        "Reroute", ("clients are redirected", "redirects"),
+        "A replica has replaced {node}. The stage ends when every live node sends clients to the new master."),
+    "hints": StageTerms(
+        "Hinted handoff", ("others store its writes", "keep its writes", "store hints"),
+        "Fallback nodes store the writes for {node} as hints, so writes still reach a quorum. They "
+        "deliver the hints when {node} returns."),
+    "rebuilt": StageTerms(
+        "Re-replicate", ("new replicas are built", "new replicas"),
+        "{node} has been removed from the ring. Other nodes copy its partitions from the remaining "
+        "replicas, which restores the replication factor."),
+    "back": StageTerms(
+        "Rejoin", ("the node returns", "it returns", "returns"),
+        "{node} rejoins when it runs and is reachable again. The stage ends when every live node has "
+        "marked it as alive."),
+    "returned": StageTerms(
+        "Catch up", ("it receives its hints", "gets hints"),
+        "{node} receives the hints that other nodes stored for it, and copies the partitions that it lacks."),
+    "trees clean": StageTerms(
+        "Anti-entropy", ("replicas are compared", "compare data"),
+        "{node} compares Merkle trees with the other replicas of its partitions, and repairs the keys "
+        "that differ."),
+    "one view": StageTerms(
+        "Converged", ("all views agree", "views agree"),
+        "The cluster has converged when all live nodes report the same members and the same data placement."),
+}
+# fmt: on
+REDIS_TITLES: Final[dict[StageName, str]] = {"suspected": "PFAIL", "dead": "FAIL"}
+"""The names that Redis Cluster and Valkey use for two of the stages."""
+REQUIRED_FIGURE: Final[dict[StageName, ReportedFigure]] = {
+    "hints": "hints",
+    "rebuilt": "ring",
+    "returned": "hints",
+    "trees clean": "copies",
+}
+"""The stages that repair replicas, each with the figure that an external system must report for it."""
+_COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
+    "hints": ("hint", "stored"),
+    "rebuilt": ("partition", "rebuilt"),
+    "returned": ("hint", "delivered"),
+}
+
+
+def shown_incident(scene: Scene) -> Incident | None:
+    """Return the selected node's open incident, or else the latest open one, or else the latest."""
+    ongoing = [each for each in scene.view.incidents if not each.ended]
+    selected = [each for each in ongoing if each.subject == scene.selected]
+    candidates = selected or ongoing or scene.view.incidents
+    return candidates[-1] if candidates else None
+
+
+def recent_incident(scene: Scene) -> Incident | None:
+    """Return the shown incident if it is open or has just ended."""
+    incident = shown_incident(scene)
+    if incident is None or (incident.ended and scene.now - incident.ended >= RECENT_US):
+        return None
+    return incident
+
+
+def rows_of(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
+    """Return the stages of the incident record that this kind of cluster can report."""
+    engine, nodes = engine_info(scene.view), scene.view.nodes.values()
+    has_masters = engine is not None and any(node.rule.leads for node in nodes)
+    names = incident.rows if incident is not None else MASTERED_STAGES if has_masters else STAGES
+    if engine is None:
+        return names
+    begun = {stage.name for stage in incident.stages if stage.began} if incident else ()
+    return tuple(
+        name
+        for name in names
+        if (name in begun or name not in REQUIRED_FIGURE or REQUIRED_FIGURE[name] in engine.tells)
+        and (engine.suspects or name != "suspected")
+    )
+
+
+def stages_of(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
+    """Return the stages to draw, in order. Without an incident, none of them has begun."""
+    names = rows_of(scene, incident)
+    if incident is None:
+        stages = [IncidentStage(name) for name in names]
+    else:
+        advised = with_advice(scene.view, incident)
+        stages = [advised.stage(name) for name in names]
+    architecture = architecture_of(scene.view)
+    if architecture == "masterless" or engine_info(scene.view) is not None:
+        return stages
+    stages = [stage for stage in stages if stage.began or stage.name not in REQUIRED_FIGURE]
+    if architecture in ("failover", "majority"):
+        stages.insert(names.index("dead") + 1, _failover(scene, incident))
+    return stages
+
+
+def _failover(scene: Scene, incident: Incident | None) -> IncidentStage:
+    """Return the time from a master's failure until the next master's term began."""
+    if incident is None:
+        return IncidentStage("promoted")
+    reigns, began = scene.view.court.reigns, incident.began
+    previous = max((r for r in reigns if r.began <= began), key=lambda r: r.began, default=None)
+    if previous is None or previous.node != incident.subject:
+        return IncidentStage("promoted", skipped=True)
+    returned = incident.stage("back").ended or incident.ended
+    successors = [r for r in reigns if began < r.began <= (returned or scene.now)]
+    if successors:
+        first = min(successors, key=lambda reign: reign.began)
+        return IncidentStage("promoted", began, first.began, first.node)
+    if returned:
+        return IncidentStage("promoted", began, returned, overtaken=True)
+    return IncidentStage("promoted", began, wait_code="election")
+
+
+def stage_titles(scene: Scene, stages: list[IncidentStage]) -> list[str]:
+    """Return the name of each stage in the terms of the system that is shown."""
+    names = [stage.name for stage in stages]
+    is_redis = engine_info(scene.view) is not None and {"suspected", "promoted"} <= {*names}
+    own_titles = REDIS_TITLES if is_redis else {}
+    return [own_titles.get(name) or TERMS[name].title for name in names]
+
+
+def stage_state(stage: IncidentStage) -> StageState:
+    if stage.skipped:
+        return "skipped"
+    return "finished" if stage.ended else "running" if stage.began else "later"
+
+
+def current_stage(stages: list[IncidentStage]) -> int:
+    """Return the index of the running stage that began last, or else of the stage to come."""
+    running = [index for index, stage in enumerate(stages) if stage.open]
+    if running:
+        return max(running, key=lambda index: stages[index].began)
+    waiting = [index for index, stage in enumerate(stages) if stage.wait_code]
+    begun = [index for index, stage in enumerate(stages) if stage.began]
+    return waiting[0] if waiting else max(begun, default=0)
+
+
+def stage_duration(scene: Scene, stage: IncidentStage) -> str:
+    """Format how long a stage took. A polled system's times are no finer than its polling interval."""
+    length = (stage.ended or scene.now) - stage.began
+    engine = engine_info(scene.view)
+    if engine is not None and stage.ended and length < engine.every_us:
+        return f"< {duration(engine.every_us)}"
+    return duration(length, minutes=False)
+
+
+def stage_amount(stage: IncidentStage) -> tuple[str, str]:
+    """Return a stage's count and its verb, such as ("97 hints", "stored"), or two empty strings."""
+    if not stage.count or stage.name not in _COUNTED_NOUNS:
+        return "", ""
+    noun, verb = _COUNTED_NOUNS[stage.name]
+    return counted(stage.count, noun), verb
+
+
+def wait_text(stage: IncidentStage, incident: Incident) -> str:
+    """Describe what a stage waits for, as the object of "waiting for". Empty if it isn't waiting."""
+    node, nodes = incident.subject, joined(stage.wait_nodes, 4)
+    state = "dead" if stage.name == "dead" else "alive"
+    texts = {
+        "detection": f"a node to suspect {node}",
+        "refutation": f"{node} to respond",
+        "gossip": f"{nodes} to mark {node} as {state}",
+        "hints-stored": f"{node} to return",
+        "hints-delivered": f"hints from {nodes}",
+        "ring-removal": f"{nodes} to remove {node} from the ring",
+        "same-ring": "all nodes to use the same ring",
+        "same-members": "all nodes to agree on the members",
+        "transfers": f"partition transfers to {nodes or node}",
+        "reports": f"a new report from {nodes}" if nodes else "new reports",
+        "tree-comparison": f"a comparison with {nodes}",
+        "tree-repair": f"repairs from {nodes}",
+        "election": "the election of a new master",
+        "routing": f"{nodes or 'all nodes'} to use the new master",
+        "first-report": f"the first report from {node}",
+        "reconnection": f"the other nodes to reach {node}",
+        "response": f"{node} to respond",
+        "restart": f"{node} to be restarted",
+        "resume": f"{node} to be resumed",
+        "heal": "the network to be healed",
+    }
+    return texts.get(stage.wait_code, stage.waiting_on)  # Recordings of release 0.1 have no codes.
+
+
+class Remedy(NamedTuple):
+    """The action with which the viewer can end a fault."""
+
+    key: str
+    """Empty if the node must be selected first."""
+    command: str
+    """The action in the imperative, such as "start n3"."""
+    labels: tuple[str, ...]
+    """Variants of a label, longest first."""
+
+
+_REMEDIES: Final[dict[str, tuple[Action, str, str]]] = {
+    "kill": ("start", "s", "start"),
+    "pause": ("pause", "p", "resume"),
+}
+
+
+def remedy(scene: Scene, incident: Incident) -> Remedy | None:
+    """Return the action that the incident waits for, if the viewer can take it now."""
+    rejoin, node = incident.stage("back"), incident.subject
+    if rejoin.began or rejoin.skipped or rejoin.wait_code not in OPERATOR_WAITS:
+        return None
+    action, key, verb = _REMEDIES.get(incident.fault, ("undo", "u", "heal"))
+    if not scene.takes_keys or not offered(BY_ACTION[action], replace(scene, selected=node)):
+        return None
+    if action == "undo":
+        return Remedy(key, "heal the network", ("u heals the network", "u heals"))
+    if scene.selected != node:
+        return Remedy("", f"{verb} {node}", (f"select {node}, then {key}", f"{verb} {node}"))
+    return Remedy(key, f"{verb} {node}", (f"{key} {verb}s {node}", f"{key} {verb}s"))
+
+
+_FAULT_LABELS: Final = {
+    "kill": "{} killed",
+    "pause": "{} paused",
+    "partition": "split",
+    "isolate": "{} isolated",
+    "cut": "{} cut off",
+    "wipe": "{} wiped",
+}
+
+
+def fault_label(incident: Incident) -> str:
+    """Name the start of an incident, such as "n3 killed", so that a time can follow."""
+    return _FAULT_LABELS.get(incident.fault, "{} went silent").format(incident.subject)

@@ -1,0 +1,212 @@
+"""Turns the event log into sentences, and merges the lines in which several nodes report the same event.
+
+After a kill, every node reports a missed probe, a suspicion and a death. One row for each report would push
+the kill itself off the screen. Merging reads only the structured fields of a line. Lines stored in recordings of
+earlier releases don't have those fields, so each of them stays a row of its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final, NamedTuple
+
+from cluster.membership.members import NodeId, natural_order
+from tui.view.format import Tone, joined
+from tui.view.model import LAB, OBSERVER, EventLine
+
+MERGE_US: Final = 2_000_000
+"""Longest time between the first and the last line of a row."""
+HIGHLIGHT_US: Final = 60_000_000
+"""Age, relative to the newest row, up to which an important row is preferred to a newer one."""
+
+
+class EventRow(NamedTuple):
+    """One or more lines of the log as one sentence."""
+
+    lines: tuple[EventLine, ...]
+    texts: tuple[str, ...]
+    """Variants of the sentence, longest first."""
+
+    @property
+    def at(self) -> int:
+        """The time of the first line."""
+        return self.lines[0].at
+
+    @property
+    def kind(self) -> str:
+        return self.lines[0].kind
+
+    @property
+    def tone(self) -> Tone:
+        return self.lines[0].tone
+
+
+class _Summary(NamedTuple):
+    """The wording of a kind of line that can be merged."""
+
+    text: str
+    """A sentence with the fields `nodes` (the reporters), `subjects` and `amount`."""
+    singular: str = ""
+    """The sentence for one reporter, if it differs."""
+    per_subject: bool = True
+    """False if the lines are merged regardless of their subjects."""
+
+
+_SUMMARIES: Final[dict[str, _Summary]] = {
+    "probe": _Summary("{subjects} missed probes from {nodes}"),
+    "suspect": _Summary("{nodes} suspect {subjects}", "{nodes} suspects {subjects}"),
+    "confirmed": _Summary("{nodes} received confirmations against {subjects}"),
+    "dead": _Summary("{nodes} declared {subjects} dead"),
+    "removed": _Summary("{nodes} removed {subjects} from the cluster"),
+    "left": _Summary("{nodes} learned that {subjects} left"),
+    "forgotten": _Summary("{nodes} forgot {subjects} permanently"),
+    "rejoined": _Summary("{nodes} saw {subjects} rejoin"),
+    "alive": _Summary("{nodes} marked {subjects} as alive again"),
+    "met": _Summary("{nodes} discovered {subjects}", per_subject=False),
+    "suspect.refute": _Summary("{nodes} refuted a suspicion"),
+    "node.start": _Summary("{nodes} started"),
+    "ring": _Summary("{nodes} switched to a ring of {amount} nodes"),
+    "owner.filled": _Summary("{nodes} finished receiving partitions"),
+    "hints.stored": _Summary("{nodes} stored hints for {subjects}"),
+    "hints.delivered": _Summary("{nodes} delivered hints to {subjects}"),
+    "rr.repair": _Summary("{nodes} performed read repair"),
+    "read.failed": _Summary("Read attempts on {nodes} reached no quorum"),
+    "write.failed": _Summary("Write attempts on {nodes} reached no quorum"),
+    "follows": _Summary("{nodes} now follow {subjects}", "{nodes} now follows {subjects}"),
+    "rooms.opened": _Summary("{nodes} opened rooms"),
+    "rooms.moved": _Summary("{nodes} moved rooms to {subjects}"),
+    "rooms.died": _Summary("{nodes} restarted rooms of dead nodes"),
+    "rooms.won": _Summary("{nodes} merged rooms that ran twice", per_subject=False),
+    "rooms.lost": _Summary("{nodes} stopped rooms that ran twice", per_subject=False),
+}
+_OWN_ACTIONS: Final = {
+    "fault.begin.kill": "You killed {}",
+    "fault.begin.pause": "You paused {}",
+    "fault.begin.isolate": "You isolated {}",
+    "fault.begin.start": "You started {}",
+    "fault.begin.resume": "You resumed {}",
+    "fault.end.kill": "You restarted {}",
+    "fault.end.pause": "You resumed {}",
+}
+_ACCUSATIONS: Final = ("probe", "suspect", "confirmed", "dead")
+_NUMBER_WORDS: Final = {3: "three", 4: "four", 5: "five", 6: "six", 7: "seven", 8: "eight"}
+_IMPORTANT: Final = frozenset(
+    {
+        *("suspect", "dead", "removed", "rejoined", "alive", "left", "forgotten"),
+        *("hints.delivered", "rooms.recovered", "reign.begin", "reign.end", "slots"),
+        *("service.seen", "load.count", "drain.end"),
+    }
+)
+
+
+def line_sentence(line: EventLine, *, own: bool = False) -> str:
+    """Return a line as a whole sentence. With `own`, the viewer is the one who injects faults."""
+    if own and line.kind in _OWN_ACTIONS:
+        return _OWN_ACTIONS[line.kind].format(line.subject)
+    if line.node in (LAB, OBSERVER):
+        return line.text
+    return f"{line.node} {line.text}" if line.kind else f"{line.node}: {line.text}"
+
+
+def merge_lines(
+    lines: Iterable[EventLine], nodes: Collection[NodeId], *, own: bool = False
+) -> list[EventRow]:
+    """Return the rows for lines that are ordered by time. Each row has the position of its first line."""
+    groups = _merge_subjects(_merge_reporters(lines))
+    return [EventRow(tuple(group), _sentences(group, nodes, own)) for group in groups]
+
+
+def _merge_reporters(lines: Iterable[EventLine]) -> list[list[EventLine]]:
+    """Group the lines of one kind about one subject. No group continues past a fault or a refutation."""
+    groups: list[list[EventLine]] = []
+    growing: dict[tuple[str, str, int], list[EventLine]] = {}
+    for line in lines:
+        summary = _SUMMARIES.get(line.kind)
+        if summary is None or (line.kind == "follows" and not line.subject):
+            groups.append([line])
+            if line.kind.startswith("fault."):
+                growing.clear()
+            continue
+        if line.kind in ("alive", "rejoined"):
+            for kind in _ACCUSATIONS:
+                growing.pop((kind, line.subject, 0), None)
+        key = (line.kind, line.subject if summary.per_subject else "", line.amount)
+        group = growing.get(key)
+        if group is not None and line.at - group[0].at <= MERGE_US:
+            group.append(line)
+        else:
+            growing[key] = [line]
+            groups.append(growing[key])
+    return groups
+
+
+def _merge_subjects(groups: list[list[EventLine]]) -> list[list[EventLine]]:
+    """Join the groups in which the same nodes report the same event about different subjects."""
+    merged: list[list[EventLine]] = []
+    growing: dict[tuple[str, int, frozenset[NodeId]], list[EventLine]] = {}
+    for group in groups:
+        first = group[0]
+        if first.kind.startswith("fault."):
+            growing.clear()
+        key = (first.kind, first.amount, frozenset(line.node for line in group))
+        earlier = growing.get(key)
+        if (
+            earlier is not None
+            and group[-1].at - earlier[0].at <= MERGE_US
+            and all(line.subject != first.subject for line in earlier)
+        ):
+            earlier[:] = sorted((*earlier, *group), key=lambda line: line.at)
+            continue
+        merged.append(group)
+        if first.subject and first.kind in _SUMMARIES and first.kind != "follows":
+            growing[key] = group
+    return merged
+
+
+def _sentences(lines: Sequence[EventLine], nodes: Collection[NodeId], own: bool) -> tuple[str, ...]:
+    first = lines[0]
+    alone = (line_sentence(first, own=own),) if len(lines) == 1 else ()
+    summary = _SUMMARIES.get(first.kind)
+    if summary is None or (first.kind == "follows" and not first.subject):
+        return alone
+    reporters = sorted({line.node for line in lines}, key=natural_order)
+    subjects = sorted({line.subject for line in lines if line.subject}, key=natural_order)
+    template = summary.singular if len(reporters) == 1 and summary.singular else summary.text
+    mutual = first.kind == "met" and len(reporters) > 1 and {*reporters} == {*subjects}
+    everyone = (
+        first.kind == "dead"
+        and len(reporters) > 2
+        and len(subjects) == 1
+        and {*reporters, *subjects} == {*nodes}
+    )
+    count = _NUMBER_WORDS.get(len(reporters), f"{len(reporters):,}")
+    texts = (
+        template.format(
+            nodes=f"All {count}" if everyone else joined(reporters, most_reporters),
+            subjects="each other" if mutual else joined(subjects, most_subjects),
+            amount=first.amount,
+        )
+        for most_reporters, most_subjects in ((5, 5), (1, 5), (1, 1))
+    )
+    return tuple(dict.fromkeys((*alone, *texts)))
+
+
+def highlights(rows: Sequence[EventRow], count: int) -> list[EventRow]:
+    """Return the `count` most informative rows in their original order.
+
+    Recent faults, changes of membership and errors come first. Newer rows are preferred within each rank.
+    """
+    if count <= 0 or not rows:
+        return []
+    since = rows[-1].at - HIGHLIGHT_US
+
+    def rank(index: int) -> tuple[int, int]:
+        row = rows[index]
+        if row.at < since:
+            return 0, index
+        if row.kind in _IMPORTANT or row.kind.startswith("fault.") or row.tone == "bad":
+            return 3, index
+        repeats_others = row.kind in ("probe", "confirmed") or row.kind.startswith("link.")
+        return 1 if repeats_others else 2, index
+
+    return [rows[index] for index in sorted(sorted(range(len(rows)), key=rank)[-count:])]
