@@ -246,10 +246,15 @@ def not_modified(response: HttpResponse) -> HttpResponse:
     return HttpResponse(304, b"", response.content_type, response.headers)
 
 
-def check_content(request: HttpRequest) -> None:
-    """Reject a body that is partial or compressed, because it would be taken for the whole value."""
+def reject_partial_content(request: HttpRequest) -> None:
+    """Reject a partial body, because it would be taken for the whole value."""
     if "content-range" in request.headers:
         raise HttpError(400, "bad header", "Content-Range is not supported. Send the whole body.")
+
+
+def check_content(request: HttpRequest) -> None:
+    """Reject a body that is partial or compressed, on a route that interprets the body."""
+    reject_partial_content(request)
     if request.headers.get("content-encoding", "").lower() not in ("", "identity"):
         detail = "Content-Encoding is not supported. Send the body without a content coding."
         raise HttpError(415, "bad header", detail, {"Accept-Encoding": "identity"})

@@ -42,6 +42,7 @@ from cluster.api.http import (
     check_content,
     json_response,
     not_modified,
+    reject_partial_content,
     serve_untagged,
     unescaped,
 )
@@ -156,6 +157,8 @@ _MEDIA_TYPE: Final = re.compile(
 )
 """A media type of RFC 9110, section 8.3.1. Malformed parameters of harmless characters also pass."""
 _MEDIA_TYPE_CHARS_MAX: Final = 200
+_CODING_PARAMETER: Final = re.compile(r"; content-coding=([a-z0-9-]+(?:\+[a-z0-9-]+)*)\Z")
+"""The end of a stored media type whose value was sent with a `Content-Encoding`."""
 
 _context = msgspec.msgpack.Decoder(ShownContext)
 _encode_sorted = msgspec.msgpack.Encoder(order="deterministic").encode
@@ -190,8 +193,8 @@ async def _read_here(api: ApiContext, key: bytes, request: HttpRequest) -> HttpR
 async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     """Stores the body. `?w=`, `?pw=`: how many disks, how many of them owners', must have it."""
     quorum = _quorums(request.parameters("w", "pw"), "w", "pw")
-    check_content(request)
-    media = request.headers.get("content-type", RAW)
+    reject_partial_content(request)
+    media = request.headers.get("content-type", RAW) + _coding_parameter(request)
     if len(media) > _MEDIA_TYPE_CHARS_MAX or not _MEDIA_TYPE.match(media):
         detail = f"Content-Type must be a media type of at most {_MEDIA_TYPE_CHARS_MAX} characters"
         raise HttpError(400, "bad header", detail)
@@ -202,24 +205,24 @@ async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespon
     return _write_response(await _submit(api.node, put, condition))
 
 
+def _coding_parameter(request: HttpRequest) -> str:
+    """Return the media type parameter that records the body's content codings, if it has any."""
+    codings = request.headers.get("content-encoding", "").lower().replace(" ", "")
+    if codings in ("", "identity"):
+        return ""
+    parameter = f"; content-coding={codings.replace(',', '+')}"
+    if not _CODING_PARAMETER.fullmatch(parameter):
+        raise HttpError(400, "bad header", "Content-Encoding must list codings, such as gzip")
+    return parameter
+
+
 async def delete(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
-    """Delete the values that the request's context covers, or else those that a quorum read returns."""
+    """Delete the values that the request's context covers. Without a context, it covers none."""
     quorum = _quorums(request.parameters("w", "pw"), "w", "pw")
     condition = _write_condition(api.node, request)
-    header = request.headers.get(CONTEXT.lower(), "")
-    context = context_from(header)
-    if not header and api.node.config.architecture.kind not in ("majority", "failover"):
-        context = await _current_context(api.node, key)
+    context = context_from(request.headers.get(CONTEXT.lower(), ""))
     tombstone = DeleteRequest(key, context, quorum["w"], quorum["pw"])
     return _write_response(await _submit(api.node, tombstone, condition), deleted=True)
-
-
-async def _current_context(node: ServedNode, key: bytes) -> Context:
-    try:
-        return (await ask(node, GetRequest(key), ReadResponse)).versions.context
-    except HttpError as error:
-        detail = f"not written: a DELETE without a context reads the key first ({error.detail})"
-        raise HttpError(error.status, error.error, detail) from None
 
 
 async def update(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
@@ -358,7 +361,11 @@ def _value_response(response: ReadResponse) -> HttpResponse:
         return HttpResponse(200, shown(kind, value), headers={**headers, TYPE: kind})
     if len(siblings) == 1:
         only = siblings[0]
-        return HttpResponse(200, only.value or b"", _safe_type(only.content_type), headers)
+        media = _safe_type(only.content_type)
+        if coding := _CODING_PARAMETER.search(media):
+            media = media[: coding.start()]
+            headers["Content-Encoding"] = coding[1].replace("+", ", ")
+        return HttpResponse(200, only.value or b"", media, headers)
     body = {
         "siblings": [_shown(sibling) for sibling in siblings],
         "context": headers.get(CONTEXT, ""),

@@ -60,6 +60,7 @@ class AsyncTransport:
             connector=aiohttp.TCPConnector(ssl=tls or True),
             timeout=aiohttp.ClientTimeout(total=timeout_s, connect=timeout_s * CONNECT_SHARE),
             headers=headers,
+            auto_decompress=False,  # A value is returned as it was stored.
         )
 
     def url(self, address: str, path: str) -> URL:

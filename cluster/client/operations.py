@@ -88,9 +88,6 @@ def delete(
 ) -> Operation[WriteResult]:
     if context is None and not if_unchanged:
         context = (yield from get(nodes, key, None)).context
-    if not context and not if_unchanged:
-        # The read found nothing. Without any context, the node would delete values written since.
-        context = "gA=="  # verbatim
     request = Request("DELETE", _path("kv", key, w=w), b"", _conditions(context, if_unchanged))
     return (yield from _write(nodes, key, request, idempotent=not if_unchanged))
 

@@ -139,7 +139,7 @@ async def test_master_of_an_earlier_release_cannot_ignore_a_condition() -> None:
         ("GET", "/rooms", {"If-None-Match": "*"}, 304),
         ("GET", "/kv/a?here=1", {"If-Match": '"x"'}, 412),
         ("PUT", "/kv/c", {"Content-Range": "bytes 3-5/6"}, 400),
-        ("PUT", "/kv/c", {"Content-Encoding": "gzip"}, 415),
+        ("PUT", "/kv/c", {"Content-Encoding": "a;b"}, 400),
         ("PUT", "/kv/c", {"Content-Type": "text"}, 400),
     ],
 )
@@ -159,13 +159,6 @@ async def test_if_match_fails_on_a_topic(method: str) -> None:
 
 def test_etag_does_not_depend_on_the_order_of_actors() -> None:
     assert context_header({"a": 1, "b": 2}) == context_header({"b": 2, "a": 1})
-
-
-def test_delete_without_a_context_removes_every_sibling(default: masterless.Client) -> None:
-    for value in (b"one", b"two"):
-        default.put("d", value, context="")
-    assert send(default, "DELETE", "/kv/d", {}) == 200
-    assert send(default, "GET", "/kv/d", {}) == 404
 
 
 def test_delete_after_an_empty_read_keeps_a_later_write(default: masterless.Client) -> None:

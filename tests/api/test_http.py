@@ -91,14 +91,6 @@ async def test_a_body_may_come_in_chunks() -> None:
     assert put.value == b"abcde"
 
 
-async def test_body_with_a_content_coding_is_rejected() -> None:
-    node = FakeNode()
-    async with window(node) as address:
-        sent = http("PUT", "/kv/a", b"not gzip", Content_Encoding="gzip")
-        status, headers, _ = parse(await exchange(address, sent))
-    assert (status, headers["accept-encoding"], node.asked) == (415, "identity", [])
-
-
 @pytest.mark.parametrize(
     ("path", "key"),
     [

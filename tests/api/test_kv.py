@@ -101,8 +101,7 @@ async def test_a_write_that_did_not_replace_everything_says_what_would(
     method: str, siblings: int, has_note: bool
 ) -> None:
     answer = WriteResponse("ok", TWO, 2, CONTEXT, siblings)
-    sent = http(method, "/kv/a", X_Masterless_Context=context_header(CONTEXT))
-    status, _, body = await ask(FakeNode(), answer, sent)
+    status, _, body = await ask(FakeNode(), answer, http(method, "/kv/a"))
     detail = msgspec.json.decode(body).get("detail")
     assert status == 200
     assert "X-Masterless-Context" in detail if has_note else detail is None
@@ -280,3 +279,15 @@ async def test_trace_header_asks_the_node_to_trace_the_operation(method: str, he
     async with window(node) as address:
         await exchange(address, http(method, "/kv/a", X_Masterless_Trace=header))
     assert traces[-1] == (header == "1")
+
+
+@pytest.mark.parametrize("coding", ["gzip", "deflate, br"])
+async def test_encoded_body_is_stored_as_sent_and_returned_with_its_coding(coding: str) -> None:
+    node = FakeNode()
+    sent = http("PUT", "/kv/a", b"packed", Content_Type="text/plain", Content_Encoding=coding)
+    await ask(node, OK, sent)
+    (put,) = node.asked
+    stored = read(live(put.value, content_type=put.content_type))
+    _, headers, body = await ask(node, stored, http("GET", "/kv/a"))
+    assert (headers["content-type"], headers["content-encoding"]) == ("text/plain", coding)
+    assert body == b"packed"

@@ -126,7 +126,7 @@ def _change_of(takes: ChangeArgument, called: str, args: argparse.Namespace) -> 
 
 
 def _send(args: argparse.Namespace) -> KeyResult:
-    """Send the request. Without --context, a put replaces nothing, and a delete reads first."""
+    """Send the request. A write without --context has the empty context, and replaces nothing."""
     key, body = os.fsencode(args.key), b""
     if args.verb == "put":
         body = standard_input() if args.value == "-" else os.fsencode(args.value)
@@ -136,7 +136,7 @@ def _send(args: argparse.Namespace) -> KeyResult:
         if args.verb == "put":
             return client.put(key, body, context=args.context, content_type=args.type)
         if args.verb == "delete":
-            return client.delete(key, context=args.context or None)
+            return client.delete(key, context=args.context)
         if args.verb == "update":
             return client.update(key, args.type, json.loads(body))
         return client.get(key)
