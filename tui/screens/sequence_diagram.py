@@ -260,8 +260,8 @@ def _paint_arrow(
         x = start + 1 if rightwards else start - len(label) - 2
         frame.text(x, y - 1, f" {label} "[: area.right - x], text_role, bold=bold)
         return
-    # A label without padding is better than an abbreviation, which is the last variant.
-    label = first_fitting(row.labels[:-1], length - 3) or first_fitting(row.labels, length)
+    # A single word is readable without padding.
+    label = next((each for each in row.labels if len(each) + 3 * (" " in each) <= length), "")
     if label and len(label) + 2 <= length:
         label = f" {label} "
     frame.text(left + (length - len(label)) // 2, y, label, text_role, bold=bold)

@@ -56,7 +56,7 @@ def story_entries(
     current_id = entry_id(current, kept) if current is not None else ""
     background = {"write": ("a write", "accent"), "read": ("a read", "accent"), **_EXCHANGES}
     for name, (label, role) in background.items():
-        if name == current_id or next(_roots(index, name, now), None) is not None:
+        if name == current_id or next(_roots(index, kept, name, now), None) is not None:
             entries.append(StoryEntry(name, BACKGROUND, (label,), role))
     return entries
 
@@ -81,15 +81,9 @@ def open_entry(index: TraceIndex, kept: KeptStories, entry: StoryEntry, now: int
     """Return the story of an entry, or None if the trace no longer has an example."""
     if entry.story is not None:
         return entry.story
-    listed = {story.key for story in (*kept.yours, kept.first_hint) if story is not None}
-    roots = _roots(index, entry.id, now)
+    roots = _roots(index, kept, entry.id, now)
     if entry.id not in _EXCHANGES:
-        others = (
-            root
-            for root in roots
-            if isinstance(root.payload, OperationStarted) and root.payload.key not in listed
-        )
-        return best_operation(index, others, now)
+        return best_operation(index, roots, now)
     root = next(roots, None)
     return build_story(index, root, now) if root is not None else None
 
@@ -98,15 +92,19 @@ def _own_id(story: Story) -> str:
     return f"{operation_kind(story)} {story.key}"
 
 
-def _roots(index: TraceIndex, name: str, now: int) -> Iterator[Fact]:
+def _roots(index: TraceIndex, kept: KeptStories, name: str, now: int) -> Iterator[Fact]:
     """Yield the first facts of the finished examples of a background entry, newest first."""
     if name in _EXCHANGES:
         facts = index.openers(name)
     else:
+        own = {(operation_kind(story), story.key) for story in kept.yours}
+        first_hint = kept.first_hint.root if kept.first_hint is not None else None
         facts = (
             fact
             for fact in index.operations()
-            if isinstance(fact.payload, OperationStarted)
-            and (fact.payload.kind == "get") == (name == "read")
+            if isinstance(request := fact.payload, OperationStarted)
+            and (request.kind == "get") == (name == "read")
+            and (request.kind, request.key) not in own
+            and fact.id != first_hint
         )
     return (fact for fact in facts if fact.at <= now - SETTLED_US and not fact.causes)

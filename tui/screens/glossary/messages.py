@@ -35,6 +35,8 @@ ENTRIES: Final = (
     E(("ping",), "A probe. The receiver responds with an ack if it is alive.", screens=_BOTH),
     E(("ping-req", "nack"),
       "An indirect probe asks another node to ping a silent node. A nack reports that this also failed.", screens=_BOTH),
+    E(("anti-entropy",), "Replicas compare their data in the background and repair the differences.", screens=_FLOW),
+    E(("transfer",), "A node copies a partition from another node, one page at a time.", screens=_FLOW),
     E(("push-pull", "member list"), "Two nodes exchange their whole member lists, to repair what gossip missed.", screens=_FLOW),
     E(("Merkle roots", "differing leaves"),
       "A Merkle tree hashes a partition's keys, so that replicas can find differences cheaply.", screens=_FLOW),
