@@ -462,7 +462,7 @@ async def _run(
         node = Node(name, store.epoch, gossip, window_at, config, store, rng)
         shutdown = ShutdownRequests(driver.defect)
         api = HttpApi(driver, security.tokens, security.tls)
-        await driver.start(node, udp, tcp, gossip)
+        await driver.start(node, udp, tcp, gossip, window_at)
         await api.open(listener)
         held.pop_all()
     _log_start(options, gossip, window_at)

@@ -9,6 +9,7 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
+from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
 
 FAILURES: Final = (aiohttp.ClientError, TimeoutError, OSError)
@@ -87,9 +88,9 @@ class AsyncTransport:
             ) as response:
                 return HttpReply(response.status, dict(response.headers), await response.read())
         except _NoRetryError as wrapper:
-            raise _classify(address, wrapper.error) from wrapper.error
+            raise await _classify(address, wrapper.error) from wrapper.error
         except FAILURES as error:
-            raise _classify(address, error) from error
+            raise await _classify(address, error) from error
 
     async def open_stream(
         self, address: str, request: Request
@@ -108,7 +109,7 @@ class AsyncTransport:
                     body = await response.read()
                 return HttpReply(response.status, dict(response.headers), body), None
         except FAILURES as error:
-            raise _classify(address, error) from error
+            raise await _classify(address, error) from error
 
     async def close(self) -> None:
         await self.session.close()
@@ -131,11 +132,16 @@ async def _prevent_retry(
         raise _NoRetryError(error) from error
 
 
-def _classify(address: str, error: Exception) -> TransportError:
+async def _classify(address: str, error: Exception) -> TransportError:
     sent = not isinstance(error, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
     kind: TransportErrorKind = "closed"
     if isinstance(error, aiohttp.ClientSSLError):
-        kind = "tls"
+        plaintext = is_plaintext_response(error.__cause__)
+        kind = (
+            "gossip-port"
+            if plaintext and await asyncio.to_thread(is_gossip_port, address)
+            else "tls"
+        )
     elif isinstance(error, aiohttp.ClientConnectorError):
         kind = "refused" if isinstance(error.os_error, ConnectionRefusedError) else "unreachable"
     elif isinstance(error, TimeoutError):

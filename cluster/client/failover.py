@@ -20,7 +20,7 @@ from collections.abc import Callable, Collection, Generator, Iterable
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeVar
 
 from cluster.client.errors import ClientError, ErrorKind, OutcomeUnknownError, RequestError
-from cluster.client.protocol import HttpReply, Request, TransportError
+from cluster.client.protocol import GOSSIP_PORT, HttpReply, Request, TransportError
 
 if TYPE_CHECKING:
     from ssl import SSLContext
@@ -143,6 +143,11 @@ def _is_accepted(result: HttpReply | TransportError, accept: Collection[int], he
     return result.status in accept and bool(not header or result.header(header))
 
 
+def _gossip_port_error(address: str, advice: str, response: HttpReply | None) -> RequestError:
+    message = f"{address} is a node's gossip port, so nothing was read or written. {advice}"
+    return RequestError(message, "protocol", GOSSIP_PORT, advice, response)
+
+
 def _describe(
     address: str, result: HttpReply | TransportError, accept: Collection[int], *, changes: bool
 ) -> ClientError:
@@ -150,6 +155,8 @@ def _describe(
     code = detail = ""
     kind: ErrorKind
     if isinstance(result, TransportError):
+        if result.kind == "gossip-port":
+            return _gossip_port_error(address, "Use the node's HTTP address.", None)
         kind = result.kind if result.kind == "tls" or result.kind == "protocol" else "unreachable"
         message, uncertain, response = str(result), result.sent, None
     else:
@@ -161,6 +168,8 @@ def _describe(
             kind, uncertain = "protocol", not 400 <= status < 500
             message = f"{address} is not a masterless node (HTTP status {status})"
         else:
+            if code == GOSSIP_PORT:
+                return _gossip_port_error(address, detail, response)
             kind = (
                 "room-crashed"
                 if code in _ROOM_FAILURES

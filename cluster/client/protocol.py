@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
+
+GOSSIP_PORT: Final = "gossip port"
+"""The error code for a request that was sent to a node's gossip address instead of its HTTP address."""
 
 
 class Request(NamedTuple):
@@ -33,7 +36,9 @@ class HttpReply(NamedTuple):
         return msgspec.json.decode(self.body)
 
 
-TransportErrorKind = Literal["refused", "unreachable", "timeout", "closed", "tls", "protocol"]
+TransportErrorKind = Literal[
+    "refused", "unreachable", "timeout", "closed", "tls", "protocol", "gossip-port"
+]
 
 
 class TransportError(Exception):

@@ -15,6 +15,7 @@ from io import BufferedReader, RawIOBase
 from time import monotonic, sleep
 from typing import Any, Final
 
+from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
 
 SLOWEST_BYTES_PER_S: Final = 10_000
@@ -209,6 +210,8 @@ class Transport:
             connection.connect()
         except OSError as error:
             connection.close()
+            if is_plaintext_response(error) and is_gossip_port(address):
+                raise TransportError(address, "gossip-port", error, sent=False) from error
             raise _classify(address, error, sent=False) from error
         return connection
 

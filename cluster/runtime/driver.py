@@ -236,7 +236,12 @@ class Driver:
         self._complaints: set[str] = set()
 
     async def start(
-        self, machine: Machine, udp: socket.socket, tcp: socket.socket, gossip: Address
+        self,
+        machine: Machine,
+        udp: socket.socket,
+        tcp: socket.socket,
+        gossip: Address,
+        http_address: str = "",
     ) -> None:
         """Take the machine and its bound sockets. Inputs come from now on."""
         loop = asyncio.get_running_loop()
@@ -251,6 +256,7 @@ class Driver:
             body=Hello(gossip, answers=True, compound=True),
         )
         links = PeerLinks(gossip, hello, self, self._faults, self._ring, self._reachability)
+        links.http_address = http_address
         self._links = links
         wake = loop.call_soon_threadsafe
         self._store.start(
@@ -263,6 +269,7 @@ class Driver:
         """Names stand for other addresses now, this node's own perhaps among them."""
         if self._links is not None:
             self._links.readdress(event.gossip)
+            self._links.http_address = event.window
         self.feed(event)
 
     async def farewell(self, seconds: float) -> None:

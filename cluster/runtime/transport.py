@@ -25,6 +25,7 @@ import asyncio
 import errno
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Literal, Protocol, Self, cast
 from weakref import WeakSet
 
@@ -55,6 +56,7 @@ from cluster.messages import (
 )
 from cluster.runtime import clock
 from cluster.runtime.addresses import format_address, mapped_host, parse_address, plain_host
+from cluster.runtime.misdirected import is_http_client, misdirected_response
 from cluster.runtime.node_log import LOG
 from cluster.runtime.reachability import Reachability
 from cluster.runtime.tcp_socket import SendQueue, enable_keepalive, endpoint, read_send_queue
@@ -320,8 +322,12 @@ class FramedStream(asyncio.Protocol):
         made: Callable[[FramedStream], None] | None = None,
         ring: Keyring | None = None,
         sent: SentBytes | None = None,
+        http_response: bytes = b"",
     ) -> None:
         self.reader = reader
+        self._http_response = http_response
+        """The response for an HTTP client. Empty once the other end is known not to be one."""
+        self._misdirected = False
         self._sent = sent or SentBytes()
         self.greeted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Done when something can be sent: at once, unless there is a secret."""
@@ -500,6 +506,8 @@ class FramedStream(asyncio.Protocol):
             self._made(self)
 
     def data_received(self, data: bytes) -> None:
+        if self._http_response and self._reject_http_client(data):
+            return
         self.used = True
         self.unanswered = 0
         try:
@@ -519,6 +527,24 @@ class FramedStream(asyncio.Protocol):
             self.reader.frames(self, frames)
         else:
             self.owes_answer = True  # a long frame in many pieces: say that they come
+
+    def _reject_http_client(self, data: bytes) -> bool:
+        """Respond if the connection is from an HTTP client, and return whether it is.
+
+        The rest of the request is discarded until the client disconnects or `STRANGER_S` has passed.
+        Closing a socket with unread data would reset the connection, and the response would be lost.
+        """
+        if self._misdirected:
+            return True
+        if self._transport is None or not is_http_client(data):
+            self._http_response = b""
+            return False
+        self._misdirected = True
+        self._transport.write(self._http_response)
+        with suppress(OSError):  # The client might have disconnected already.
+            self._transport.write_eof()
+        self.reader.nonsense(self, "unknown", "sent an HTTP request to the gossip port")
+        return True
 
     def _opened(self, data: bytes) -> list[memoryview]:
         """The frames completed by sealed bytes."""
@@ -715,6 +741,8 @@ class PeerLinks:
         self._look_due = 0
         self._look_next: asyncio.TimerHandle | None = None
         self.sent_bytes = SentBytes()
+        self.http_address = ""
+        """The address to suggest to HTTP clients. Empty if it is unknown."""
 
     # --- sending -------------------------------------------------------------------------------
 
@@ -772,7 +800,8 @@ class PeerLinks:
 
     def accept(self) -> FramedStream:
         """The protocol of a connection that somebody made to us."""
-        return FramedStream(self, self._accepted, self._ring, self.sent_bytes)
+        response = misdirected_response(self.http_address if self._ring is None else "")
+        return FramedStream(self, self._accepted, self._ring, self.sent_bytes, response)
 
     def hang_up_revoked(self) -> None:
         """Close what is sealed under a secret that is in force no more; peers and clients dial again."""

@@ -190,7 +190,7 @@ async def test_a_peer_too_slow_to_read_loses_its_link(monkeypatch: pytest.Monkey
 async def test_an_oversized_frame_closes_the_link() -> None:
     async with exchanges("n1") as (a,):
         reader, writer = await raw(a.address)
-        writer.write(b"GET / HTTP/1.1\r\n\r\n")
+        writer.write(b"\x7f\xff\xff\xff")
         assert await reader.read() == b""
         writer.close()
         assert [reason for reason, _ in a.rejections] == ["oversized"]

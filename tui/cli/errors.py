@@ -15,7 +15,7 @@ INTERRUPTED: Final = 130
 
 CommandErrorKind = Literal[
     "usage", "failed", "rejected", "connection-refused", "hangs", "no-node", "no-answer", "tls",
-    "outcome-unknown",
+    "outcome-unknown", "gossip-port",
 ]  # fmt: skip
 """The class of a failure.
 
@@ -27,6 +27,7 @@ CommandErrorKind = Literal[
 - no-node: the server is not a masterless node.
 - tls: the server's certificate was rejected.
 - outcome-unknown: a change was sent, and no response arrived.
+- gossip-port: the address is a node's gossip address instead of its HTTP address.
 - no-answer: no node responded, for any other reason.
 """
 _KIND_OF_STATUS: Final[dict[int, CommandErrorKind]] = {WRONG_CALL: "usage", NO_ANSWER: "no-answer"}
