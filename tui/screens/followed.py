@@ -26,7 +26,8 @@ class ShownArrow(NamedTuple):
 
 
 def kept_stories(scene: Scene) -> KeptStories:
-    return refresh_stories(scene.look.kept, scene.view, scene.now, scene.followed_key)
+    speed = scene.simulated.speed if scene.simulated is not None else 1.0
+    return refresh_stories(scene.look.kept, scene.view, scene.now, scene.followed_key, speed)
 
 
 def followed_key(scene: Scene) -> str:
@@ -43,7 +44,9 @@ def playing_rows(scene: Scene) -> tuple[Story | None, int]:
     if kept.playing is None:
         return None, 0
     count = len(sequence_of(kept.playing, scene.view).rows)
-    return kept.playing, min(count, rows_played(kept, scene.now)) if scene.motion else count
+    if not scene.motion or (scene.simulated is not None and scene.simulated.paused):
+        return kept.playing, count
+    return kept.playing, min(count, rows_played(kept, scene.now))
 
 
 def shown_arrows(scene: Scene) -> tuple[ShownArrow, ...]:

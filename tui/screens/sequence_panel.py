@@ -10,6 +10,7 @@ from tui.scene import Scene
 from tui.screens.followed import playing_rows
 from tui.screens.sequence_diagram import DiagramStyle, Lane, choose_lanes, paint_diagram
 from tui.screens.sequence_traffic import paint_traffic_panel
+from tui.status.foreign import without
 from tui.status.sequence import SequenceDiagram, operation_labels, sequence_of
 from tui.status.stories import Story, operation_kind, operation_result, title
 from tui.view.flights import MessageFamily, rates
@@ -34,7 +35,9 @@ def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     story, played = playing_rows(scene)
     diagram = sequence_of(story, scene.view) if story is not None else None
-    if story is None or diagram is None or not diagram.rows:
+    # A sampled cluster traces too few messages for a background exchange to be complete.
+    incomplete = story is not None and story.subject == "exchange" and scene.view.sample is not None
+    if story is None or diagram is None or not diagram.rows or incomplete:
         paint_traffic_panel(frame, scene, box)
         return
     lanes = choose_lanes(scene, diagram, box.width - 4)
@@ -74,6 +77,8 @@ def _render(
     has_footer = box.height >= _FOOTER_MIN_HEIGHT
     subtitle, status = _headings(scene, story, box.width)
     legend = [[(f"{counted(idle, 'other node')} took no part", "muted")]] if idle else []
+    if missing := without(scene.view, "messages"):
+        legend = [[(missing, "muted")]]
     content = paint_panel(
         panel,
         Box(0, 0, box.width, box.height),
@@ -82,7 +87,7 @@ def _render(
         subtitle=subtitle,
         status=[status],
         status_role="accent",
-        legend=legend if has_footer else [],
+        legend=legend if has_footer or missing else [],
     )
     if has_footer:
         spare = content.height - 2 > len(diagram.rows)
@@ -102,7 +107,7 @@ def _headings(scene: Scene, story: Story, width: int) -> tuple[str, str]:
         owner = "your" if story.key == scene.followed_key else "one"
         subject = f"{owner} {'read' if kind == 'get' else 'write'}"
     else:
-        statuses, subject = [title(story)], "one trace"
+        statuses, subject = [title(story), title(story).split()[0]], "replay"
     subtitles = (f"{subject}, slowed down", "slowed down", "slowed") if scene.motion else (subject, "")  # fmt: skip
     room = width - len("╭ 4 Messages ") - len("  ─╮") - 3
     subtitle = first_fitting(subtitles, room - len(statuses[-1])) or subtitles[-1]

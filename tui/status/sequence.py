@@ -27,7 +27,7 @@ from cluster.facts import (
     ReadRepaired,
     SiblingsKept,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.membership.members import Claim, MemberState, NodeId
 from tui.status.message_terms import message_terms
 from tui.status.stories import LEARNERS_MAX, Arrow, Story
 from tui.view.flights import family_of
@@ -76,15 +76,16 @@ _DIAGRAMS: Final = Memo[SequenceDiagram](32)
 
 
 def sequence_of(story: Story, view: ClusterView) -> SequenceDiagram:
-    """Return the diagram of a story. The view supplies only the cluster's architecture."""
+    """Return the diagram of a story. The view supplies only the kind of cluster."""
     node = view.nodes.get(story.about)
     architecture = node.architecture if node is not None else "masterless"
-    return _DIAGRAMS.get(story, architecture, lambda: _build(story, architecture))
+    polled = any(node.telling is not None for node in view.nodes.values())
+    return _DIAGRAMS.get(story, (architecture, polled), lambda: _build(story, architecture, polled))
 
 
-def _build(story: Story, architecture: ArchitectureName) -> SequenceDiagram:
+def _build(story: Story, architecture: ArchitectureName, polled: bool) -> SequenceDiagram:
     if story.subject == "accusation":
-        rows, roles = tuple(_detection_rows(story)), {}
+        rows, roles = tuple(_detection_rows(story, polled)), {}
     else:
         operation = _Operation(story, architecture)
         rows, roles = tuple(operation.rows()), operation.roles()
@@ -239,6 +240,9 @@ class _Operation:
             return _chip(fact, "decision", labels, "bad", "Failure", text)
         verb = "responded to the read" if result.kind == "get" else "stored the write"
         text = f"{nodes or fact.node} {verb}, so {fact.node} reports success."
+        senders = {step.fact.node for step in self._story.steps}
+        if not senders.issuperset(result.replicas):
+            text += " Some messages to the replicas were not traced."
         if self._architecture != "masterless":
             word = "read" if result.kind == "get" else "committed"
             labels = (f"✓ {word} on {counted(max(1, count), 'node')}", f"✓ {word}")
@@ -294,7 +298,7 @@ def _role_of(result: OperationFinished) -> str:
     return "good" if result.outcome in ("ok", "absent") else "bad"
 
 
-def _detection_rows(story: Story) -> Iterator[SequenceRow]:
+def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
     """Yield the first missed probe, the messages, and the first and last node to reach each state."""
     arrows = {arrow.sent: arrow for arrow in story.arrows}
     changes: dict[MemberState, list[Fact]] = {}
@@ -316,11 +320,26 @@ def _detection_rows(story: Story) -> Iterator[SequenceRow]:
                 labels = (f"no ack in {latency(waited)}", "no ack")
                 yield _chip(fact, "note", labels, "muted", "Missed probe", text)
             case MemberChanged(claim=claim) if fact is changes[claim.state][0]:
-                yield _first_change(fact, claim.name, claim.state)
+                row = _first_change(fact, claim.name, claim.state)
+                yield _as_polled(row, [fact], claim) if polled else row
             case MemberChanged(claim=claim) if fact is changes[claim.state][-1]:
-                yield _last_change(changes[claim.state], claim.name, claim.state)
+                row = _last_change(changes[claim.state], claim.name, claim.state)
+                if polled:
+                    row = _as_polled(
+                        replace(row, labels=row.labels[1:]), changes[claim.state], claim
+                    )
+                yield row
             case _:
                 pass
+
+
+def _as_polled(row: SequenceRow, changes: list[Fact], claim: Claim) -> SequenceRow:
+    """Explain a change in an external system, whose mechanism and exact time are unknown."""
+    text = (
+        f"{joined([fact.node for fact in changes])} reported {claim.name} as {claim.state.word}."
+        " The time is that of the poll that found the change."
+    )
+    return replace(row, explanation=text)
 
 
 def _first_change(fact: Fact, subject: NodeId, state: MemberState) -> SequenceRow:

@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
 from cluster.outbox import key_text
@@ -28,7 +29,6 @@ from tui.status.stories import (
 )
 from tui.status.trace_index import TraceIndex
 from tui.view.model import ClusterView, Memo
-from tui.view.trace import Trace
 
 ROW_US: Final = 600_000
 """Time for which each row of a playing story is the current one."""
@@ -39,8 +39,8 @@ REFRESH_US: Final = 200_000
 CANDIDATES_MAX: Final = 24
 """Number of recent operations among which the most instructive one is chosen."""
 USER_STORIES_MAX: Final = 4
-RECENT_CHUNKS: Final = 3
-"""Number of packed chunks of the trace in which new operations are searched."""
+RECENT_US: Final = 2_500_000
+"""Period of the trace that is searched first, because unpacking all of it delays a frame."""
 _AFTER_CHANGE_US: Final = SETTLED_US + 900_000
 """Time after a fault or a membership change by which operations that show it have been reported."""
 
@@ -58,6 +58,8 @@ class KeptStories(Struct, frozen=True):
     """The first traced write that left a hint for the node of `detection`."""
     playing: Story | None = None
     playing_since: int = 0
+    speed: float = 1.0
+    """Cluster seconds per real second. A fast simulation plays its stories no faster than a real cluster."""
 
 
 NO_STORIES: Final = KeptStories()
@@ -65,29 +67,33 @@ _FROM_SCRATCH: Final = Memo[KeptStories](8)
 _BEST: Final = Memo[Story](8)
 
 
-def refresh_stories(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptStories:
+def refresh_stories(
+    kept: KeptStories, view: ClusterView, now: int, key: str, speed: float | None = None
+) -> KeptStories:
     """Return the kept stories at `now`. `key` is the user's key, or empty."""
-    if kept.at and key == kept.key and 0 <= now - kept.at < REFRESH_US:
+    if speed is not None and speed != kept.speed:
+        kept = replace(kept, speed=speed)
+    if kept.at and key == kept.key and 0 <= now - kept.at < REFRESH_US * min(1.0, kept.speed):
         return kept
     if not kept.at:
-        memo_key = (now // REFRESH_US, key)
+        memo_key = (now // REFRESH_US, key, kept.speed)
         return _FROM_SCRATCH.of((view.trace, view.marks), memo_key, lambda: _search(kept, view, now, key))  # fmt: skip
     return _search(kept, view, now, key)
 
 
 def rows_played(kept: KeptStories, now: int) -> int:
     """Return the number of rows that have played. It keeps growing after the last row."""
-    return max(0, now - kept.playing_since) // ROW_US + 1
+    return int(max(0, now - kept.playing_since) / (ROW_US * kept.speed)) + 1
 
 
 def _search(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptStories:
-    continuous = 0 <= now - kept.at < SETTLED_US * 2
-    trace = view.trace
-    recent = Trace(trace.chunks[-RECENT_CHUNKS:], trace.tail) if continuous else trace
-    yours = _user_stories(kept.yours, TraceIndex(recent), now, key) if key else kept.yours
+    yours = kept.yours
+    if key:
+        searched = min(kept.at, now) - RECENT_US if key == kept.key else 0
+        yours = _user_stories(yours, TraceIndex(view.trace, searched), now, key)
     detection, first_hint = _failure_stories(kept, view, now)
     playing, since = _next_playing(kept, yours, view, now, key)
-    return KeptStories(now, key, yours, detection, first_hint, playing, since)
+    return KeptStories(now, key, yours, detection, first_hint, playing, since, kept.speed)
 
 
 def _fuller(old: Story | None, new: Story) -> Story:
@@ -155,7 +161,7 @@ def _next_playing(
     """
     changed_at = next((m.at for m in reversed(view.marks) if m.at + _AFTER_CHANGE_US <= now), 0)
     playing, since = kept.playing, kept.playing_since
-    running = playing is not None and since <= now < since + _play_time(playing, view)
+    running = playing is not None and since <= now < since + _play_time(playing, view) * kept.speed
     shown_key = key_text(key.encode(errors="replace"))
     own = [story for story in yours if story.key == shown_key and changed_at <= story.began <= now]
     if own:
@@ -166,33 +172,39 @@ def _next_playing(
         if own[-1].root not in known or current is None:
             return own[-1], now if kept.at else now - (now - own[-1].began) % PLAY_US
         return own[(own.index(current) + 1) % len(own)], now
-    if playing is not None and running:
-        current_enough = playing.began >= changed_at or since >= changed_at + _AFTER_CHANGE_US
-        if current_enough:
-            return playing, since
+    outdated = playing is None or (
+        playing.began < changed_at and since < changed_at + _AFTER_CHANGE_US
+    )
+    if running and not outdated:
+        return playing, since
     since = now if kept.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
-    index = TraceIndex(view.trace)
-    story = _background(index, since, changed_at, now) or _background(index, now, 0, now)
-    return story, since
+    earliest, latest = max(changed_at, since - RECENT_US), since - SETTLED_US
+    index = TraceIndex(view.trace, earliest)
+    recent = (fact for fact in index.operations() if earliest <= fact.at <= latest)
+    story = best_operation(index, recent, now)
+    return story or _any_story(TraceIndex(view.trace), since, changed_at, now), since
 
 
 def _play_time(story: Story, view: ClusterView) -> int:
     return max(PLAY_US, (len(sequence_of(story, view).rows) + 2) * ROW_US)
 
 
-def _background(index: TraceIndex, until: int, changed_at: int, now: int) -> Story | None:
-    """Return the best recent operation, or else a failure detection, or else a probe."""
-    until -= SETTLED_US
+def _any_story(index: TraceIndex, start: int, changed_at: int, now: int) -> Story | None:
+    """Return an older operation, or else a failure detection, or else a probe."""
+    until = start - SETTLED_US
     since = max(changed_at, until - FRESH_US)
     operations = (fact for fact in index.operations() if since <= fact.at <= until)
     if (story := best_operation(index, operations, now)) is not None:
         return story
-    roots = [fact for fact in beginnings(index, until, 0) if until - fact.at < FRESH_US]
-    root = next(iter(roots), None) or next(
-        (fact for kind in ("ping", "herald") for fact in index.openers(kind) if fact.at <= until),
-        None,
-    )
-    return build_story(index, root, now) if root is not None else None
+    for root in beginnings(index, now - SETTLED_US, 0)[:1]:
+        if now - root.at < FRESH_US:
+            return build_story(index, root, now)
+    probes = (f for kind in ("ping", "herald") for f in index.openers(kind) if f.at <= until)
+    stories = (build_story(index, root, now) for root in islice(probes, CANDIDATES_MAX))
+    story = max(stories, key=lambda story: len(story.arrows), default=None)
+    if story is None and start < now:  # Nothing had been traced when this period began.
+        return _any_story(index, now, changed_at, now)
+    return story
 
 
 def best_operation(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story | None:

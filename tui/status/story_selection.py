@@ -71,10 +71,13 @@ ZOOM_LEAST: Final = 5
 
 
 def keep_stories(
-    look: StorySelection, view: ClusterView, now: int, followed_key: str
+    look: StorySelection, view: ClusterView, now: int, followed_key: str, speed: float | None = None
 ) -> StorySelection:
-    """Update the kept stories. The dashboard calls this before it draws a frame."""
-    kept = refresh_stories(look.kept, view, now, followed_key)
+    """Update the kept stories. The dashboard calls this before it draws a frame.
+
+    `speed` is the speed of a simulation, and None keeps the previous value.
+    """
+    kept = refresh_stories(look.kept, view, now, followed_key, speed)
     return look if kept is look.kept else replace(look, kept=kept)
 
 

@@ -1,6 +1,6 @@
-"""An index of the trace: facts by name, their causes and effects, both ends of a message.
+"""An index of the trace: facts by identifier, their causes and effects, and both ends of each message.
 
-Each packed chunk is opened and indexed once and remembered; only the open end of the trace is indexed anew.
+Each packed chunk is unpacked and indexed once. Only the tail of the trace is indexed again when it grows.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from tui.view.trace import Trace
 
 
 class _Index(Struct, frozen=True):
-    """One stretch of the trace."""
+    """The index of one chunk, or of the tail."""
 
     facts: tuple[Fact, ...]
     by_id: dict[FactId, Fact]
@@ -40,20 +40,20 @@ class _Index(Struct, frozen=True):
     arrivals: dict[MessageId, Fact]
     sendings: dict[MessageId, Fact]
     ends: dict[MessageId, Fact]
-    """How an operation ended, by (coordinator, its epoch, the operation's number)."""
+    """The result of each operation, by its node, the node's epoch and the operation's number."""
     begins: dict[MessageId, Fact]
     accusing: list[Fact]
-    """Facts that say that somebody is silent, suspect or dead."""
+    """Facts that report a member as silent, suspect or dead."""
     keyed: dict[str, list[Fact]]
-    """By key: what became of it."""
+    """Results, siblings, read repairs and hints, by key."""
     since: int
     until: int
-    """When the first and the last of its facts were made, by their nodes."""
+    """The earliest and the latest time of its facts."""
     openers: dict[str, list[Fact]] = {}
     """Sent messages that have no traced cause, by message kind."""
 
 
-_INDEXES: Final = Memo[_Index](96)
+_INDEXES: Final = Memo[_Index](64)
 
 
 def _index(facts: tuple[Fact, ...]) -> _Index:
@@ -101,24 +101,27 @@ def accused(payload: Payload) -> NodeId | None:
 
 
 class TraceIndex:
-    """The whole trace, to be asked. Cheap to make: what was indexed before is not again."""
+    """Answers queries about a trace. It is cheap to create, because the chunks' indexes are cached."""
 
-    def __init__(self, trace: Trace) -> None:
-        self._parts = [
-            _INDEXES.get(chunk, None, lambda chunk=chunk: _index(tuple(chunk.facts())))
-            for chunk in trace.chunks
-        ]
+    def __init__(self, trace: Trace, since: int = 0) -> None:
+        """Index the trace. Chunks that are older than `since` may be left out, which saves unpacking them."""
+        self._parts: list[_Index] = []
+        for chunk in reversed(trace.chunks):
+            part = _INDEXES.get(chunk, None, lambda chunk=chunk: _index(tuple(chunk.facts())))
+            self._parts.insert(0, part)
+            if part.until < since:
+                break
         if trace.tail:
             self._parts.append(_INDEXES.get(trace.tail, None, lambda: _index(trace.tail)))
 
     def between(self, since: int, until: int) -> Iterator[Fact]:
-        """The facts that were made in this time, both ends included, in the order of folding."""
+        """Yield the facts of a period, including both ends, in the order in which they were received."""
         for part in self._parts:
             if part.since <= until and part.until >= since:
                 yield from (fact for fact in part.facts if since <= fact.at <= until)
 
     def operations(self) -> Iterator[Fact]:
-        """The beginnings of operations, the last folded first."""
+        """Yield the starts of operations, newest first."""
         for part in reversed(self._parts):
             yield from reversed(part.begins.values())
 
@@ -128,12 +131,12 @@ class TraceIndex:
             yield from reversed(part.openers.get(kind, ()))
 
     def accusations(self) -> Iterator[Fact]:
-        """Whatever accuses somebody, the last folded first."""
+        """Yield the facts that accuse a member, newest first."""
         for part in reversed(self._parts):
             yield from reversed(part.accusing)
 
     def of_key(self, key: str) -> Iterator[Fact]:
-        """The facts about a key: answers, values kept apart, repairs, hints; the first folded first."""
+        """Yield a key's results, siblings, read repairs and hints, oldest first."""
         for part in self._parts:
             yield from part.keyed.get(key, ())
 
@@ -149,7 +152,7 @@ class TraceIndex:
         return None
 
     def causes(self, fact: Fact) -> list[Fact]:
-        """The kept causes of a fact: those that it names, and the sending of a message that arrived."""
+        """Return the causes of a fact, including the departure of a message that arrived."""
         parts = self._parts[::-1]
         found = [cause for name in fact.causes if (cause := self.fact(name)) is not None]
         match fact.payload:
@@ -165,7 +168,7 @@ class TraceIndex:
         return found
 
     def effects(self, fact: Fact) -> list[Fact]:
-        """The kept effects of a fact: those that name it, the arrival of a message, the end of an operation."""
+        """Return the effects of a fact, including a message's arrival and an operation's result."""
         parts = self._parts[::-1]
         name = fact.id
         found = [each for part in self._parts for each in part.effects.get(name, ())]

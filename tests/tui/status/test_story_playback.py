@@ -12,7 +12,7 @@ from tui.names import Action
 from tui.status.sequence import sequence_of
 from tui.status.stories import operation_kind
 from tui.status.story_list import entry_id, story_entries
-from tui.status.story_playback import NO_STORIES, PLAY_US, refresh_stories
+from tui.status.story_playback import NO_STORIES, PLAY_US, refresh_stories, rows_played
 from tui.status.story_selection import (
     NOTHING,
     ROW_TARGET,
@@ -66,6 +66,14 @@ def test_story_plays_to_its_end_after_the_trace_has_dropped_it() -> None:
     expired = replace(seen, trace=Trace())
     assert refresh_stories(kept, expired, now + PLAY_US - 1, "").playing is kept.playing
     assert refresh_stories(kept, expired, now + 2 * PLAY_US, "").playing is None
+
+
+def test_fast_simulation_plays_a_story_in_the_same_real_time() -> None:
+    seen, now = before_the_failure()
+    start = replace(NO_STORIES, at=now - SECOND)
+    for speed in (1, 10):
+        kept = refresh_stories(start, seen, now, "", speed)
+        assert rows_played(kept, now + 2 * SECOND * speed) == 4
 
 
 def test_followed_key_plays_until_a_fault_makes_its_story_outdated() -> None:
