@@ -1,10 +1,10 @@
-"""Faults from the dashboard: the queue that injects them, and link faults on clusters that others run.
+"""Injects faults from the dashboard, and cuts links in clusters that the dashboard didn't start.
 
-One at a time, in the order pressed, at most `WAITING_MAX` waiting. The person sees "killing n4…" in the
-frame after the key, then the lab's own past-tense sentence, or why it was refused.
+Faults run one at a time, in order, and at most `WAITING_MAX` wait. The frame after the key press shows
+"Killing n4…", and a later frame shows the result or the reason for a rejection.
 
-Where the cluster is not ours each fault is confirmed first, except for taking one back, and none is done
-to its processes. Nothing is done while the screen shows the past: one would hurt what one does not see.
+In a cluster that the dashboard didn't start, each fault except undo needs a confirmation, and processes
+are never touched. No fault is injected while the display shows the past, because the user couldn't see it.
 """
 
 from __future__ import annotations
@@ -13,23 +13,36 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, Protocol
 
-from cluster.faults import BY_ORDER, FAULTS, Fault, FaultOrder
+from cluster.faults import BY_ORDER, Fault, FaultOrder
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
 from tui.keys import is_isolated
 from tui.view.model import ClusterView
 
 WAITING_MAX: Final = 4
-LOOKING: Final = "looking only: faults are for clusters of ours, or for inspect --faults"
-PAST: Final = "nothing was done: this picture is of the past, L returns to live"
-NO_PROCESS: Final = "only links can be cut here (i, :cut): these processes are not ours"
-BUSY: Final = "one thing at a time: the last ones are not done yet"
-CANCELLED: Final = "nothing was done"
-NOTHING_TO_UNDO: Final = "nothing was cut from here: :heal mends what others cut"
-STOPPING: Final = "stopping the nodes…"
-ONLY_CUTS: Final = (
-    "links are only cut from here: `fault loss` and `fault delay` of a shell do the rest"
+LOOKING: Final = (
+    "This view is read-only. Inject faults in the demo or the simulator, or use inspect --faults."
 )
+PAST: Final = "Nothing was done, because the display shows the past. Press L to return to live."
+NO_PROCESS: Final = (
+    "Only links can be cut here (i, :cut), because the dashboard didn't start these nodes."
+)
+BUSY: Final = "Earlier faults are still being injected. Try again in a moment."
+CANCELLED: Final = "Cancelled. Nothing was done."
+NOTHING_TO_UNDO: Final = "This dashboard has cut no links. Use :heal to heal links that others cut."
+STOPPING: Final = "Stopping the nodes…"
+DISCONNECTING: Final = "Disconnecting…"
+ONLY_CUTS: Final = (
+    "Only links can be cut here. Run `fault loss` or `fault delay` in a shell instead."
+)
+_IN_PROGRESS: Final = {
+    "partition": "splitting {} from the other nodes",
+    "heal": "healing all links",
+    "resume": "resuming {}",
+    "lose": "dropping {}% of all packets",
+    "slow": "delaying the packets of {}",
+}
+"""The notices of faults that are being injected, where they differ from `Fault.doing`."""
 
 
 class FaultInjector(Protocol):
@@ -115,7 +128,7 @@ class FaultQueue:
         if injector is None:
             return
         if order == "undo":
-            self._start("taking back the last act…", lambda: injector.inject(order))
+            self._start("Undoing the last fault…", lambda: injector.inject(order))
             return
         fault = BY_ORDER[order]
         measured = fault.takes in ("share", "node and time")
@@ -126,7 +139,7 @@ class FaultQueue:
         elif self._ask and measured:
             self._say(ONLY_CUTS)
         elif fault.takes != "nothing" and not nodes:
-            self._say(f"choose a node first: ↑ ↓ or a click, then {order[0]}")
+            self._say(f"Select a node with ↑ ↓ or a click, and then press {order[0]}.")
         else:
             named = nodes if fault.takes != "nothing" else ()
             self._begin(_doing(fault, view, named), lambda: injector.inject(order, *named))
@@ -135,8 +148,8 @@ class FaultQueue:
         """At once where the cluster is ours; else after a yes."""
         if self._ask:
             self._asked = (saying, act)
-            # What answers stands first: whatever a narrow terminal cuts off is the end.
-            self._say(f"not ours: y does it, any other key does not: {saying.rstrip('…')}")
+            # The keys come first, because a narrow terminal cuts off the end.
+            self._say(f"Press y to confirm, or any other key to cancel: {saying.rstrip('…')}")
         else:
             self._start(saying, act)
 
@@ -149,7 +162,7 @@ class FaultQueue:
         """The notice while the dashboard is closed."""
         if not self._ask:
             return STOPPING
-        return "mending what was cut from here…" if self._acted else "hanging up…"
+        return "Healing the links that this dashboard cut…" if self._acted else DISCONNECTING
 
     async def _perform(self, saying: str, act: Callable[[], Awaitable[str]]) -> None:
         self._acted = True
@@ -165,7 +178,7 @@ class FaultQueue:
         if self.injector is None:
             raise LabError(self.refusal)
         if self._ask:
-            raise LabError("this cluster is not ours: who sits at the dashboard may hurt it")
+            raise LabError("Faults in an inspected cluster can be injected only from the terminal.")
         if self._guests >= WAITING_MAX:
             raise LabError(BUSY)
         self._guests += 1
@@ -189,14 +202,15 @@ class FaultQueue:
 
 def _doing(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...]) -> str:
     """The notice that is shown at once; `pause` and `isolate` may be about to end."""
-    said = fault.doing
+    said = _IN_PROGRESS.get(fault.order or fault.kind, fault.doing)
     node = view.nodes.get(nodes[0]) if nodes else None
     if fault.takes == "node and time":
         nodes = nodes[:1]
     if fault.kind == "pause" and node is not None and node.process == "paused":
-        said = FAULTS["resume"].doing
+        said = _IN_PROGRESS["resume"]
     elif fault.kind == "isolate" and node is not None and is_isolated(view, node.name):
-        said = "mending the links of {}"
+        said = "healing the links of {}"
+    said = said[:1].upper() + said[1:]
     return said.format((" and " if fault.takes == "pair" else ", ").join(nodes)) + "…"
 
 
@@ -209,7 +223,9 @@ def _doing(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...]) -> str:
 UNDO_MAX: Final = 32
 """Cuts that can be taken back; earlier ones only by `heal`."""
 ORDER_WITHIN_S: Final = 3.0
-NOT_OURS: Final = "{} would be no process of ours: here only links are cut (i, :cut, :partition)"
+NOT_OURS: Final = (
+    "The dashboard can't control the process of {}. It can only cut links (i, :cut, :split)."
+)
 CutOrders = Mapping[NodeId, tuple[NodeId, ...]]
 """For each node the peers whose links it is to cut, or to mend."""
 
@@ -218,7 +234,7 @@ class LinkFaults:
     """The `FaultInjector` of `inspect --faults`. `view`: what is known of the cluster now."""
 
     def __init__(
-        self, view: Callable[[], ClusterView], *, undo_hint: str = "u takes it back"
+        self, view: Callable[[], ClusterView], *, undo_hint: str = "press u to undo"
     ) -> None:
         """`undo_hint` ends the result of a cut, and explains how to reverse the cut."""
         self._view = view
@@ -262,7 +278,7 @@ class LinkFaults:
         """Cut every link between a side and the rest."""
         others = self._others(side)
         if not side or not others:
-            raise LabError("a partition needs nodes on both sides")
+            raise LabError("A split needs nodes on both sides.")
         return await self._sever(f"{', '.join(side)} off from {', '.join(others)}", side, others)
 
     async def heal(self) -> str:
@@ -270,7 +286,7 @@ class LinkFaults:
         able = self._able()
         await self._order("heal", dict.fromkeys(able, ()))
         self._done = []
-        return f"all links of {', '.join(able)} are whole again"
+        return f"Healed all links of {', '.join(able)}."
 
     async def undo(self) -> str:
         if not self._done:
@@ -296,7 +312,7 @@ class LinkFaults:
         nodes = self._view().nodes.values()
         able = [node.name for node in nodes if node.faults_allowed and node.connected]
         if not able:
-            raise LabError("no node that answers was started with --allow-faults")
+            raise LabError("No reachable node was started with --allow-faults.")
         return able
 
     async def _sever(self, what: str, side: tuple[NodeId, ...], others: tuple[NodeId, ...]) -> str:
@@ -304,7 +320,9 @@ class LinkFaults:
         orders = dict.fromkeys(side, others) | dict.fromkeys(others, side)
         orders = {name: peers for name, peers in orders.items() if name in able}
         if not orders:
-            raise LabError(f"neither end allows faults: {', '.join(able)} would")
+            raise LabError(
+                f"Neither end of the link allows faults. These nodes do: {', '.join(able)}"
+            )
         try:
             await self._order("cut", orders)
         except LabError:
@@ -320,7 +338,7 @@ class LinkFaults:
         # Another cut may lie over the same links, and healing one end healed both.
         for _, still in self._done:
             await self._order("cut", still)
-        return f"took back: cut {what}"
+        return f"Undone: cut {what}"
 
     async def _order(self, kind: str, orders: CutOrders, *, quietly: bool = False) -> None:
         """Each node its part, all at once. Raises LabError with the first that refused."""
@@ -331,7 +349,7 @@ class LinkFaults:
         )
         for name, answer in zip(orders, answers, strict=True):
             if isinstance(answer, BaseException) and not quietly:
-                raise LabError(f"{name} could not be told: {answer}") from None
+                raise LabError(f"The request to {name} failed: {answer}") from None
 
     async def _one(self, window: str, kind: str, peers: tuple[NodeId, ...]) -> None:
         from cluster.api.http_client import HttpApiClient

@@ -1,14 +1,14 @@
-"""Asks every node for its copy of one key while the key screen shows it.
+"""Polls the nodes for their replicas of one key while the Keys tab shows it.
 
-Bounded: one round at a time, `ROUND_S` apart, each question at most `PATIENCE_S`. Reads only: the
-copies with `here=1`, and one ordinary read as a client would make it (which may repair, as any
-read may). Nothing is asked of a recording, of a simulated cluster, or about the past.
+A round asks each node for its own record (`here=1`), which changes nothing. A dashboard that may write
+also makes quorum reads as a client would. A read-only dashboard doesn't, because a quorum read can
+trigger read repair. Nothing is polled for a recording, an external system or a moment in the past.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 import msgspec
@@ -21,66 +21,102 @@ from cluster.store.versions import CopyShown
 from cluster.undecodable import UNDECODABLE
 from tui.line_editor import ENTERS, TypedLine, edited, typed
 from tui.scene import Scene
+from tui.status.coverage import common_ring
 from tui.status.foreign import without
-from tui.status.key_detail import used_keys, why_nobody
-from tui.view.model import ClusterView, Inspection, KeyCopy, KeyReading
+from tui.status.key_detail import home_of, used_keys, why_nobody
+from tui.status.masters import architecture_of
+from tui.view.model import ClusterView, Inspection, KeyCopy, KeyReading, NodeView
 
 ROUND_S: Final = 1.0
+"""Seconds between two rounds."""
 PATIENCE_S: Final = 1.5
+"""Timeout of each request, in seconds."""
 NODES_MAX: Final = 64
-"""Asked in one round."""
-OFFERED_MAX: Final = 10
-"""Keys to choose from."""
+"""Nodes that one round asks. The key's replicas come first."""
+OFFERED_MAX: Final = 40
+"""Keys in the list of the Keys tab."""
+
+ReadReplicas = Callable[[str, tuple[NodeId, ...]], Awaitable[tuple[KeyCopy, ...]]]
+"""Returns what some nodes store under a key, in a cluster that has no HTTP API."""
 
 _copy = msgspec.json.Decoder(CopyShown)
 
 
 class KeyInspector:
-    """`changed` is called whenever there is something new to draw."""
+    """The state of the Keys tab and of the prompt that finds a key. `changed` requests a repaint."""
 
-    def __init__(self, changed: Callable[[], None]) -> None:
+    def __init__(
+        self, changed: Callable[[], None], read_replicas: ReadReplicas | None = None
+    ) -> None:
         self.seen = Inspection()
         self._changed = changed
+        self._read_replicas = read_replicas
         self._task: asyncio.Task[None] | None = None
         self._view = ClusterView()
+        self._quorum_reads = False
+        self._looking = False
+        self._followed: list[str] = []
+        """The keys that the user has followed, latest first."""
 
     @property
     def typing(self) -> bool:
-        """Whether keys are letters of a name now."""
+        """Whether the prompt is open."""
         return self.seen.typing is not None
 
-    def ask_for_a_name(self) -> None:
-        """Somebody wants to look at a key: which? Of an engine that tells of none, none.
+    @property
+    def line(self) -> TypedLine | None:
+        """The prompt, if it is open."""
+        text = self.seen.typing
+        if text is None:
+            return None
+        hint = "enter follows it, esc cancels"
+        return TypedLine("/", text, len(text), prompt="Find key: ", hint=hint)
 
-        The keys offered stay the same while one is chosen, though clients go on using others.
-        """
-        known = tuple(used_keys(self._view.trace, OFFERED_MAX))
-        typing = None if without(self._view, "copies") else ""
-        self.seen = replace(self.seen, typing=typing, offered=known)
+    def ask_for_a_name(self) -> None:
+        """Open the prompt."""
+        self.seen = replace(self.seen, typing="", offered=self._recent_keys())
         self._changed()
 
     def look_at(self, key: str) -> None:
-        self.seen = Inspection(key)
+        offered = self.seen.offered
+        self._followed = list(dict.fromkeys((key, *self._followed)))[: OFFERED_MAX // 4]
+        if key != self.seen.key:
+            self._cancel()
+            offered = offered if key in offered else (key, *offered)[:OFFERED_MAX]
+            self.seen = Inspection(key, why_not=self.seen.why_not, offered=offered)
         self._changed()
 
+    def neighbour(self, step: int) -> str:
+        """Return the key after or before the shown key in the list, or "" if the list is empty."""
+        return self._beside(self.seen.key, step)
+
     def typed(self, key: str, character: str | None) -> bool:
-        """A key while a name is asked for. False: it was given up, and no key was looked at."""
-        if key in ("up", "down") and self.seen.offered:
-            self.seen = replace(self.seen, typing=self._beside(1 if key == "down" else -1))
-            self._changed()
-            return True
-        text, done = self._edited(self.seen.typing or "", key, character), key in ENTERS
-        self.seen = replace(self.seen, typing=None if done or text is None else text)
-        if done and text:
-            self.seen = Inspection(text)
+        """Handle a key press in the prompt. Return False if it was cancelled and no key is shown."""
+        before = self.seen.typing or ""
+        if key in ("up", "down"):
+            text = self._beside(before, 1 if key == "down" else -1) or before
+        else:
+            text = self._edited(before, key, character)
+        self.seen = replace(self.seen, typing=None if key in ENTERS else text)
+        if key in ENTERS and text:
+            self.look_at(text)
         self._changed()
         return text is not None or bool(self.seen.key)
 
-    def _beside(self, step: int) -> str:
-        """The offered key after or before the one in the line; from a text of one's own the first or last."""
-        known, typing = self.seen.offered, self.seen.typing or ""
-        place = known.index(typing) + step if typing in known else min(0, step)
-        return known[place % len(known)]
+    def paste(self, text: str) -> None:
+        if (line := self.line) is not None:
+            self.seen = replace(self.seen, typing=typed(line, text).text)
+
+    def _beside(self, key: str, step: int) -> str:
+        keys = self.seen.offered
+        if not keys:
+            return ""
+        return keys[(keys.index(key) + step if key in keys else min(0, step)) % len(keys)]
+
+    def _recent_keys(self) -> tuple[str, ...]:
+        shown = (self.seen.key,) if self.seen.key else ()
+        keys = (*shown, *self._followed, *used_keys(self._view.trace, OFFERED_MAX))
+        return tuple(dict.fromkeys(keys))[:OFFERED_MAX]
 
     @staticmethod
     def _edited(text: str, key: str, character: str | None) -> str | None:
@@ -93,18 +129,37 @@ class KeyInspector:
         return after.text if after is not None else None if key == "escape" else ""
 
     def follow(self, scene: Scene, *, looking: bool) -> None:
-        """Called with every picture: ask while somebody looks, and while there is whom to ask."""
-        self._view = scene.view
-        # Another engine's address is no window: what it does not speak is never sent to it.
+        """Start or stop polling. Call this before each frame; `looking` is whether the tab is open."""
+        self._view, self._quorum_reads = scene.view, scene.writable
+        if looking and (not self._looking or not self.seen.offered):
+            self._open_tab(scene)
+        self._looking = looking
+        # An external system doesn't speak the HTTP API, so it must never receive these requests.
         why_not = without(scene.view, "copies") or why_nobody(
-            scene.live, not scene.frozen, scene.simulated is not None
+            scene.live, not scene.frozen, scene.simulated is not None and not self._read_replicas
         )
         if why_not != self.seen.why_not:
             self.seen = replace(self.seen, why_not=why_not, copies=(), readings=())
-        wanted = looking and bool(self.seen.key) and not why_not
-        if wanted and (self._task is None or self._task.done()):
+        if not looking or not self.seen.key or why_not:
+            self._cancel()
+        elif self._task is None or self._task.done():
             self._task = asyncio.create_task(self._rounds(self.seen.key), name="inspect")
-        elif self._task is not None and not wanted:
+
+    def _open_tab(self, scene: Scene) -> None:
+        """Show the followed key, and fill the list once so that it doesn't move under the cursor."""
+        if not self._followed:
+            key = self._default_key(scene) or next(iter(used_keys(scene.view.trace, 1)), "")
+            self.seen = Inspection(key, self.seen.typing, self.seen.why_not)
+        self.seen = replace(self.seen, offered=self._recent_keys(), copies=(), readings=())
+
+    @staticmethod
+    def _default_key(scene: Scene) -> str:
+        from tui.screens.followed import followed_key  # Not needed for the first frame.
+
+        return followed_key(scene)
+
+    def _cancel(self) -> None:
+        if self._task is not None:
             self._task.cancel()
             self._task = None
 
@@ -115,19 +170,39 @@ class KeyInspector:
 
     async def _rounds(self, key: str) -> None:
         while self.seen.key == key:
-            nodes = [n for n in self._view.nodes.values() if n.window and not n.departed][
-                :NODES_MAX
-            ]
-            copies = await asyncio.gather(*(_copy_of(n.name, n.window, key) for n in nodes))
-            answered = [c.node for c in copies if c.held is not None]
-            windows = {node.name: node.window for node in nodes}
-            n_replicas = next((n.ring.replicas for n in nodes if n.ring is not None), 1)
-            asks = [(name, r) for name in answered[:1] for r in (0, 1, n_replicas)]
-            readings = await asyncio.gather(*(_read(n, windows[n], key, r) for n, r in asks))
-            if self.seen.key == key:
-                self.seen = replace(self.seen, copies=tuple(copies), readings=tuple(readings))
-                self._changed()
+            view = self._view
+            _, _, owners = home_of(key, common_ring(view.nodes, view.at))
+            nodes = [node for node in view.nodes.values() if not node.departed]
+            nodes.sort(key=lambda node: node.name not in owners)
+            if self._read_replicas is not None:
+                copies = await self._read_replicas(
+                    key, tuple(node.name for node in nodes[:NODES_MAX])
+                )
+                self.seen = replace(self.seen, copies=copies)
+            else:
+                await self._poll(key, [node for node in nodes if node.window][:NODES_MAX])
+            self._changed()
             await asyncio.sleep(ROUND_S)
+
+    async def _poll(self, key: str, nodes: list[NodeView]) -> None:
+        copies = await asyncio.gather(*(_copy_of(n.name, n.window, key) for n in nodes))
+        self.seen = replace(self.seen, copies=tuple(copies))
+        self._changed()
+        reachable = [
+            node for node, copy in zip(nodes, copies, strict=True) if copy.held is not None
+        ]
+        readings: list[KeyReading] = []
+        if reachable and self._quorum_reads:
+            node = reachable[0]
+            # A cluster with a master rejects a read that chooses its own quorum.
+            masterless = architecture_of(self._view) == "masterless"
+            quorums = dict.fromkeys(
+                (0, 1, node.ring.replicas) if masterless and node.ring else (0,)
+            )
+            readings = await asyncio.gather(
+                *(_read(node.name, node.window, key, r) for r in quorums)
+            )
+        self.seen = replace(self.seen, readings=tuple(readings))
 
 
 async def _copy_of(name: NodeId, window: Address, key: str) -> KeyCopy:
@@ -135,10 +210,10 @@ async def _copy_of(name: NodeId, window: Address, key: str) -> KeyCopy:
         async with HttpApiClient(window, timeout_s=PATIENCE_S) as client:
             reply = await client.send("GET", key_path(key) + "?here=1")
             if reply.status != 200:
-                return KeyCopy(name, 0, trouble=f"it answers {reply.status}")
+                return KeyCopy(name, 0, trouble=f"HTTP status {reply.status}")
             return KeyCopy(name, clock.now(), _copy.decode(reply.body))
     except (HttpApiError, *UNDECODABLE):
-        return KeyCopy(name, 0, trouble="its window does not answer")
+        return KeyCopy(name, 0, trouble="HTTP unreachable")
 
 
 async def _read(name: NodeId, window: Address, key: str, r: int) -> KeyReading:

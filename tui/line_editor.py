@@ -34,6 +34,10 @@ class TypedLine(Struct, frozen=True):
     """How many entries back in the history."""
     draft: str = ""
     """What was typed before the history was walked into."""
+    prompt: str = ""
+    """The label before the text, such as "Write key: ". If it is empty, `kind` is shown."""
+    hint: str = ""
+    """The instructions beside the text. If they are empty, those of `kind` are shown."""
 
 
 def typed(line: TypedLine, text: str) -> TypedLine:

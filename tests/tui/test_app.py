@@ -35,6 +35,7 @@ from tui.dashboard import (
 )
 from tui.frame_widget import FrameView
 from tui.keys import BY_ACTION, KEYS, SCREENS, help_sentence
+from tui.names import TAB_DIGITS
 from tui.view.model import ClusterView
 
 
@@ -77,7 +78,7 @@ async def test_parentheses_go_round_the_screens_and_back() -> None:
     app = dashboard()
     async with app.run_test(size=(80, 24)) as pilot:
         await see_text(pilot, "demo / ring")
-        for _ in SCREENS:
+        for _ in TAB_DIGITS:
             await pilot.press("right_parenthesis")
         assert app.selection.screen == "ring"
         await pilot.press("left_parenthesis")
@@ -85,7 +86,7 @@ async def test_parentheses_go_round_the_screens_and_back() -> None:
 
 
 async def test_arrows_choose_a_node_on_every_screen_and_escape_lets_go() -> None:
-    app = dashboard()
+    app = dashboard(options=DashboardOptions(screen="matrix"))
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
         await pilot.press("down")
@@ -94,7 +95,6 @@ async def test_arrows_choose_a_node_on_every_screen_and_escape_lets_go() -> None
         assert app.selection.selected == "n5"
         await pilot.press("n", "right", "N")
         assert app.selection.selected == "n1"
-        await see_text(pilot, "n1  ● alive")
         await pilot.press("1", "escape")
         assert app.selection.selected is None
         assert app.selection.screen == "home"
@@ -129,7 +129,7 @@ async def test_a_key_is_asked_for_by_name_and_letters_are_letters_while_it_is_ty
         assert app.inspector.seen.key == "qk:7"
         await pilot.press("1")
         await see_text(pilot, "demo / home")
-        await pilot.press("9", "x", "escape", "escape")
+        await pilot.press("9", "slash", "x", "escape", "escape")
         await see_text(pilot, "demo / home")
     assert app.selection.selected is None
 
@@ -153,13 +153,13 @@ async def test_a_key_acts_at_once_and_then_says_what_happened() -> None:
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
         await pilot.press("k")
-        await see_notice(pilot, "↑ ↓")
+        await see_notice(pilot, app.selection.selected or "a node is selected")
         assert not app.faults.busy
-        await pilot.press("up", "up", "k")
-        await see_notice(pilot, FAULTS["kill"].doing.format("n4"))
+        await pilot.press("escape", "up", "up", "k")
+        await see_notice(pilot, FAULTS["kill"].doing.format("n4").capitalize())
         assert hands.done == []
         hands.go.set()
-        await see_text(pilot, "▸ kill n4, done")
+        await see_text(pilot, "kill n4, done")
         await pilot.press("p", "i", "a", "u")
         await see(pilot, lambda: len(hands.done) == 5)
         assert hands.done[1:] == ["pause n4", "isolate n4", "add", "undo"]
@@ -173,7 +173,8 @@ async def test_a_refused_act_says_why() -> None:
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
         app.selection = type(app.selection)(screen="ring", selected=N4)
-        await see_text(pilot, "s start")
+        await see_text(pilot, "s start n4")
+        await see_cluster(pilot)
         assert "k kill" not in shown(app)
         await pilot.press("k")
         await see_text(pilot, hands.refuse)
@@ -195,12 +196,12 @@ async def test_a_cluster_that_is_not_ours_offers_no_faults() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         await pilot.press("down")
-        await see_text(pilot, "n1  ● alive")
+        await see_cluster(pilot)
         footer = shown(app).splitlines()[-1]
         assert "kill" not in footer
         assert "add" not in footer
         await pilot.press("k")
-        await see_text(pilot, LOOKING)
+        await see_notice(pilot, LOOKING)
         await pilot.press("question_mark")
         await see(pilot, lambda: app.selection.help)
         await see_cluster(pilot)
@@ -257,9 +258,9 @@ async def test_freezing_stops_the_picture_and_not_the_cluster() -> None:
         gate.set()
         await see(pilot, lambda: app.view.at > KILLED + 1_000_000)
         await pilot.press("down")
-        await see_text(pilot, "n1  ● alive")
+        await see_cluster(pilot)
         assert app.seen().view.at <= QUIET
-        assert "L live" in shown(app)
+        assert "L " in shown(app).splitlines()[-1]
         await pilot.press("L")
         await see(pilot, lambda: "FROZEN" not in shown(app))
         assert app.seen().view is app.view
@@ -363,7 +364,7 @@ async def test_what_is_done_as_the_picture_freezes_says_that_it_is_not_shown() -
         await pilot.press("down", "k", "space")
         await see_text(pilot, "FROZEN")
         hands.go.set()
-        notice = await see_notice(pilot, "kill n1, done; ")
+        notice = await see_notice(pilot, "kill n1, done. ")
         assert "L" in notice.split()
 
 
@@ -406,17 +407,19 @@ async def test_notices_that_contain_data_have_this_wording() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         app.do("kill")
-        assert app.seen().notice == "choose a node first: ↑ ↓ or a click, then k"
+        assert app.seen().notice == (
+            f"Selected {app.selection.selected}. Press k again to kill it, or select another node."
+        )
+        app.do("back")
         app.do("next_node")
         app.do("copy")
-        assert app.seen().notice == f"copied: {app.clipboard}"
+        assert app.seen().notice == f"Copied {app.clipboard}"
         app.do("kill")
-        assert app.seen().notice == "killing n1…"
+        assert app.seen().notice == "Killing n1…"
         app.do("freeze")
         hands.go.set()
-        await see_text(pilot, "kill n1, done; this picture is of the past, L returns to live")
-        app.do("key")
-        await see_text(pilot, "Which key?")
-        await see_text(pilot, "all other keys write the name")
-        assert "make this at least" in " ".join(app.frame(app.seen(), 39, 11).lines())
-    assert waited_for(DashboardOptions(expected=5), ClusterView()) == "starting n1 of 5…"
+        await see_text(
+            pilot, "kill n1, done. The display shows the past; press L to return to live."
+        )
+        assert "Enlarge the terminal" in " ".join(app.frame(app.seen(), 39, 11).lines())
+    assert waited_for(DashboardOptions(expected=5), ClusterView()) == "Starting n1 of 5…"

@@ -26,8 +26,8 @@ async def test_a_command_is_typed_completed_and_done() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
-        await pilot.press("colon", "m", "a")
-        await see_text(pilot, ":ma")
+        await pilot.press("colon", "m", "e")
+        await see_text(pilot, ":me")
         await pilot.press("tab", "enter")
         await see_text(pilot, "demo / matrix")
         await pilot.press("colon", *letters("node n2"), "enter")

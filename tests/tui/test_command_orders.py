@@ -41,7 +41,7 @@ async def test_a_cluster_of_others_is_hurt_only_after_a_yes() -> None:
     hands = ready()
     app = dashboard(DEAD, hands=hands, options=DashboardOptions(screen="home", foreign=True))
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "i isolate" if "i isolate" in shown(app) else "u undo")
+        await see_cluster(pilot)
         assert "k kill" not in shown(app), "its processes are not ours"
         await pilot.press("down", "i")
         await see_notice(pilot, "n1")
@@ -68,7 +68,7 @@ async def test_processes_of_others_are_not_even_asked_for() -> None:
     hands = ready()
     app = dashboard(DEAD, hands=hands, options=DashboardOptions(screen="home", foreign=True))
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "u undo")
+        await see_cluster(pilot)
         await pilot.press("down")
         for key in ("k", "s", "p", "a"):
             app.say("")

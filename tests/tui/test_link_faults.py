@@ -106,7 +106,7 @@ async def test_what_one_end_refuses_is_not_left_half_done() -> None:
     async with ward() as kept:
         kept.refusing = "n2"
         hand = LinkFaults(lambda: kept.view)
-        with pytest.raises(LabError, match=r"^n2 "):
+        with pytest.raises(LabError, match=r"\bn2\b"):
             await hand.cut(N1, N2)
         assert kept.cut["n1"] == set()
 
@@ -145,13 +145,13 @@ async def test_processes_of_others_are_left_alone() -> None:
 async def test_messages_about_links_have_this_wording() -> None:
     async with ward((N2,)) as kept:
         hand = LinkFaults(lambda: kept.view)
-        assert await hand.cut(N1, N2) == "cut the link between n1 and n2; u takes it back"
-        assert await hand.undo() == "took back: cut the link between n1 and n2"
-        with pytest.raises(LabError, match="neither end allows faults: n2 would"):
+        assert await hand.cut(N1, N2) == "cut the link between n1 and n2; press u to undo"
+        assert await hand.undo() == "Undone: cut the link between n1 and n2"
+        with pytest.raises(LabError, match="These nodes do: n2"):
             await hand.cut(N1, N3)
         await hand.cut(N1, N2)
         kept.refusing = "n2"
         await hand.stop()
         assert hand.left[0].startswith(
-            "the link between n1 and n2 is still cut: n2 could not be told"
+            "the link between n1 and n2 is still cut: The request to n2 failed"
         )

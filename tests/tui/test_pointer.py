@@ -47,9 +47,9 @@ async def test_every_key_of_the_footer_is_a_button() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await click(pilot, "3 matrix", last=True)
         await see_text(pilot, "demo / matrix")
-        await click(pilot, "? keys", last=True)
+        await click(pilot, "? help", last=True)
         await see(pilot, lambda: app.selection.help)
-        await click(pilot, "? keys", last=True)
+        await click(pilot, "? help", last=True)
         await see(pilot, lambda: not app.selection.help)
         await click(pilot, "5 recovery", last=True)
         await see_text(pilot, "demo / recovery")

@@ -95,7 +95,7 @@ def key_location(scene: Scene) -> Location | None:
 
 def marked_location(scene: Scene) -> Location | None:
     """Return the partition that is selected on the Ring tab, otherwise that of the followed key."""
-    table, partition = ring_state(scene).table, getattr(scene, "partition", None)
+    table, partition = ring_state(scene).table, scene.partition
     if table is None or partition is None:
         return key_location(scene)
     return locate_partition(table, partition % table.partitions)

@@ -14,9 +14,9 @@ LOOPBACK: Final = ("127.0.0.1", "localhost", "[::1]", "::1")
 LOOKS: Final = b"L"
 ACTS: Final = b"A"
 NO_CHOICES: Final = AppearanceOptions()
-ONLY_LOOKS: Final = "this page only looks: the address with the token may do this"
-ALL_LOOK: Final = "looking only, as the dashboard that is shown here"
-A_RECORDING: Final = "this is a recording: what happened can only be looked at"
+ONLY_LOOKS: Final = "This page is read-only. Open the URL with the token to do this."
+ALL_LOOK: Final = "This page is read-only, like the dashboard that it shows."
+A_RECORDING: Final = "This is a recording, so it is read-only."
 
 
 class SiteOptions(Struct, frozen=True):

@@ -27,7 +27,8 @@ from textual_serve.app_service import AppService
 from textual_serve.download_manager import DownloadManager
 
 from cluster.runtime.process import end_child
-from tui.keys import BY_ACTION, KEYS, SCREENS
+from tui.keys import BY_ACTION
+from tui.names import SCREEN_TITLES, TAB_DIGITS
 from tui.web.options import (
     A_RECORDING,
     ACTS,
@@ -50,7 +51,7 @@ CELLS: Final = ((20, 400), (5, 200))
 ENDS_WITHIN_S: Final = 3.0
 STATIC: Final = Path((find_spec("textual_serve") or sys.exit(2)).origin or "").parent / "static"
 
-_SCREENS: Final = tuple((key.action, key.cap) for key in KEYS if key.action in SCREENS)
+_SCREENS: Final = tuple((SCREEN_TITLES[tab], digit) for tab, digit in TAB_DIGITS.items())
 _LOOKING: Final = (
     *(("▲", "\x1b[A"), ("▼", "\x1b[B"), ("◀", "\x1b[D"), ("▶", "\x1b[C"), ("enter", "\r")),
     *(
@@ -58,7 +59,9 @@ _LOOKING: Final = (
         ("freeze", " "),
         ("⇤ mark", "["),
         ("mark ⇥", "]"),
-        ("words", "e"),
+        ("replay", "r"),
+        ("live", "L"),
+        ("explain", "e"),
         ("?", "?"),
     ),
     ("⌨", ""),
@@ -66,7 +69,7 @@ _LOOKING: Final = (
 """What fingers press in place of keys: a word, and what a terminal is told. The last one calls a phone's keyboard."""
 _ACTING: Final = tuple(
     (action, BY_ACTION[action].cap)
-    for action in ("kill", "start", "pause", "isolate", "add", "undo")
+    for action in ("kill", "start", "pause", "isolate", "add", "undo", "write")
 )
 STYLES: Final = f"{OWN} 'unsafe-inline'"
 """xterm puts its own into the page."""

@@ -158,7 +158,7 @@ async def test_who_looks_can_hurt_nothing_and_who_has_the_token_can() -> None:
                 await looking.press(keys)
             await looking.until(ONLY_LOOKS)
             await looking.press(">")
-            await looking.press("r")
+            await looking.press("b")
             for crafted in MEANINGLESS:
                 await looking.socket.send_str(crafted)
             await looking.press(":kill n1\r")

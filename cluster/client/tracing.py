@@ -1,0 +1,29 @@
+"""A client whose operations the nodes trace, so that the dashboard can draw their messages."""
+
+from __future__ import annotations
+
+from typing import Final, TypeVar
+
+from cluster.client.async_client import AsyncClient, _drive
+from cluster.client.failover import Operation
+from cluster.client.protocol import HttpReply, Request
+
+TRACE_HEADER: Final = "X-Masterless-Trace"
+T = TypeVar("T")
+
+
+class TracingClient(AsyncClient):
+    """An `AsyncClient` that asks for a trace of each request that uses `traced_method`."""
+
+    traced_method = "PUT"
+    """Only one HTTP method is traced, so that the read before a write doesn't appear as an operation."""
+
+    async def _run(self, operation: Operation[T]) -> T:
+        transport = self._get_transport()
+
+        async def send(address: str, request: Request) -> HttpReply:
+            if request.method == self.traced_method:
+                request = request._replace(headers={**(request.headers or {}), TRACE_HEADER: "1"})
+            return await transport.send(address, request)
+
+        return await _drive(operation, send)

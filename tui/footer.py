@@ -1,0 +1,149 @@
+"""Chooses the actions that the footer offers, their order, and which of them fit.
+
+The order is: the way out of the current situation, the selection keys, the most useful actions, and
+last the keys that are always there. The rank decides which actions a narrow footer leaves out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
+
+from tui.keys import BY_ACTION, footer_word, has_cut_links, offered, start_target, world_is_ours
+from tui.names import Action, ScreenName
+from tui.scene import Scene
+
+
+class FooterAction(NamedTuple):
+    cap: str
+    """The keys as they are written, such as "↑↓"."""
+    labels: tuple[str, ...]
+    """The variants of the label, longest first."""
+    actions: tuple[Action, ...]
+    """The action of each key in `cap`."""
+    rank: int
+    """Actions with a lower rank are kept first. `OPTIONAL` and above never shorten another label."""
+    trailing: bool = False
+    """Whether the action belongs to the group at the right edge."""
+
+
+OPTIONAL: Final = 4
+_VERTICAL: Final[dict[ScreenName, str]] = {"compare": "schedule", "flow": "step", "key": "key"}
+_HORIZONTAL: Final[dict[ScreenName, tuple[str, ...]]] = {
+    "ring": ("partition",),
+    "flow": ("other story", "story"),
+    "rooms": ("room",),
+    "key": ("node",),
+    "plots": ("chart",),
+    "applications": ("application",),
+}
+_SHORT_LABELS: Final[dict[Action, str]] = {
+    "write": "write", "add": "add", "replay": "replay", "find": "find", "live": "live", "zoom": "zoom",
+}  # fmt: skip
+_PAIRS: Final[dict[Action, Action]] = {
+    "step_back": "step_on", "previous_mark": "next_mark", "slower": "faster",
+}  # fmt: skip
+_TRAILING: Final[dict[Action, int]] = {"explain": 1, "command": OPTIONAL, "help": 0, "quit": 0}
+
+
+def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
+    """Return the actions that do something now, in display order."""
+
+    def available(ranks: dict[Action, int], *, trailing: bool = False) -> list[FooterAction]:
+        found: list[FooterAction] = []
+        for action, rank in ranks.items():
+            key = BY_ACTION[action]
+            if screen in key.screens and offered(key, scene):
+                label = footer_word(key, scene, screen)
+                labels = (label, _SHORT_LABELS.get(action, label))
+                actions = (action, _PAIRS[action]) if action in _PAIRS else (action,)
+                found.append(FooterAction(key.cap, labels, actions, rank, trailing))
+        return found
+
+    urgent: dict[Action, int] = {"live": 0, "freeze": 0} if scene.frozen else {}
+    if has_cut_links(scene.view):
+        urgent["undo"] = 0
+    if world_is_ours(scene) and scene.simulated is not None and scene.simulated.paused:
+        urgent["freeze"] = 0
+    useful = {a: rank for a, rank in _useful(scene, screen).items() if a not in urgent}
+    return [
+        *available(urgent),
+        *_arrows(scene, screen),
+        *available(useful),
+        *available(_TRAILING, trailing=True),
+    ]
+
+
+def _arrows(scene: Scene, screen: ScreenName) -> list[FooterAction]:
+    if not scene.view.nodes and screen != "compare":
+        return []
+    rank = 3 if scene.selected and screen not in _VERTICAL else 1
+    label = _VERTICAL.get(screen, "node")
+    arrows = [FooterAction("↑↓", (label,), ("previous_node", "next_node"), rank)]
+    if screen == "flow" and scene.look.true_scale:
+        arrows.append(FooterAction("←→", ("cause, effect", "cause"), ("left", "right"), 1))
+    elif screen in _HORIZONTAL:
+        arrows.append(FooterAction("←→", _HORIZONTAL[screen], ("left", "right"), 1))
+    return arrows
+
+
+def _useful(scene: Scene, screen: ScreenName) -> dict[Action, int]:
+    """Return the rank of each action that a screen might offer, in display order."""
+    time: dict[Action, int] = {"previous_mark": 3, "slower": 5, "step_back": 6}
+    if screen == "flow":
+        scaled: dict[Action, int] = {"turn": 3, "gossip": 3} if scene.look.true_scale else {}
+        return {"freeze": 4, "write": 2, "zoom": 3, **scaled, "replay": 5, **time}
+    if screen == "key":
+        return {"find": 1, "write": 1, "only": 3, "start": 4, "kill": 5, "replay": 6, **time}
+    selected = scene.selected is not None
+    down = start_target(scene.view, scene.selected) is not None
+    troubled = down or has_cut_links(scene.view)
+    ranks: dict[Action, int] = {"run": 0, "find": 1, "applications": 1, "start": 1}
+    if not troubled or (selected and not down):
+        ranks["kill"] = 2 if not troubled else 5
+    ranks |= {"replay": 2 if troubled or not scene.own else 4, "write": 2 if not down else 3}
+    if screen == "ring":
+        ranks |= {"replay": 6, "write": 5}
+    if not troubled:
+        ranks["add"] = 6 if selected else 4
+    if selected:
+        ranks |= {"kill": ranks.get("kill", 5), "pause": 5, "isolate": 5, "node": 5}
+    ranks |= {"undo": 6, **time}
+    if world_is_ours(scene) or not scene.own:
+        ranks |= {"freeze": 3 if world_is_ours(scene) else 5, "rewind": 6, "filter": 7}
+    if screen in ("events", "rooms"):
+        ranks["filter"] = 3
+    return ranks
+
+
+def fit_actions(
+    actions: Sequence[FooterAction],
+    width: int,
+    gap: int = 3,
+    spell: Callable[[str], str] = lambda cap: cap,
+) -> list[tuple[FooterAction, str]]:
+    """Return the actions that fit in `width` columns, each with its longest label that fits.
+
+    `gap` is the space between two actions, and `spell` writes a cap in the current glyph set.
+    """
+    room = width + gap
+    labels: dict[int, str] = {}
+    ranked = sorted(range(len(actions)), key=lambda index: actions[index].rank)
+
+    def place(index: int, label: str) -> None:
+        nonlocal room
+        if index in labels:
+            cost = len(label) - len(labels[index])
+        else:
+            cost = len(spell(actions[index].cap)) + 1 + len(label) + gap
+        if cost <= room:
+            room -= cost
+            labels[index] = label
+
+    for index in ranked:
+        if actions[index].rank < OPTIONAL:
+            place(index, actions[index].labels[-1])
+    for index in ranked:
+        if index in labels or actions[index].rank >= OPTIONAL:
+            place(index, actions[index].labels[0])
+    return [(actions[index], labels[index]) for index in sorted(labels)]

@@ -1,0 +1,47 @@
+"""Performs the user's reads and writes on real nodes, through their HTTP API."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from cluster.membership.members import NodeId
+from tui.view.key_operation import KeyOperation, display_value
+from tui.view.model import ClusterView
+
+
+class HttpKeyStore:
+    """The `KeyStore` of the demo. A request goes to one node, without failover or retries."""
+
+    def __init__(self, timeout_s: float = 6.0) -> None:
+        self._timeout_s = timeout_s
+
+    async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
+        # The store is created before the first frame, which must not wait for the client's imports.
+        from cluster.api.http_client import own_token, speaks_tls
+        from cluster.client.errors import ClientError, OutcomeUnknownError
+        from cluster.client.tracing import TracingClient
+
+        node = view.nodes.get(operation.node)
+        if node is None or not node.window:
+            return replace(operation, outcome="failed", detail="its HTTP address is not known yet")
+        client = TracingClient(
+            node.window, token=own_token(), tls=speaks_tls(), timeout=self._timeout_s, retry_for=0
+        )
+        client.traced_method = operation.kind.upper()
+        try:
+            async with client:
+                if operation.kind == "put":
+                    result = await client.put(operation.key, operation.value)
+                    finished = replace(operation, outcome="ok", siblings=result.siblings)
+                else:
+                    result = await client.get(operation.key)
+                    values = tuple(map(display_value, result.values))
+                    finished = replace(
+                        operation, outcome="ok" if values else "absent", values=values
+                    )
+        except ClientError as error:
+            outcome = "unknown" if isinstance(error, OutcomeUnknownError) else "failed"
+            silent = error.kind == "unreachable"
+            detail = error.detail or (f"{node.name} did not respond" if silent else str(error))
+            return replace(operation, outcome=outcome, detail=detail)
+        return replace(finished, replicas=tuple(map(NodeId, result.replicas)))

@@ -1,0 +1,90 @@
+"""A read or a write that the user makes from the dashboard, and the interface that performs it."""
+
+from __future__ import annotations
+
+from typing import Final, Literal, Protocol
+
+from msgspec import Struct
+
+from cluster.membership.members import NodeId
+from tui.view.format import counted, joined
+from tui.view.model import ClusterView
+
+KeyOutcome = Literal["pending", "ok", "absent", "failed", "unknown"]
+"""A failed write changed nothing. A write with an unknown outcome might still be applied."""
+LABEL_CHARS_MAX: Final = 24
+"""Characters of a key or a value that a notice shows."""
+VALUE_CHARS_MAX: Final = 200
+"""Characters that are kept of each value that a read returns."""
+
+
+class KeyOperation(Struct, frozen=True):
+    """A request, and its result once the outcome is no longer "pending"."""
+
+    kind: Literal["put", "get"]
+    key: str
+    value: str = ""
+    node: NodeId = NodeId("")
+    """The node that receives the request."""
+    at: int = 0
+    """The time of the request, in microseconds on the cluster's clock."""
+    outcome: KeyOutcome = "pending"
+    replicas: tuple[NodeId, ...] = ()
+    """The nodes that stored the write or answered the read."""
+    values: tuple[str, ...] = ()
+    """The values that a read returned."""
+    siblings: int = 0
+    """The number of concurrent values that the key has after a write."""
+    detail: str = ""
+    """The reason for a failure or an unknown outcome."""
+
+
+class KeyStore(Protocol):
+    """A cluster that the dashboard may write to."""
+
+    async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
+        """Send the request to `operation.node` and return the operation with its result."""
+        ...
+
+
+def shorten(text: str, limit: int = LABEL_CHARS_MAX) -> str:
+    return text if len(text) <= limit else text[: limit - 1] + "…"
+
+
+def display_value(value: bytes) -> str:
+    """Return a stored value as text, with escapes for control characters and invalid UTF-8."""
+    text = shorten(value.decode(errors="backslashreplace"), VALUE_CHARS_MAX)
+    return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
+
+
+def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) -> str:
+    """Return the state of an operation as a sentence that starts with the outcome."""
+    key, via = shorten(operation.key, limit), f"via {operation.node}"
+    writing = operation.kind == "put"
+    noun = "Write" if writing else "Read"
+    replicas = joined(list(operation.replicas))
+    match operation.outcome:
+        case "pending":
+            return f"{'Writing' if writing else 'Reading'} {key} {via}…"
+        case "failed":
+            return f"{noun} of {key} {via} failed: {operation.detail}"
+        case "unknown":
+            return f"Outcome unknown: the write of {key} {via} might still be applied ({operation.detail})"
+        case "absent":
+            return f"{key} was not found. Read {via} from {replicas}."
+        case "ok" if writing:
+            value = shorten(operation.value, limit)
+            text = f'Wrote {key} = "{value}" {via}, acknowledged by {replicas}.'
+            if operation.siblings > 1:
+                text += f" The key now has {counted(operation.siblings, 'sibling')}."
+            return text
+        case "ok":
+            values = ", ".join(f'"{shorten(value, limit)}"' for value in operation.values)
+            verb = "=" if len(operation.values) == 1 else f"has {len(operation.values)} siblings:"
+            return f"{key} {verb} {values}. Read {via} from {replicas}."
+
+
+def mark_label(operation: KeyOperation) -> str:
+    """Return the label of a finished operation on the timeline."""
+    suffix = {"failed": " failed", "unknown": ": outcome unknown"}.get(operation.outcome, "")
+    return f"{operation.kind} {shorten(operation.key, 12)}{suffix}"
