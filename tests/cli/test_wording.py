@@ -205,7 +205,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "incidents-over": (
         lambda: [incidents_at(story()[-1].at).incidents[0].summary],
-        ["126 writes delivered, whole again after"],
+        ["126 hints delivered, recovered after"],
     ),
     "incidents-incomplete": (
         lambda: incidents_text(incidents(NodeRecords([], [N1], [N4], {N1: 1_200}), QUIET)),
@@ -225,7 +225,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "status-silent": (
         lambda: status_with(QUIET, NodeId("n9")),
-        ["5 nodes agree. Every key has 3 of 3 owners.", " n9 is silent."],
+        ["5 nodes agree on membership. Every key has 3 of 3 replicas.", " n9 is silent."],
     ),
     "status-faults": (
         lambda: status_with(QUIET, N2, faults=("cut from n1",)),
@@ -233,7 +233,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "status-http": (
         lambda: status_with(QUIET, N2, window_fails=REFUSES),
-        [f"n2 answers no clients: its window {REFUSES}"],
+        [f"n2 is not serving clients: its HTTP API {REFUSES}"],
     ),
     "status-hung": (
         lambda: status_with(DEAD, N4, window_fails=HANGS),

@@ -14,6 +14,7 @@ from tests.tui.story import QUIET, story
 from tui.actions import FaultInjector
 from tui.dashboard import DashboardOptions, FactSource, MasterlessApp, RecordedFacts, Take
 from tui.frame_widget import FrameView
+from tui.names import ScreenName
 from tui.recording.timeline import has_picture
 
 COLOUR = {"TERM": "xterm-256color", "COLORTERM": "truecolor"}
@@ -90,6 +91,15 @@ async def see_cluster(pilot: Pilot[int]) -> None:
     frames = app.frames
     app.paint(app.present())
     await see(pilot, lambda: app.frames > frames)
+
+
+async def see_screen(pilot: Pilot[int], screen: ScreenName) -> None:
+    """Wait until a screen is open and shows the cluster."""
+    app = pilot.app
+    assert isinstance(app, MasterlessApp)
+    await see(pilot, lambda: app.selection.screen == screen and has_picture(app.view))
+    app.paint(app.present())
+    await pilot.pause()
 
 
 async def see_notice(pilot: Pilot[int], *parts: str) -> str:

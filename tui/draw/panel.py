@@ -61,6 +61,11 @@ class Box(NamedTuple):
         return self._replace(width=columns), rest
 
 
+def fit(text: str, width: int) -> str:
+    """Return the text, or as much of it as fits with an ellipsis."""
+    return text if len(text) <= width else text[: max(0, width - 1)].rstrip() + "…"
+
+
 def first_fitting(variants: Sequence[str], width: int) -> str:
     """Return the first variant of a label that fits, or an empty string if none does."""
     return next((text for text in variants if len(text) <= width), "")

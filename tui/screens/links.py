@@ -6,7 +6,6 @@ in which it appears, or to the screen that the caller names.
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 from cluster.findings import Finding, FindingCode
@@ -14,14 +13,12 @@ from cluster.membership.members import NodeId
 from tui.draw.frame import Jump
 from tui.keys import SCREENS
 from tui.names import ScreenName
+from tui.status.verdict import FIGURE
 from tui.view.format import NAME, StatusLine
 from tui.view.model import ClusterView
 
 LinkedPart = tuple[int, int, Jump]
 """The first character of a link, the character after its last, and its target."""
-_FIGURE: Final = re.compile(
-    r"(?<![\w.-])\d[\d,.:]*(?:/\d[\d,]*)?(?: of (?:the )?\d[\d,]*)?(?: ?(?:%|s|ms|min|h|MB|kB)\b)?(?!\w)"
-)
 _CODES: Final[dict[ScreenName, tuple[FindingCode, ...]]] = {
     "matrix": (
         "split", "links-missing", "unconnected", "views-differ", "no-master", "leader-changed",
@@ -90,6 +87,6 @@ def _links(text: str, offset: int, view: ClusterView, target: Jump) -> list[Link
         if word[0] in view.nodes
     ]
     links += [
-        (offset + each.start(), offset + each.end(), target) for each in _FIGURE.finditer(text)
+        (offset + each.start(), offset + each.end(), target) for each in FIGURE.finditer(text)
     ]
     return sorted(links, key=lambda link: link[:2])

@@ -46,7 +46,11 @@ def run_checks(
     reported = [each for each in view.troubles if each.alarm]
     own = _data_loss(view, now)
     if not judged.observers:
-        return [*reported, *own, Finding("nobody-reports", "no node reports", subcode="no-reports")]
+        return [
+            *reported,
+            *own,
+            Finding("nobody-reports", "no node is reporting", subcode="no-reports"),
+        ]
     own += present(
         keys_refused(view, judged, now) or operations_fail(view, judged, now),
         _no_master(view, now),
@@ -65,15 +69,15 @@ def _data_loss(view: ClusterView, now: int) -> list[Finding]:
     alarms: list[Finding] = []
     load = view.load
     if load is not None and load.unreadable > 0 and not audit_was_early(view):
-        impact = f"{load.unreadable:,} acknowledged answers are lost"
-        what = f"{load.unreadable:,} of {load.audited:,} acknowledged answers"
+        impact = f"{load.unreadable:,} acknowledged writes are lost"
+        what = f"{load.unreadable:,} of {load.audited:,} acknowledged writes"
         alarm = Finding("data-lost", impact, subcode="audit-failed")
-        alarms.append(restate(alarm, f"Data loss: {what} cannot be read", f"LOST {what}"))
+        alarms.append(restate(alarm, f"Data loss: {what} cannot be read", f"{what} are lost"))
     if names := lost_disks(view, now):
-        impact, cause = "Keys may be gone", disks_came_new(names, len(names))
+        impact, cause = "Keys might be lost", disks_came_new(names, len(names))
         alarm = Finding("data-lost", impact, cause, names, subcode="new-disks")
         summary = f"{impact}: {disks_came_new(names)}"
-        alarms.append(restate(alarm, summary, f"{impact}: {joined(names)} have new disks"))
+        alarms.append(restate(alarm, summary, f"{impact}: {joined(names)} lost their data"))
     return alarms
 
 
@@ -114,9 +118,12 @@ def _views_differ(view: ClusterView, judged: Agreement) -> Finding | None:
     unlinked = any(trouble.code == "links-missing" for trouble in view.troubles)
     if not judged.all and not judged.sides and not unlinked:
         late = tuple(name for name, about in judged.differing.items() if about)
-        see = f"{joined(late, len(late))} {'sees' if len(late) == 1 else 'see'}"
+        see = f"{joined(late, len(late))} {'disagrees' if len(late) == 1 else 'disagree'}"
         return Finding(
-            "views-differ", f"{see} other members than most", nodes=late, subcode="members-differ"
+            "views-differ",
+            f"{see} with the majority about membership",
+            nodes=late,
+            subcode="members-differ",
         )
     if len(rings(view, judged)) > 1 and not tables_apart(view, judged):
         return Finding(
@@ -136,8 +143,8 @@ def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
 
 
 def disks_came_new(names: tuple[NodeId, ...], most: int = 5) -> str:
-    """ "n3 and n4 came back with new disks at once", without the end of a sentence."""
-    return f"{joined(names, most)} came back with new disks at once"
+    """Describe nodes that lost their data at the same time, without a final period."""
+    return f"{joined(names, most)} restarted together with empty data directories"
 
 
 def _split(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
@@ -151,13 +158,15 @@ def _split(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
         apart = tuple(name for side in sides[1:] for name in side)
         return Finding(
             "split",
-            f"{joined(apart, len(apart))} cut off from the rest",
+            f"{joined(apart, len(apart))} cannot reach the other nodes",
             nodes=apart,
             subcode="minority",
         )
     named = " | ".join(" ".join(side) for side in sides)
     everybody = tuple(name for side in sides for name in side)
-    return Finding("split", f"{named} cut off from each other", nodes=everybody, subcode="even")
+    return Finding(
+        "split", f"the sides {named} cannot reach each other", nodes=everybody, subcode="even"
+    )
 
 
 RINGS: Final = "different rings are in use"
@@ -177,20 +186,22 @@ def too_few_disks(view: ClusterView, now: int, refusing: list[NodeId]) -> bool:
 
 
 def disks_refuse(names: list[NodeId], most: int = 5) -> str:
-    """ "n1's disk refuses", "the disks of n1 and n2 refuse"; more names than `most` are counted."""
+    """ "n1's disk rejects", "the disks of n1 and n2 reject"; more names than `most` are counted."""
     if len(names) == 1:
-        return f"{names[0]}'s disk refuses"
-    return f"the disks of {joined(names, most)} refuse"
+        return f"{names[0]}'s disk rejects"
+    return f"the disks of {joined(names, most)} reject"
 
 
 def trouble_of(state: str, names: list[NodeId]) -> str:
     """A finding of `troubled` in words, without the end of a sentence."""
     who, one = joined(names, len(names)), len(names) == 1
     if state.replace(" ", "-") == "cut-off":
-        return f"{who} {'runs' if one else 'run'}, but the others cannot reach {'it' if one else 'them'}"
+        return f"{who} {'is' if one else 'are'} running, but the other nodes cannot reach {'it' if one else 'them'}"
     if state == "refusing":
-        return f"{who} {'keeps' if one else 'keep'} no new keys: {'its disk refuses' if one else 'their disks refuse'} writes"
-    return f"{who} {'is' if one else 'are'} {state}"
+        return (
+            f"{who} cannot store writes: {'its disk rejects' if one else 'their disks reject'} them"
+        )
+    return f"{who} {'is' if one else 'are'} {'down' if state == 'gone' else state}"
 
 
 def troubled(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
@@ -221,7 +232,7 @@ def windowless(view: ClusterView, judged: Agreement) -> list[NodeId]:
 
 
 def failing_windows(view: ClusterView, names: list[NodeId], most: int = 5) -> str:
-    """ "n3 answers no clients: its window refuses connections", without the end of a sentence.
+    """Describe nodes whose HTTP APIs fail, without a final period.
 
     More names than `most` are counted.
     """
@@ -232,14 +243,17 @@ def _api_failure(view: ClusterView, names: list[NodeId], most: int = 5) -> tuple
     """Return the impact and the cause of failing HTTP APIs."""
     failures = {view.nodes[name].window_fails for name in names}
     if len(names) == 1:
-        return f"{names[0]} answers no clients", f"its window {api_failure_text(failures.pop())}"
-    how = "refuse connections" if failures == {REFUSES} else "do not answer"
-    return f"{joined(names, most)} answer no clients", f"their windows {how}"
+        return (
+            f"{names[0]} is not serving clients",
+            f"its HTTP API {api_failure_text(failures.pop())}",
+        )
+    how = "refuse connections" if failures == {REFUSES} else "do not respond"
+    return f"{joined(names, most)} are not serving clients", f"their HTTP APIs {how}"
 
 
 def api_failure_text(stored: str) -> str:
     """Return the display text for a stored value of `NodeView.window_fails`."""
-    texts = {REFUSES: "refuses connections", HANGS: "takes connections and does not answer"}
+    texts = {REFUSES: "refuses connections", HANGS: "accepts connections but does not respond"}
     return texts.get(stored, stored)
 
 
@@ -275,7 +289,7 @@ def keys_refused(view: ClusterView, judged: Agreement, now: int) -> Finding | No
     writes = max(nodes[name].write_quorum for name in judged.observers)
     if ring is None or not counts:
         return replace(
-            _too_few("owners-unknown", "No node tells who owns the keys"), short="owners unknown"
+            _too_few("owners-unknown", "No node reports a ring"), short="No node reports a ring"
         )
     if not max(reads, writes):
         return None
@@ -285,17 +299,17 @@ def keys_refused(view: ClusterView, judged: Agreement, now: int) -> Finding | No
             return None
         many = _share_of_keys(short, ring.partitions)
         verb = "has" if short == ring.partitions else "have"
-        text = f"{many} {verb} too few owners to be read or written"
+        text = f"{many} {verb} too few replicas for a quorum"
         return _too_few("below-quorum", text)
     up = {name for name, node in nodes.items() if serves(node, judged)}
     together = max((len(up & {*side}) for side in judged.parted), default=len(up))
     if together < max(reads, writes):
         both = together < min(reads, writes)
         what = "key" if both else "read" if reads > writes else "write"
-        who = "reads and writes need" if both else f"{what}s need"
-        answer = "1 answers" if together == 1 else f"{together} answer"
-        text = f"Every {what} is refused"
-        return _too_few(f"{what}s-refused", text, f"{who} {max(reads, writes)} nodes, {answer}")
+        text = "All reads and writes fail" if both else f"All {what}s fail"
+        reachable = "1 is" if together == 1 else f"{together} are"
+        cause = f"the quorum is {max(reads, writes)} nodes, and {reachable} reachable"
+        return _too_few(f"{what}s-refused", text, cause)
     copying = not judged.parted and any(nodes[name].filling_partitions for name in up)
     unread = _unread(view, ring, up, reads, now) if copying else counts[0]
     if not unread:
@@ -304,10 +318,12 @@ def keys_refused(view: ClusterView, judged: Agreement, now: int) -> Finding | No
     if unread == ring.partitions:
         text = "No key can be read"
     if unread == counts[0]:
-        return _too_few("owners-down", text, "none of their owners answers")
+        return _too_few("owners-down", text, "no replica is available")
     if any(refuses_writes(node, now) for node in nodes.values()):
         return _too_few("owners-cannot-copy", text)  # the cause is told with the writes
-    return _too_few("owners-copying", text, "too many of their owners still copy them")
+    return _too_few(
+        "owners-copying", text, "too many of their replicas are still being transferred"
+    )
 
 
 def _too_few(subcode: str, impact: str, cause: str = "") -> Finding:

@@ -87,10 +87,10 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     draft = _add_service(case, situation) if judged.observers else situation
     tone, line, lead = _add_losses(case, draft)
     if view.lost and now - view.lost_at < LOST_US:
-        many = counted(view.lost, "fact")
+        many = counted(view.lost, "event")
         line = [
             *line,
-            statement("facts-missed", f"{many} never reached this screen", f"{many} missed"),
+            statement("facts-missed", f"The dashboard missed {many}"),
         ]
     if tone == "good" and (case.gone or alarms):
         tone = "warn"
@@ -154,9 +154,9 @@ def _add_losses(case: Case, draft: _Draft) -> _Draft:
         )
         early = statement(
             "audit-early",
-            f"{share} acknowledged answers could not be read {age} ago",
-            f"{share} answers unreadable {age} ago",
-            detail="before all hints were back",
+            f"{share} acknowledged writes were unreadable {age} ago",
+            f"{share} writes were unreadable {age} ago",
+            detail="before hinted handoff finished",
         )
         draft = _Draft("bad" if draft.tone == "bad" else "warn", [early, *draft.line], lead)
     if disks := case.alarm("new-disks"):
@@ -192,7 +192,7 @@ def _other_tables(view: ClusterView, judged: Agreement) -> Finding | None:
     late = tables_apart(view, judged)
     if not late or view.troubles:
         return None
-    text = f"{joined(late)} {'has' if len(late) == 1 else 'have'} another table of who leads which slots"
+    text = f"{joined(late)} {'has' if len(late) == 1 else 'have'} a different slot table"
     return statement("tables-differ", text, nodes=late)
 
 
@@ -218,9 +218,9 @@ def _draining(view: ClusterView, judged: Agreement) -> list[Finding]:
         drain = view.nodes[name].drain
         if drain is None or drain.done or judged.state(name) is not MemberState.ALIVE:
             continue
-        text = f"{name} {'is leaving' if drain.leaving else 'gives up its places'}"
+        text = f"{name} {'is leaving' if drain.leaving else 'is being drained'}"
         subcode = "leaving" if drain.leaving else "staying"
-        detail = drain.waiting_on and f"and waits for {drain.waiting_on}"
+        detail = drain.waiting_on and f"and is waiting for {drain.waiting_on}"
         statements.append(
             statement("node-draining", text, subcode=subcode, nodes=[name], detail=detail)
         )

@@ -1,7 +1,8 @@
 """Describes the main situation of a cluster as statements, in the order in which the verdict reads.
 
-The effect on clients comes first wherever they feel it. Nothing is claimed that was not reported:
-"no answer lost" needs an audit, and "killed" needs the lab's report. Without one, a node is only silent.
+The effect on clients comes first. Only reported facts are stated: "no write lost" requires an audit,
+and "killed" requires a report from the fault injector. Without that report, a node is only silent.
+Each short form is a complete sentence, because the dashboard shows it.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from msgspec.structs import replace
 from cluster.analysis.incident_stages import Incident
 from cluster.findings import Finding
 from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import RingTable
 from tui.status.agreement import Agreement, is_live, sides, watched
 from tui.status.checks import rings, tables_apart, windowless
 from tui.status.coverage import (
@@ -25,6 +27,7 @@ from tui.status.coverage import (
 from tui.status.event_log import belief_text, fault_text
 from tui.status.foreign import begun, engine_info, without_copies
 from tui.status.incident_text import (
+    cannot_reach,
     filling_clause,
     found_silent,
     incident_clauses,
@@ -37,7 +40,7 @@ from tui.status.incident_text import (
 from tui.status.masters import agreed, architecture_of, copies, master_clauses
 from tui.status.secrets import lone_secret
 from tui.status.silent_nodes import lone_node_clause, silent_clause
-from tui.status.statements import capitalized, present, restate, statement
+from tui.status.statements import capitalized, hints_waiting, present, restate, statement, with_verb
 from tui.view.format import (
     Tone,
     counted,
@@ -49,14 +52,15 @@ from tui.view.format import (
 from tui.view.model import LAB, ClusterView, NodeView
 
 FRESH_US: Final = 20_000_000
-"""How long a newcomer or a farewell is still the news."""
+"""Time for which the verdict mentions a node that joined or left."""
 RECOVERED_US: Final = 10_000_000
-"""How long a closed incident is, unless something newer happens."""
+"""Time for which the verdict mentions a finished incident, unless something newer happens."""
 COMING_US: Final = 5_000_000
-"""A node that was started with the others is here by then."""
+"""Time within which a node that started with the others is expected to join."""
 JOINING_US: Final = 3_000_000
-"""Nodes that start within this are one beginning: nobody of them joins the others."""
+"""Nodes that start within this time of each other count as founding members."""
 LINKS_MISSING: Final = "links-missing"
+_NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
 
 
 class Case(NamedTuple):
@@ -98,7 +102,7 @@ def describe_situation(case: Case) -> tuple[Tone, list[Finding]]:
     if split:
         return "bad", split_clauses(view, now, split)
     open_ = [i for i in view.incidents if not i.ended]
-    # Who was never heard of is away: that is a trouble's to say, and nobody declared it dead.
+    # The adapter reports members that never responded. No node has declared them dead.
     absent = {
         name
         for trouble in view.troubles
@@ -110,7 +114,7 @@ def describe_situation(case: Case) -> tuple[Tone, list[Finding]]:
         i.subject in absent or (i.subject in unlinked and is_live(view.nodes[i.subject], now))
         for i in open_
     ):
-        said = f"{counted(len(case.judged.observers), 'node')} answer us"
+        said = f"{counted(len(case.judged.observers), 'node is', 'nodes are')} reachable"
         return "warn", [statement("nodes-answering", said)]
     if len(open_) > 1:
         return _several(case, open_)
@@ -123,41 +127,41 @@ def describe_situation(case: Case) -> tuple[Tone, list[Finding]]:
 
 
 def _given_up(judged: Agreement) -> tuple[tuple[NodeId, ...], ...]:
-    """The sides where the rest hold a node dead that runs, and it has yet to give up the rest."""
+    """Return the sides of a split in which a running node is marked dead but still trusts its peers."""
     alone = [side[0] for side in judged.parted if len(side) == 1]
     dead = any(judged.state(name) is MemberState.DEAD for name in alone if name in judged.doubts)
     return judged.parted if dead else ()
 
 
-# --- nothing is wrong, or nobody can say ---------------------------------------------------------
+# --- no open incident ----------------------------------------------------------------------------
 
 
 def _nobody(case: Case, alarm: Finding) -> tuple[Tone, list[Finding]]:
     """No node reports: the cluster is starting, or gone."""
     nodes = case.view.nodes.values()
     if not nodes:
-        text = "Nothing has been heard yet"
+        text = "No node has reported yet"
         return "plain", [restate(alarm, text, text)]
     newest = max((n.reported_at for n in nodes), default=0)
     starting = sum(1 for n in nodes if n.process == "starting" or n.process == "running")
     if not newest:
         count = f"{len(nodes)} nodes are" if len(nodes) != 1 else "1 node is"
-        word = "starting" if starting else "known, none reports"
+        word = "starting" if starting else "known, but no report has arrived"
         return "plain", [restate(alarm, f"{count} {word}", f"{count} {word}")]
     age = duration(case.now - newest)
     return "bad", [
         restate(
             alarm,
-            f"No node reports any more: the last word is {age} old",
-            f"No node reports, {age}",
+            f"No node is reporting; the last report is {age} old",
+            f"No node has reported for {age}",
         )
     ]
 
 
 def describe_startup(case: Case) -> Finding | None:
-    """Before the first common view: who has come so far.
+    """Return the progress of a cluster that is forming, or None if it has formed.
 
-    Of another maker's cluster those who answer us: who does not need not be new.
+    In an external system only reachable nodes count, because an unreachable one might not be new.
     """
     known = case.view.nodes.values()
     left = {s for n in known for s, b in n.beliefs.items() if b.state is MemberState.LEFT}
@@ -187,15 +191,14 @@ def describe_startup(case: Case) -> Finding | None:
 def _come_so_far(case: Case, nodes: list[NodeView], met: list[NodeView]) -> Finding | None:
     """The progress of nodes that start together; `met`: those of them that know another."""
     if not met:
-        said = f"{len(nodes)} nodes are up and look for each other"
+        said = f"{len(nodes)} nodes are up and discovering each other"
         said = said if len(nodes) > 1 else "1 node is up"
         return statement("nodes-starting", said, subcode="searching")
     if len(met) < len(nodes):
         missing = [n.name for n in nodes if n not in met]
-        verb = "is" if len(missing) == 1 else "are"
         return statement(
             "nodes-starting",
-            f"{len(met)} of {len(nodes)} nodes have joined, {listed(missing)} {verb} still coming",
+            f"{len(met)} of {len(nodes)} nodes have joined; the cluster is waiting for {joined(missing)}",
             f"{len(met)} of {len(nodes)} nodes have joined",
             subcode="joining",
             nodes=missing,
@@ -208,27 +211,26 @@ def _come_so_far(case: Case, nodes: list[NodeView], met: list[NodeView]) -> Find
     if strangers:
         return statement(
             "nodes-starting",
-            f"{len(nodes)} nodes have met, {case.judged.agreeing} of them know everybody",
-            f"{len(nodes)} nodes have met",
+            f"{len(nodes)} nodes have joined; every member is known to {case.judged.agreeing} of them",
+            f"{len(nodes)} nodes have joined",
             subcode="meeting",
         )
     if len(nodes) == 1:
         return statement(
             "nodes-starting",
-            "1 node makes a ring of its own",
-            "1 node makes its ring",
+            "1 node is creating its ring",
             subcode="settling",
         )
     return statement(
         "nodes-starting",
-        f"{len(nodes)} nodes know each other, and settle on one ring",
-        f"{len(nodes)} nodes settle on one ring",
+        f"{len(nodes)} nodes have joined and are converging on one ring",
+        f"{len(nodes)} nodes are converging on one ring",
         subcode="settling",
     )
 
 
 def describe_absent(case: Case) -> Finding | None:
-    """Of a cluster that was started again: who is held dead still, after the others have met."""
+    """Return the nodes of a restarted cluster that are still down after the others have joined."""
     known = case.view.nodes.values()
     first = min((n.started_at for n in known if n.started_at), default=case.now)
     missing = [
@@ -239,10 +241,10 @@ def describe_absent(case: Case) -> Finding | None:
     if not missing or case.now - first < COMING_US:
         return None
     count = len(case.judged.observers)
-    who = f"{joined(missing)} {'has' if len(missing) == 1 else 'have'} not come back"
+    who = f"{joined(missing)} {'has' if len(missing) == 1 else 'have'} not rejoined"
     return statement(
         "nodes-not-back",
-        f"{who}; {count} of {count + len(missing)} nodes {'is' if count == 1 else 'are'} here",
+        f"{who}; {count} of {count + len(missing)} nodes {'is' if count == 1 else 'are'} up",
         who,
         nodes=missing,
     )
@@ -287,14 +289,12 @@ def _standing(case: Case) -> tuple[Tone, list[Finding]]:
 
 
 def _no_spare(case: Case) -> Finding | None:
-    """A warning where all nodes are needed for every answer. A cluster of two is made so: it is no alarm."""
+    """Return a notice if the quorum needs every node, as it does by design in a two-node cluster."""
     nodes = [case.view.nodes[name] for name in case.judged.observers]
     needed = max(max(node.read_quorum, node.write_quorum) for node in nodes)
     if len(nodes) != needed or needed < 2 or architecture_of(case.view) != "masterless":
         return None
-    return statement(
-        "no-failure-margin", "One failure would refuse every key", "one failure would refuse all"
-    )
+    return statement("no-failure-margin", "Any failure would break the quorum")
 
 
 def _is_news(case: Case, last: Incident) -> bool:
@@ -306,8 +306,9 @@ def _is_news(case: Case, last: Incident) -> bool:
 
 
 def _main_news(view: ClusterView, last: Incident) -> Incident:
-    """Of failures that went on at once, the last that somebody caused, else the one that cost most: a node that
-    was cut off accuses others, and they are back when it is.
+    """Choose among overlapping incidents: the last injected fault, or else the one with the most hints.
+
+    An isolated node marks its peers as dead, which opens incidents that end together with its own.
     """
     at_once = [
         i for i in view.incidents if i.returned and i.began <= last.ended and i.ended >= last.began
@@ -326,8 +327,8 @@ def _failing(case: Case, alarm: Finding) -> Finding:
     rest = [name for name in case.judged.observers if name not in alarm.nodes]
     if not rest:
         return alarm
-    others = f"{joined(rest)} {'answers' if len(rest) == 1 else 'answer'}"
-    return restate(alarm, f"{alarm.summary}; {others}", f"{alarm.short}, {others}")
+    others = f"{with_verb(rest, 'is', 'are')} available"
+    return restate(alarm, f"{alarm.summary}; {others}", alarm.short)
 
 
 def _started_lately(case: Case) -> list[NodeId]:
@@ -352,32 +353,28 @@ def _agree(case: Case) -> Finding:
     left = [name for name, state in away if state is MemberState.LEFT and _lately(case, name)]
     if live == 1 and len(case.view.nodes) == 1:
         return lone_node_clause(case.view, case.judged.observers[0])
-    nodes = f"{live} node agrees" if live == 1 else f"{live} nodes agree"
+    nodes = "1 node is up" if live == 1 else f"{live} nodes agree on membership"
     sample = case.view.sample
     if sample is not None:
-        nodes = f"{sample.agreeing:,} of {sample.nodes:,} nodes hold one view"
-        nodes = nodes if sample.agreeing else f"{sample.nodes:,} nodes, not yet compared"
+        nodes = f"{sample.agreeing:,} of {sample.nodes:,} nodes agree on membership"
+        nodes = nodes if sample.agreeing else f"{sample.nodes:,} nodes are running"
+
+    def after(change: str, subcode: str, names: list[NodeId]) -> Finding:
+        return statement("nodes-agree", change, detail=f"and {nodes}", subcode=subcode, nodes=names)
+
     if left:
-        who = f"{listed(left)} {'has' if len(left) == 1 else 'have'} left"
-        return statement(
-            "nodes-agree", who, detail=nodes, short_detail=nodes, subcode="node-left", nodes=left
-        )
+        return after(f"{with_verb(left, 'has', 'have')} left", "node-left", left)
     new = _started_lately(case)
+    external = engine_info(case.view) is not None
     if new and not off:
-        who = f"{listed(new)} {'has' if len(new) == 1 else 'have'} just started"
-        who = begun(case.view, new, case.now) if engine_info(case.view) else who
-        return statement(
-            "nodes-agree", who, detail=nodes, short_detail=nodes, subcode="node-started", nodes=new
-        )
+        started = f"{with_verb(new, 'has', 'have')} just started"
+        return after(begun(case.view, new, case.now) if external else started, "node-started", new)
     if off:
-        who = f"{joined(off)} {'is' if len(off) == 1 else 'are'} dead and off the ring"
-        return statement(
-            "nodes-agree", who, detail=nodes, short_detail=nodes, subcode="node-removed", nodes=off
-        )
+        return after(f"{with_verb(off, 'was', 'were')} removed from the ring", "node-removed", off)
     if architecture_of(case.view) != "masterless":
-        ruled = agreed(case.view, case.now, case.judged)
-        return ruled or statement("nodes-agree", nodes)
-    return statement("nodes-agree", nodes)
+        return agreed(case.view, case.now, case.judged) or statement("nodes-agree", nodes)
+    complete = not external and sample is None and live > 1 and not case.gone
+    return statement("nodes-agree", nodes, f"{live} equal nodes, no master" if complete else "")
 
 
 def _lately(case: Case, name: NodeId) -> bool:
@@ -393,7 +390,7 @@ def _members(case: Case) -> list[NodeId]:
 
 
 def _cut(case: Case) -> Finding | None:
-    """Links are cut, and nobody has accused anybody for it (yet)."""
+    """Return the injected link fault that has not caused a suspicion yet."""
     faults = [f for f in case.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
     if not faults:
         return None
@@ -401,15 +398,15 @@ def _cut(case: Case) -> Finding | None:
     age = duration(case.now - fault.at)
     if fault.kind == "partition":
         side = [name for name in case.view.nodes if name not in fault.peers]
-        what = f"{listed(side)} and {listed(fault.peers)} are cut off from each other"
+        what = f"{listed(side)} cannot reach {listed(fault.peers)}"
     elif {f.subject for f in faults if f.kind == "loss"} >= case.view.nodes.keys():
-        what = "Packets get lost between all nodes"
+        what = "Packets are being lost between all nodes"
     else:
         what = fault_text(fault.kind, fault.subject, fault.peers)
     return statement(
         "links-cut",
-        f"{what} ({age}), nobody is accused",
-        f"{what}, nobody is accused",
+        f"{what} ({age}); no node is suspected yet",
+        what,
         subcode=fault.kind,
     )
 
@@ -423,14 +420,14 @@ def _disagreement(case: Case) -> list[Finding]:
         default=None,
     )
     live = len(judged.observers)
-    agreeing = statement("views-agreeing", f"{judged.agreeing} of {live} views agree")
+    agreeing = statement("views-agreeing", f"{judged.agreeing} of {live} membership views agree")
     if subject is None or subject.newest is None:
         return [agreeing]
-    who, age = listed(subject.late), duration(case.now - subject.since)
-    verb = "has" if len(subject.late) == 1 else "have"
+    age = duration(case.now - subject.since)
     what = belief_text(subject.name, subject.newest.state)
-    late = f"{who} {verb} not heard that {what} ({age})"
-    return [agreeing, statement("news-spreading", late, nodes=[*subject.late, subject.name])]
+    late = f"{with_verb(subject.late, 'has', 'have')} not learned that {what}"
+    nodes = [*subject.late, subject.name]
+    return [agreeing, statement("news-spreading", f"{late} ({age})", late, nodes=nodes)]
 
 
 # --- what it means for the data ------------------------------------------------------------------
@@ -441,13 +438,13 @@ def lacking_replicas(case: Case) -> Shortfall | None:
 
 
 def _least(case: Case) -> int:
-    """The fewest serving owners of any partition that lacks one; else how many each has."""
+    """Return the lowest number of available replicas of any partition."""
     lacking = lacking_replicas(case)
     return lacking.have if lacking is not None else len(case.counts) - 1
 
 
 def _harmed(case: Case) -> bool:
-    """Whether some keys have their last copy left, or none."""
+    """Return whether some replicated keys have at most one available replica."""
     lacking = lacking_replicas(case)
     return lacking is not None and lacking.have <= 1 < lacking.wanted
 
@@ -471,51 +468,60 @@ def describe_replicas(case: Case) -> Finding | None:
         return None
     lacking = lacking_replicas(case)
     if lacking is None:
-        each = sorted({len(owners) for owners in ring.owners}) if ring.led else [ring.replicas]
-        if each == [1]:
-            return statement(
-                "replicas-available",
-                "Every key has its one owner",
-                "every key has its owner",
-                subcode="one-owner",
-            )
-        if alone := without_replica(ring):
-            said = f"{joined(alone)} {'has' if len(alone) == 1 else 'have'} no replica"
-            return statement(
-                "replicas-available",
-                f"Every key has its owner; {said}",
-                said,
-                subcode="no-replica",
-                nodes=alone,
-            )
-        n = f"{each[-1]} of {each[-1]}" if len(each) == 1 else f"all its {each[0]} to {each[-1]}"
-        return statement(
-            "replicas-available", f"Every key has {n} owners", f"every key has {n} owners"
-        )
-    count, least, n = lacking
-    if least == n - 1 and n > 1 and count == ring.partitions:
-        return statement(
-            "replicas-reduced",
-            f"Every key still has {least} of {n} owners",
-            f"every key has {least} of {n} owners",
-            subcode="one-missing",
-        )
+        return _all_replicas(ring)
+    count, least, wanted = lacking
     share = share_of_keys(ring, count)
-    have = "has" if count == 1 and not ring.slots else "have"
+    one = count == 1 and not ring.slots
     if least == 0:
-        text = f"{share} {have} no owner that answers"
-        return statement(
-            "replicas-reduced", capitalized(text), f"{share} without owner", subcode="none-left"
+        text = f"{capitalized(share)} {'has' if one else 'have'} no reachable {_holder(ring)}"
+        return statement("replicas-reduced", text, subcode="none-left")
+    one_missing = least == wanted - 1
+    if one_missing and count == ring.partitions:
+        text = f"Every key still has {least} of {wanted} {_holder(ring)}s"
+    else:
+        text = (
+            f"{capitalized(share)} {'has' if one else 'have'} {least} of {wanted} {_holder(ring)}s"
         )
-    left = "" if least == n - 1 else " left"
-    text = f"{share} {have} {least} of {n} owners{left}"
-    what, lack = counted(count, "partition"), "lacks" if count == 1 else "lack"
+        text += "" if one_missing else " left"
+    short = f"Writes still succeed with {least} of {wanted} replicas"
     return statement(
         "replicas-reduced",
         text,
-        f"{what} {lack} {counted(n - least, 'copy', 'copies')}",
-        subcode="one-missing" if least == n - 1 else "several-missing",
+        short if _writes_succeed(case, least) else "",
+        subcode="one-missing" if one_missing else "several-missing",
     )
+
+
+def _holder(ring: RingTable) -> str:
+    """Return the noun for a holder of a partition. Where there are masters, "replica" excludes them."""
+    return "node" if ring.led else "replica"
+
+
+def _all_replicas(ring: RingTable) -> Finding:
+    """Return the statement for a ring whose replicas are all available."""
+    sizes = sorted({len(owners) for owners in ring.owners}) if ring.led else [ring.replicas]
+    if sizes == [1]:
+        return statement(
+            "replicas-available", "Every key is stored on a single node", subcode="one-owner"
+        )
+    if alone := without_replica(ring):
+        short = f"{with_verb(alone, 'has', 'have')} no replica"
+        text = f"Every key has a master; {short}"
+        return statement("replicas-available", text, short, subcode="no-replica", nodes=alone)
+    most = sizes[-1]
+    if ring.led:
+        count = f"{sizes[0]} to {most}" if len(sizes) > 1 else f"{most} of {most}"
+        return statement("replicas-available", f"Every key is stored on {count} nodes")
+    short = f"Every key has {_NUMBER_WORDS.get(most, most)} replicas"
+    return statement("replicas-available", f"Every key has {most} of {most} replicas", short)
+
+
+def _writes_succeed(case: Case, replicas: int) -> bool:
+    """Return whether this many replicas form a quorum, and the workload's latest writes all succeeded."""
+    view, load = case.view, case.view.load
+    quorum = max((node.write_quorum for node in view.nodes.values()), default=0)
+    measured = load is not None and load.successes > 0 and not view.load_failed
+    return measured and 0 < quorum <= replicas and not case.judged.parted
 
 
 # --- more than one thing is wrong ----------------------------------------------------------------
@@ -524,7 +530,7 @@ def describe_replicas(case: Case) -> Finding | None:
 def _several(case: Case, incidents: list[Incident]) -> tuple[Tone, list[Finding]]:
     now = case.now
     again = [i.subject for i in incidents if is_gone_again(case.view, i, case.gone)]
-    # Only old news calls these dead.
+    # Only outdated gossip marks these nodes as dead.
     heard = {
         i.subject for i in incidents
         if (by := case.judged.doubts.get(i.subject)) is not None
@@ -534,48 +540,43 @@ def _several(case: Case, incidents: list[Incident]) -> tuple[Tone, list[Finding]
         i for i in incidents
         if i.subject in again or (not i.stage("back").ended and i.subject not in heard)
     ]  # fmt: skip
-    names = [f"{i.subject} {'gone again' if i.subject in again else word_of(i)}" for i in incidents]
+    by_state: dict[str, list[NodeId]] = {}
+    for each in incidents:
+        state = "down again" if each.subject in again else word_of(each)
+        by_state.setdefault(state, []).append(each.subject)
+    short = "; ".join(
+        f"{with_verb(names, 'is', 'are')} {state}" for state, names in by_state.items()
+    )
     unseen = [i.subject for i in away if found_silent(case.view, i)]
     returned = _returned(now, [i for i in incidents if i not in away])
     text = f"{_away(now, away, again, unseen)}{returned and f'; {returned}'}"
-    core, subcode = (f"{len(away)} nodes are away" if len(away) > 1 else text), "away"
+    core, subcode = (f"{len(away)} nodes are down" if len(away) > 1 else text), "away"
     if not away:
-        core = text = f"{'All' if not case.gone else len(incidents)} are {returned}"
+        core = text = returned
         subcode = "all-back"
-    if {i.fault for i in away} == {"partition"}:
-        since = duration(now - min(i.began for i in away))
-        core = text = (
-            f"{listed([i.subject for i in away])} have been cut off from the rest for {since}"
-        )
-        names, subcode = [f"{listed([i.subject for i in away])} cut off {since}"], "cut-off"
-    elif away and case.judged.parted and all(i.subject in case.judged.observers for i in away):
-        since = duration(now - min(i.began for i in away))
-        sides = " and ".join(listed(list(side), 8) for side in case.judged.parted)
-        core = text = f"{sides} have not reached each other for {since}"
-        names, subcode = [f"{sides} cut off from each other"], "split"
+    elif {i.fault for i in away} == {"partition"}:
+        names = [i.subject for i in away]
+        short, subcode = f"{joined(names)} cannot reach the other nodes", "cut-off"
+        core = text = f"{short} ({duration(now - min(i.began for i in away))})"
+    elif case.judged.parted and all(i.subject in case.judged.observers for i in away):
+        short, subcode = cannot_reach(case.judged.parted), "split"
+        core = text = f"{short} ({duration(now - min(i.began for i in away))})"
     tone: Tone = "bad" if _least(case) <= 1 or len(away) > 1 else "warn"
     subjects = [i.subject for i in incidents]
-    first = statement(
-        "several-failed",
-        core,
-        names[0],
-        subcode=subcode,
-        nodes=subjects,
-        short_detail=", ".join(names[1:]),
-    )
+    first = statement("several-failed", core, short, subcode=subcode, nodes=subjects)
     clauses = present(replace(first, summary=text), _hints(case))
     return tone, _meaning_first(case, clauses)
 
 
 def _away(now: int, away: list[Incident], again: list[NodeId], unseen: list[NodeId]) -> str:
-    """Since when each has been away, except those that were so before we came."""
+    """Describe how long each node has been down. The `unseen` nodes were down at the first poll."""
     if len(away) == 1:
         (one,) = away
         if one.subject in again:
-            return f"{one.subject} is gone again"
+            return f"{one.subject} is down again"
         if unseen:
-            return f"{one.subject} is away"
-        return f"{one.subject} has been away for {duration(now - one.began)}"
+            return f"{one.subject} is down"
+        return f"{one.subject} has been down for {duration(now - one.began)}"
     ages = [
         f"{i.subject} again"
         if i.subject in again
@@ -584,18 +585,20 @@ def _away(now: int, away: list[Incident], again: list[NodeId], unseen: list[Node
         else f"{i.subject} for {duration(now - i.began)}"
         for i in away
     ]
-    return f"{len(away)} nodes are away: {', '.join(ages)}" if away else ""
+    return f"{len(away)} nodes are down: {', '.join(ages)}" if away else ""
 
 
 def _returned(now: int, back: list[Incident]) -> str:
-    """The time since each came back."""
+    """Describe when each node rejoined."""
     ended = {i.subject: i.stage("back").ended for i in back}
-    ages = [f"{n} {duration(now - at)} ago" if at else f"{n} just now" for n, at in ended.items()]
-    return f"back: {', '.join(ages)}" if back else ""
+    ages = [
+        f"{name} rejoined {duration(now - at)} ago" if at else f"{name} is rejoining"
+        for name, at in ended.items()
+    ]
+    return "; ".join(ages)
 
 
 def _hints(case: Case) -> Finding | None:
     nodes = case.view.nodes
     total = sum(d.count for name in case.judged.observers for d in nodes[name].hints)
-    said = f"{counted(total, 'write')} {'waits' if total == 1 else 'wait'}"
-    return statement("hints-waiting", said) if total else None
+    return hints_waiting(total)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence, Sized
 from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.findings import Finding, StatementCode
 from cluster.membership.members import NodeId
+from tui.view.format import counted, joined
 
 REPLICA_CODES: Final = ("replicas-available", "replicas-reduced", "replica-layout")
 """Codes of the statement about how many replicas are available."""
@@ -67,6 +68,24 @@ def long_text(finding: Finding) -> str:
 def short_text(finding: Finding) -> str:
     """Return a statement or a restated alarm as it appears in a narrow verdict."""
     return ", ".join(filter(None, (finding.short or finding.impact, finding.short_cause)))
+
+
+def agreeing(names: Sized, singular: str, plural: str) -> str:
+    """Return the word form that agrees in number with `names`."""
+    return singular if len(names) == 1 else plural
+
+
+def with_verb(names: Sequence[NodeId], singular: str, plural: str, most: int = 5) -> str:
+    """Return a subject and its verb, such as "n3 and n4 are". More than `most` nodes are counted."""
+    return f"{joined(list(names), most)} {agreeing(names, singular, plural)}"
+
+
+def hints_waiting(count: int, target: NodeId | None = None) -> Finding | None:
+    """Return the statement about undelivered hints, or None if there are none."""
+    if not count:
+        return None
+    text = f"{counted(count, 'hint waits', 'hints wait')} for {target or 'delivery'}"
+    return statement("hints-waiting", text, nodes=[target] if target else [])
 
 
 def capitalized(text: str) -> str:

@@ -62,26 +62,26 @@ SCENARIOS = {
     "alive but refusing": failover.alive_but_refusing,
 }
 VERDICTS = {
-    "healthy": "3 nodes agree.",
-    "members not polled": "s1 holds all 3 alive; s2 and s3 were not asked: add their addresses.",
-    "connection closed": "s3 does not answer us any more; the others hold it alive.",
-    "refuses": "s3 refuses our connection (1.0 s); the others have not noticed yet.",
-    "refuses in the first poll": "s3 refuses our connection; the others have not noticed yet.",
-    "refuses for long": "s3 refuses our connection; the others hold it alive.",
-    "refused briefly": "No alarm: s3 was silent for 0.75 s, nobody noticed.",
-    "left": "s3 has left, 2 nodes agree.",
-    "port mapper refuses": "s3 does not answer us any more; the others hold it alive.",
-    "lone node": "s1 is connected to nobody; whoever it lost is not known here.",
-    "three sides": "The cluster has been split for 4.8 s: a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1, all of them answer us.",
-    "split from the start": "The cluster is split: b@127.0.0.1 c@127.0.0.1 | a@127.0.0.1, all of them answer us.",
-    "two sides": "The cluster has been split for 9.8 s: b@127.0.0.1 c@127.0.0.1 | a@127.0.0.1, all of them answer us.",
-    "long names": "The cluster has been split for 4.8 s: a | b | c, all of them answer us.",
-    "master dead": "50% of the slots have no owner that answers. m1 is silent, declared dead by all.",
-    "replica promoted": "m1 is silent, declared dead by all. s1 leads what it led. Every key has its one owner.",
-    "back as a replica": "50% of the slots have 1 of 2 owners. m1 is back as a replica of s1.",
-    "restarted": "m1 is back as a master, 3 nodes agree. Every key has its owner; m2 has no replica.",
-    "young replica": "m1 started 4 s ago, now a replica of s1, 3 nodes agree. Every key has its owner; m2 has no replica.",
-    "alive but refusing": "50% of the slots have no owner that answers. m1 refuses our connection. 2 of 2 others hold it alive again.",
+    "healthy": "3 nodes agree on membership.",
+    "members not polled": "s1 reports all 3 members alive; s2 and s3 were not polled (add their addresses).",
+    "connection closed": "s3 stopped responding; its peers consider it alive.",
+    "refuses": "s3 refuses connections (1.0 s); no peer suspects it yet.",
+    "refuses in the first poll": "s3 refuses connections; no peer suspects it yet.",
+    "refuses for long": "s3 refuses connections; its peers consider it alive.",
+    "refused briefly": "No alarm: s3 was silent for 0.75 s, and no peer suspected it.",
+    "left": "s3 has left, and 2 nodes agree on membership.",
+    "port mapper refuses": "s3 stopped responding; its peers consider it alive.",
+    "lone node": "s1 is not connected to any node; its earlier peers, if any, are unknown.",
+    "three sides": "The cluster has been split for 4.8 s: a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1, although every node responds to polls.",
+    "split from the start": "The cluster is split: b@127.0.0.1 c@127.0.0.1 | a@127.0.0.1, although every node responds to polls.",
+    "two sides": "The cluster has been split for 9.8 s: b@127.0.0.1 c@127.0.0.1 | a@127.0.0.1, although every node responds to polls.",
+    "long names": "The cluster has been split for 4.8 s: a | b | c, although every node responds to polls.",
+    "master dead": "50% of the slots have no reachable node. m1 is silent; its peers declared it dead.",
+    "replica promoted": "m1 is silent; its peers declared it dead. s1 took over its slots. Every key is stored on a single node.",
+    "back as a replica": "50% of the slots have 1 of 2 nodes. m1 is back as a replica of s1.",
+    "restarted": "m1 is back as a master, and 3 nodes agree on membership. Every key has a master; m2 has no replica.",
+    "young replica": "m1 started 4 s ago, now a replica of s1, and 3 nodes agree on membership. Every key has a master; m2 has no replica.",
+    "alive but refusing": "50% of the slots have no reachable node. m1 refuses connections. 2 of 2 peers consider it alive again.",
 }
 
 
@@ -105,7 +105,9 @@ def test_texts_for_a_split():
     scene = parting.live(PARTED)
     assert agreed(scene)[1] == "3 sides: 1 | 1 | 1"
     (reason,) = status(scene.view, scene.now).reasons
-    assert reason.text == "a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1 cut off from each other"
+    assert (
+        reason.text == "the sides a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1 cannot reach each other"
+    )
     assert scene.view.disagreements[0].text == "the cluster is split"
     assert scene.view.incidents[0].stage("back").waiting_on == "the others to reach it again"
 
@@ -123,10 +125,10 @@ def test_log_of_a_failover():
     assert failover.lines(failover.promoted())[-6:] == [
         "m2 m1 is suspect",
         "s1 m1 is suspect",
-        "m2 holds m1 dead",
-        "s1 holds m1 dead",
-        "s1 leads what m1 led",
-        "m2 sees s1 lead what m1 led",
+        "m2 marks m1 as dead",
+        "s1 marks m1 as dead",
+        "s1 took over the slots of m1",
+        "m2 sees that s1 took over the slots of m1",
     ]
 
 
@@ -134,7 +136,7 @@ def test_master_that_returns_is_not_described_as_joining():
     story = failover.back_as_replica()
     assert {
         "m2 m1 is back with a new process",
-        "m2 takes m1 for a replica of s1",
+        "m2 sees m1 as a replica of s1",
         "m1 follows s1 in term 2: it copies it now",
     } <= set(failover.lines(story))
     tables = dict.fromkeys(failover.NAMES, failover.SWAPPED)
@@ -146,7 +148,7 @@ def test_master_that_returns_is_not_described_as_joining():
 def test_different_slot_table():
     story = failover.other_table()
     text = status(story.view, story.at).verdict
-    assert text.endswith(" s1 has another table of who leads which slots.")
+    assert text.endswith(" s1 has a different slot table.")
     assert "rings" not in text
 
 

@@ -62,7 +62,7 @@ def test_hint_for_a_masterless_node() -> None:
 async def test_there_is_no_ring_and_every_label_is_explained() -> None:
     seen = await scenarios.healthy_for_a_while.last()
     scene = Scene(seen.view, seen.poll.at, source="etcd://10.0.0.1:2379", selected=NodeId("n1"))
-    assert "There is no ring in etcd" in "\n".join(ring.paint(scene, 80, 24).lines())
+    assert "etcd has no ring" in "\n".join(ring.paint(scene, 80, 24).lines())
     for screen in SCREENS:
         for size in SIZES:
             frame = paint(screen, scene, *size)

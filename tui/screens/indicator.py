@@ -1,0 +1,53 @@
+"""The indicator that says which time is shown: live, frozen, replayed or simulated."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from tui.draw.frame import Button, Frame
+from tui.glyphs import SETS, spelled
+from tui.scene import Scene, clock
+
+_SLOW_PACES: Final = ("⅛", "¼", "½", "0.", "1/")
+"""Prefixes of the playback speeds below real time."""
+
+
+class Indicator(NamedTuple):
+    label: str
+    role: str
+    time: str
+    """The clock time that is shown, or empty."""
+    frozen: bool
+
+    @property
+    def width(self) -> int:
+        return len(self.label) + (len(self.time) + 1 if self.time else 0)
+
+
+def indicator(scene: Scene) -> Indicator:
+    """Return the indicator for a scene."""
+    glyphs, line = SETS[scene.glyphs], scene.line
+    if scene.frozen and line is not None and line.playing:
+        slow = "SLOW " if line.pace.startswith(_SLOW_PACES) else ""
+        pace = f" {spelled(line.pace, scene.glyphs)}" if line.pace else ""
+        label, role = f" {slow}REPLAY{pace} ", "frozen"
+    elif scene.frozen:
+        label, role = " FROZEN ", "frozen"
+    elif scene.simulated is not None:
+        label, role = scene.simulated.word, "notice"
+    elif scene.live:
+        label, role = f"{glyphs.alive} LIVE", "good"
+    else:
+        label, role = f"{glyphs.silent} NOT LIVE", "warn"
+    return Indicator(label, role, clock(scene, scene.now, 0) if scene.now else "", scene.frozen)
+
+
+def paint_indicator(frame: Frame, y: int, shown: Indicator, bg: str = "") -> int:
+    """Draw the indicator at the right edge of a row, and return its first column."""
+    x = frame.width - 1 - shown.width
+    end = frame.text(
+        x, y, shown.label, shown.role, bg="frozen.bg" if shown.frozen else bg, bold=True
+    )
+    frame.hit(x, y, len(shown.label), 1, Button("live" if shown.frozen else "freeze"))
+    frame.text(end + 1, y, shown.time, "warn" if shown.frozen else "muted", bg=bg)
+    return x
