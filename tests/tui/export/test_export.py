@@ -19,7 +19,7 @@ import masterless
 from cluster.membership.members import NodeId
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tui.draw.svg import QUARTERS
-from tui.export.files import ExportOptions, export
+from tui.export.files import ExportOptions, export, omission_notes
 from tui.recording.reader import Recording
 
 ROOT = Path(__file__).parents[3]
@@ -134,6 +134,46 @@ def test_a_moving_picture_ends_with_its_recording(
     assert "REPLAY" in file.read_text()
     assert "LIVE" not in file.read_text()
     assert "quit" not in file.read_text()
+
+
+@pytest.mark.parametrize("name", ["a.svg", "a.cast", "a.html"])
+@pytest.mark.parametrize("duration", [[], ["--for", "0.25"]], ids=["still", "animation"])
+def test_a_partial_export_names_the_options_for_the_rest(
+    name: str, duration: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / name
+    command = ["replay", str(RECORDING), "--export", str(file), "--at", "2", *duration]
+    assert masterless.main(command) == 0
+    flags = re.search(r"--at \S+ --for \S+", capsys.readouterr().out)
+    assert flags is not None
+    text = file.read_text()
+    if name.endswith(".svg"):
+        text = "".join(ElementTree.fromstring(text).itertext())
+    assert "".join(flags.group().split()) in "".join(text.split())
+
+
+def test_the_suggested_options_export_everything(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "a.cast"
+    command = ["replay", str(RECORDING), "--export", str(file), "--screen", "events"]
+    assert masterless.main(command) == 0
+    flags = re.search(r"--at \S+ --for \S+", capsys.readouterr().out)
+    assert flags is not None
+    assert masterless.main([*command, *flags.group().split()]) == 0
+    assert "--for" not in capsys.readouterr().out + file.read_text()
+
+
+def test_an_export_that_reaches_the_frame_limit_is_reported_as_partial(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    options = ExportOptions(at_us=100_000, lasting_us=60_000_000)
+    with Recording(RECORDING) as recording:
+        assert not omission_notes(recording, options)
+        monkeypatch.setattr("tui.export.files.PICTURES_MAX", 5)
+        notes = omission_notes(recording, options)
+    assert all("1.1 s" in note and "--at" in note for note in notes)
+    assert len(notes[-1]) <= 78
 
 
 @NEEDS_CHROMIUM
