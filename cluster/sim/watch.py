@@ -60,10 +60,17 @@ from cluster.rooms import quiz as short
 from cluster.rooms.behaviour import Keep
 from cluster.sim.clients import KeyClients, KeyOperation
 from cluster.sim.faults import Episode, EpisodeInjector, node_names
+from cluster.sim.manual_requests import (
+    ManualRequest,
+    ManualRequests,
+    ReplicaQuery,
+    RequestResult,
+    stored_versions,
+)
 from cluster.sim.options import FaultsName, draw_options
 from cluster.sim.schedules import draw_episodes
 from cluster.sim.world import EPOCH_US, FAULT_TELLER, START, World
-from cluster.store.versions import Context
+from cluster.store.versions import Context, Versions
 
 READS: Final = 0.2
 REFUSED_PAUSE_US: Final = 20 * MS
@@ -391,7 +398,7 @@ class Rewind(Struct, frozen=True, tag="rewind"):
     to: int
 
 
-WatchOrder = Setup | Play | StepOnce | ManualFault | Rewind
+WatchOrder = Setup | Play | StepOnce | ManualFault | Rewind | ManualRequest | ReplicaQuery
 
 
 RejectionCode = Literal[
@@ -420,6 +427,10 @@ class WatchAnswer(Struct, frozen=True):
     """Inputs that nodes took since the world began."""
     rejection: RejectionCode = ""
     """The code for the text in `refused`."""
+    results: list[RequestResult] = []
+    """The user's reads and writes that have finished since the previous answer."""
+    stored: dict[NodeId, Versions] = {}
+    """The answer to a `ReplicaQuery`."""
 
 
 FIRST_NUMBER: Final = 1_000_000
@@ -642,11 +653,12 @@ class WatchedWorld:
         self.world = World(setup.seed, config(setup.nodes, kind), options.conditions)
         self.faults = EpisodeInjector(self.world, draw_episodes(options))
         self.acts = ManualFaults(self.world, self.faults)
+        self.requests = ManualRequests(self.world)
         rooms = setup.rooms if kind in ("masterless", "single") else 0
         self.players = QuizClients(
             self.world, self.faults.expected, rooms, self.calm, setup.answers_per_s
         )
-        self.done: list[tuple[int, ManualFault]] = []
+        self.done: list[tuple[int, ManualFault | ManualRequest]] = []
         """Every act that was done, and when (world time)."""
         self.facts: list[Fact] = []
         everybody = node_names(setup.nodes)
@@ -703,12 +715,16 @@ class WatchedWorld:
 
         self.world.until(enough, STEP_MAX_US)
 
-    def act(self, act: ManualFault) -> str:
+    def act(self, act: ManualFault | ManualRequest) -> str:
         """Do something to it, now. Raises RefusedError."""
         # All that is due in this very microsecond comes first: else it would matter by which steps
         # this moment was reached.
         self.world.run(self.world.now)
-        said = self.acts.perform(act)
+        said = ""
+        if isinstance(act, ManualRequest):
+            self.requests.send(act)
+        else:
+            said = self.acts.perform(act)
         self.done.append((self.world.now, act))
         return said
 
@@ -742,6 +758,9 @@ class WatchedWorld:
 
     def _hear(self, fact: Fact) -> None:
         payload = fact.payload
+        if self.requests.claims(fact):
+            self.facts.append(fact)
+            return
         if self._known is not None and self._ignored(fact):
             return
         if isinstance(payload, MessageSent | MessageReceived):
@@ -838,7 +857,7 @@ class WatchSession:
     def __init__(self, setup: Setup | None = None) -> None:
         self._world = WatchedWorld(setup) if setup is not None else None
         """None until there is a setup."""
-        self._due: list[tuple[int, ManualFault]] = []
+        self._due: list[tuple[int, ManualFault | ManualRequest]] = []
         """Acts of the past that are still to be done again, after a rewind."""
         self._back_to = 0
         """The moment a rewind goes to: until then this is the past, and nothing is done in it."""
@@ -859,8 +878,10 @@ class WatchSession:
                 if self._past():
                     return self._told(refused=STILL_REWINDING, code="rewinding")
                 self.watched.step(order)
-            case ManualFault():
+            case ManualFault() | ManualRequest():
                 return self._act(order)
+            case ReplicaQuery():
+                return replace(self._told(), stored=stored_versions(self.watched.world, order))
             case Rewind(to):
                 done = [(at, act) for at, act in self.watched.done if at <= to]
                 self._world = WatchedWorld(self.watched.setup)
@@ -873,7 +894,10 @@ class WatchSession:
         again, self._again = self._again, False
         world = self.watched.world
         facts = self.watched.take()
-        return WatchAnswer(world.now, facts, said, refused, again, behind, world.handled, code)
+        results = self.watched.requests.take_results()
+        return WatchAnswer(
+            world.now, facts, said, refused, again, behind, world.handled, code, results
+        )
 
     def _play(self, order: Play) -> WatchAnswer:
         while self._due and self._due[0][0] <= order.until:
@@ -887,7 +911,7 @@ class WatchSession:
     def _past(self) -> bool:
         return bool(self._due) or self.watched.world.now < self._back_to
 
-    def _act(self, act: ManualFault) -> WatchAnswer:
+    def _act(self, act: ManualFault | ManualRequest) -> WatchAnswer:
         if self._past():
             return self._told(refused=STILL_REWINDING, code="rewinding")
         try:

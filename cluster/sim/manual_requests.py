@@ -1,0 +1,132 @@
+"""The reads and writes that a user makes in a running simulation.
+
+A put first reads the key and then writes with the context of that read, so it replaces the values
+that it saw. Each request goes to one node, once, and asks that node to trace it. Nothing here is
+random, so the same requests at the same times give the same simulation after a rewind.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from cluster.config import SECOND
+from cluster.effects import Response
+from cluster.facts import Fact, FactId, MessageReceived, MessageSent, OperationStarted
+from cluster.membership.members import NodeId
+from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, WriteResponse
+from cluster.outbox import key_text
+from cluster.sim.world import World
+from cluster.store.ring import partition_of
+from cluster.store.versions import Versions
+
+TIMEOUT_US: Final = 12 * SECOND
+"""Time until a request is abandoned. It covers a read and a write that both reach a node's deadline."""
+LINGER_US: Final = 2 * SECOND
+"""Time after a result during which late messages, such as hints, still belong to the request."""
+
+
+class ManualRequest(Struct, frozen=True, tag="request"):
+    """A read or a write of one key through one node."""
+
+    number: int
+    """The sender's identifier, which the result repeats."""
+    kind: Literal["put", "get"]
+    node: NodeId
+    key: bytes
+    value: bytes = b""
+
+
+class ReplicaQuery(Struct, frozen=True, tag="replicas"):
+    """A query for what some nodes store under a key. It doesn't affect the simulation."""
+
+    key: bytes
+    nodes: tuple[NodeId, ...]
+
+
+class RequestResult(Struct, frozen=True):
+    number: int
+    response: WriteResponse | ReadResponse | Refusal | None
+    """None if the node didn't respond."""
+    write_sent: bool = False
+    """Whether a write reached the node, so that it might be applied even without a response."""
+
+
+def stored_versions(world: World, query: ReplicaQuery) -> dict[NodeId, Versions]:
+    """Return the record that each of the nodes stores. Nodes without a process are left out."""
+    partition = partition_of(query.key, world.config.ring.partitions)
+    return {
+        name: host.node.replica.read(partition, query.key)
+        for name in query.nodes
+        if (host := world.hosts.get(name)) is not None and host.node is not None
+    }
+
+
+class ManualRequests:
+    """Sends the user's requests to one world, and recognises the facts that they cause."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self._results: list[RequestResult] = []
+        self._open: dict[int, bool] = {}
+        """For each unfinished request, whether its write was sent."""
+        self._keys: dict[int, str] = {}
+        """The keys of unfinished and recent requests, as facts spell them."""
+        self._facts: set[FactId] = set()
+        self._messages: set[tuple[NodeId, int]] = set()
+
+    def send(self, request: ManualRequest) -> None:
+        number, world = request.number, self._world
+        self._open[number] = False
+        self._keys[number] = key_text(request.key)
+        if request.node not in world.hosts:
+            self._finish(number, None)
+            return
+
+        def on_read(response: Response | None) -> None:
+            if request.kind == "get" or response is None or number not in self._open:
+                self._finish(number, response)
+                return
+            # A write can succeed where a read can't. Without a context, it replaces nothing.
+            context = response.versions.context if isinstance(response, ReadResponse) else {}
+            put = PutRequest(request.key, request.value, "text/plain", context, trace=True)
+            self._open[number] = world.takes(request.node)
+            world.ask(request.node, put, lambda response: self._finish(number, response))
+
+        world.after(TIMEOUT_US, lambda: self._finish(number, None))
+        world.ask(request.node, GetRequest(request.key, trace=request.kind == "get"), on_read)
+
+    def take_results(self) -> list[RequestResult]:
+        results, self._results = self._results, []
+        return results
+
+    def claims(self, fact: Fact) -> bool:
+        """Return whether a fact belongs to a request. Call this for every fact, in order."""
+        if not self._keys:
+            return False
+        payload = fact.payload
+        if isinstance(payload, MessageReceived):
+            claimed = (payload.sender, payload.number) in self._messages
+        elif key := getattr(payload, "key", ""):
+            claimed = key in self._keys.values()
+        else:
+            claimed = isinstance(payload, MessageSent) and not self._facts.isdisjoint(fact.causes)
+        if claimed and isinstance(payload, MessageSent):
+            self._messages.add((fact.node, payload.number))
+        elif claimed and isinstance(payload, MessageReceived | OperationStarted):
+            self._facts.add(fact.id)
+        return claimed
+
+    def _finish(self, number: int, response: Response | None) -> None:
+        if number not in self._open:
+            return
+        assert isinstance(response, WriteResponse | ReadResponse | Refusal | None)
+        self._results.append(RequestResult(number, response, self._open.pop(number)))
+        self._world.after(LINGER_US, lambda: self._forget(number))
+
+    def _forget(self, number: int) -> None:
+        self._keys.pop(number, None)
+        if not self._keys:
+            self._facts.clear()
+            self._messages.clear()
