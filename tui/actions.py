@@ -20,21 +20,15 @@ from tui.keys import is_isolated
 from tui.view.model import ClusterView
 
 WAITING_MAX: Final = 4
-LOOKING: Final = (
-    "This view is read-only. Inject faults in the demo or the simulator, or use inspect --faults."
-)
-PAST: Final = "Nothing was done, because the display shows the past. Press L to return to live."
-NO_PROCESS: Final = (
-    "Only links can be cut here (i, :cut), because the dashboard didn't start these nodes."
-)
+LOOKING: Final = "This view is read-only. Faults need the demo, sim or inspect --faults."
+PAST: Final = "Nothing was done, because the display shows the past. Press L for live."
+NO_PROCESS: Final = "The dashboard didn't start these nodes, so it can only cut links (i, :cut)."
 BUSY: Final = "Earlier faults are still being injected. Try again in a moment."
 CANCELLED: Final = "Cancelled. Nothing was done."
 NOTHING_TO_UNDO: Final = "This dashboard has cut no links. Use :heal to heal links that others cut."
 STOPPING: Final = "Stopping the nodes…"
 DISCONNECTING: Final = "Disconnecting…"
-ONLY_CUTS: Final = (
-    "Only links can be cut here. Run `fault loss` or `fault delay` in a shell instead."
-)
+ONLY_CUTS: Final = "Only links can be cut here. Use the `fault loss` or `fault delay` command."
 _IN_PROGRESS: Final = {
     "partition": "splitting {} from the other nodes",
     "heal": "healing all links",

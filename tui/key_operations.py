@@ -22,7 +22,7 @@ from tui.view.model import ClusterView
 
 PENDING_MAX: Final = 8
 """Operations that may be running or waiting, including those of browser viewers."""
-READ_ONLY: Final = "This view is read-only. Keys can be written in the demo and the simulator."
+READ_ONLY: Final = "This view is read-only. Only the demo and the simulator accept writes."
 WORKLOAD_PREFIX: Final = "quiz/"
 """The keys of the built-in workload. Its audit would count an overwritten key as a lost write."""
 

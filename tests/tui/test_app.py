@@ -17,6 +17,7 @@ from tests.tui.headless import (
     see,
     see_cluster,
     see_notice,
+    see_screen,
     see_text,
     shown,
 )
@@ -46,7 +47,7 @@ async def test_every_screen_shows_at_every_size(size: tuple[int, int]) -> None:
         await see_text(pilot, "n4")
         for key, screen in (("1", "home"), ("3", "matrix"), ("5", "recovery"), ("2", "ring")):
             await pilot.press(key)
-            await see_text(pilot, f"demo / {screen}")
+            await see_screen(pilot, screen)
             assert app.selection.screen == screen
 
 
@@ -77,7 +78,7 @@ async def test_a_cluster_that_cannot_start_ends_the_app_with_its_sentence() -> N
 async def test_parentheses_go_round_the_screens_and_back() -> None:
     app = dashboard()
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "demo / ring")
+        await see_screen(pilot, "ring")
         for _ in TAB_DIGITS:
             await pilot.press("right_parenthesis")
         assert app.selection.screen == "ring"
@@ -105,15 +106,15 @@ async def test_enter_looks_at_one_node_and_escape_goes_back_to_where_one_was() -
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         await pilot.press("enter")
-        await see_text(pilot, "demo / node")
+        await see_screen(pilot, "node")
         assert app.selection.selected == "n1"
         await pilot.press("down")
         await see(pilot, lambda: app.selection.selected == "n2")
         await pilot.press("escape")
-        await see_text(pilot, "demo / ring")
+        await see_screen(pilot, "ring")
         assert app.selection.selected == "n2"
         await pilot.press("enter", "right_parenthesis")
-        await see_text(pilot, "demo / matrix")
+        await see_screen(pilot, "matrix")
 
 
 async def test_a_key_is_asked_for_by_name_and_letters_are_letters_while_it_is_typed() -> None:
@@ -125,12 +126,12 @@ async def test_a_key_is_asked_for_by_name_and_letters_are_letters_while_it_is_ty
         await pilot.press("q", "k", "1", "backspace", "colon", "7")
         await see_text(pilot, "qk:7")
         await pilot.press("enter")
-        await see_text(pilot, "demo / key")
+        await see_screen(pilot, "key")
         assert app.inspector.seen.key == "qk:7"
         await pilot.press("1")
-        await see_text(pilot, "demo / home")
+        await see_screen(pilot, "home")
         await pilot.press("9", "slash", "x", "escape", "escape")
-        await see_text(pilot, "demo / home")
+        await see_screen(pilot, "home")
     assert app.selection.selected is None
 
 
@@ -143,7 +144,7 @@ async def test_a_click_on_a_badge_chooses_its_node_and_another_opens_it() -> Non
         await pilot.click(FrameView, offset=(lines[y].index(" n3 ") + 2, y))
         await see(pilot, lambda: app.selection.selected == "n3")
         await pilot.click(FrameView, offset=(lines[y].index(" n3 ") + 2, y))
-        await see_text(pilot, "demo / node")
+        await see_screen(pilot, "node")
         assert app.selection.selected == "n3"
 
 
@@ -280,7 +281,7 @@ async def test_every_screen_is_painted_without_colour(screen: str) -> None:
     app = dashboard(DEAD, environ={"NO_COLOR": "1", "TERM": "xterm-256color"})
     async with app.run_test(size=(80, 24)) as pilot:
         await pilot.press({"home": "1", "ring": "2", "matrix": "3", "recovery": "5"}[screen])
-        await see_text(pilot, f"demo / {screen}")
+        await see_screen(pilot, screen)
         await see_text(pilot, "n4")
         view = app.query_one(FrameView)
         styles = [s.style for y in range(24) for s in view.render_line(y)]

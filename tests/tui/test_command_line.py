@@ -12,6 +12,7 @@ from tests.tui.headless import (
     see,
     see_cluster,
     see_notice,
+    see_screen,
     see_text,
     shown,
 )
@@ -29,9 +30,9 @@ async def test_a_command_is_typed_completed_and_done() -> None:
         await pilot.press("colon", "m", "e")
         await see_text(pilot, ":me")
         await pilot.press("tab", "enter")
-        await see_text(pilot, "demo / matrix")
+        await see_screen(pilot, "matrix")
         await pilot.press("colon", *letters("node n2"), "enter")
-        await see_text(pilot, "demo / node")
+        await see_screen(pilot, "node")
         assert app.selection.selected == "n2"
 
 
@@ -129,7 +130,7 @@ async def test_a_key_right_after_a_command_is_a_key_again_however_fast_it_comes(
         await see_cluster(pilot)
         for key in ("colon", *"matrix", "enter", "1"):
             app.post_message(Key(key, {"colon": ":", "enter": "\r"}.get(key, key)))
-        await see_text(pilot, "demo / home")
+        await see_screen(pilot, "home")
         assert app.selection.screen == "home"
 
 
@@ -168,6 +169,6 @@ async def test_a_line_typed_before_the_terminal_was_ours_is_entered_by_its_line_
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         await pilot.press("colon", *letters("matrix"), "ctrl+j")
-        await see_text(pilot, "demo / matrix")
+        await see_screen(pilot, "matrix")
         await pilot.press("9", *letters("room"), "ctrl+j")
         await see(pilot, lambda: not app.inspector.typing and app.inspector.seen.key == "room")

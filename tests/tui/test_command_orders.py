@@ -11,6 +11,7 @@ from tests.tui.headless import (
     see,
     see_cluster,
     see_notice,
+    see_screen,
     see_text,
     shown,
 )
@@ -82,7 +83,7 @@ async def test_processes_of_others_are_not_even_asked_for() -> None:
 async def test_who_only_looks_is_told_how_to_do_more() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_text(pilot, "demo / home")
+        await see_screen(pilot, "home")
         await pilot.press("colon", *letters("partition n1"), "enter")
         await see_text(pilot, LOOKING)
 

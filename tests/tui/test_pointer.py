@@ -10,6 +10,7 @@ from tests.tui.headless import (
     see,
     see_cluster,
     see_notice,
+    see_screen,
     see_text,
     shown,
 )
@@ -46,20 +47,20 @@ async def test_every_key_of_the_footer_is_a_button() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
         await click(pilot, "3 matrix", last=True)
-        await see_text(pilot, "demo / matrix")
+        await see_screen(pilot, "matrix")
         await click(pilot, "? help", last=True)
         await see(pilot, lambda: app.selection.help)
         await click(pilot, "? help", last=True)
         await see(pilot, lambda: not app.selection.help)
         await click(pilot, "5 recovery", last=True)
-        await see_text(pilot, "demo / recovery")
+        await see_screen(pilot, "recovery")
 
 
 async def test_the_narrow_footers_numbers_are_the_views() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(80, 24)) as pilot:
         await click(pilot, "6 7 8", last=True)
-        await see_text(pilot, "demo / events")
+        await see_screen(pilot, "events")
 
 
 async def test_a_click_on_the_time_line_seeks_and_on_live_comes_back() -> None:
@@ -84,11 +85,11 @@ async def test_a_click_on_the_time_line_seeks_and_on_live_comes_back() -> None:
 async def test_the_wheel_chooses_nodes_and_scrolls_a_log_and_the_sheet() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, "demo / home")
+        await see_screen(pilot, "home")
         await turn(pilot, 1, (10, 6))
         await see(pilot, lambda: app.selection.selected == "n1")
         await pilot.press("6")
-        await see_text(pilot, "demo / events")
+        await see_screen(pilot, "events")
         await see_cluster(pilot)
         newest = shown(app).splitlines()[21]
         await turn(pilot, -1, (10, 6))
@@ -120,7 +121,7 @@ async def test_tab_walks_through_what_is_explained_enter_goes_there_and_backspac
         await pilot.press("tab", "tab", "shift+tab", "enter")
         await see(pilot, lambda: app.selection.screen != "home")
         await pilot.press("backspace")
-        await see_text(pilot, "demo / home")
+        await see_screen(pilot, "home")
         await pilot.press("backspace")
         await see_text(pilot, NO_WAY_BACK)
 
@@ -134,10 +135,10 @@ async def test_escape_returns_from_a_jump_to_the_live_picture() -> None:
             hit for hit in frame.hits if isinstance(hit.target, Jump) and hit.target.at > KILLED
         )
         await pilot.click(FrameView, offset=(jump.x, jump.y))
-        await see_text(pilot, "demo / flow")
+        await see_screen(pilot, "flow")
         await see_text(pilot, "FROZEN")
         await pilot.press("escape")
-        await see_text(pilot, "demo / home")
+        await see_screen(pilot, "home")
         await see_text(pilot, "● LIVE")
 
 

@@ -160,4 +160,4 @@ def test_dashboard_while_no_node_responds():
 async def test_notices_when_a_simulation_is_paused_and_resumed():
     source = SimSource(Setup(5, 4), 1.0)
     notices = [source.press("freeze", source.now) for _ in range(2)]
-    assert notices == ["the world stands still", "the world goes on"]
+    assert notices == ["Simulation paused.", "Simulation resumed."]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from base64 import b64encode
 
 import pytest
@@ -21,7 +20,15 @@ from tui.key_inspector import KeyInspector
 from tui.scene import Scene
 from tui.screens.key import paint
 from tui.status.coverage import common_ring
-from tui.status.key_detail import home_of, relation, sentence, value_text, vector, why_nobody
+from tui.status.key_detail import (
+    KEY_TARGET,
+    home_of,
+    relation,
+    sentence,
+    value_text,
+    vector,
+    why_nobody,
+)
 from tui.view.model import ClusterView, Inspection, KeyCopy, KeyReading
 
 KEY = "room:7/a1"
@@ -58,7 +65,7 @@ def forked() -> Inspection:
     first, second, third = owners()
     other = value("n5", 1, "green", QUIET + 40_000)
     fork: Context = {**A, "n5.1f.1": 1}
-    missing = KeyCopy(third, 0, trouble="its window does not answer")
+    missing = KeyCopy(third, 0, trouble="HTTP unreachable")
     keeper = next(name for name in view_at(QUIET).nodes if name not in owners())
     return Inspection(
         KEY,
@@ -83,7 +90,7 @@ def text(frame: Frame) -> str:
     return "\n".join(frame.lines())
 
 
-MOMENTS = {"asked": lambda: Inspection(typing="room:7/"), "whole": whole, "forked": forked}
+MOMENTS = {"asked": lambda: Inspection(KEY), "whole": whole, "forked": forked}
 
 
 @pytest.mark.wording
@@ -132,16 +139,15 @@ def test_a_copy_that_knows_all_is_newest_and_no_other_knows_more(contexts: list[
 
 @pytest.mark.wording
 def test_the_sentence_counts_owners_and_names_forks_and_the_silent() -> None:
-    assert sentence(whole(), owners()).text == "All 3 owners hold the newest version."
+    assert sentence(whole(), owners()).text == "3 of 3 replicas have the newest version."
     said = sentence(forked(), owners())
     assert said.tone == "warn"
-    assert "forked: 2 values" in said.text
-    assert f"{owners()[2]} did not answer" in said.text
-    assert "a copy for them" in said.text
+    assert "2 siblings" in said.text
+    assert f"{owners()[2]} did not respond" in said.text
     nobody = Inspection(KEY, copies=(copy(owners()[0], {}),))
-    assert "never written" in sentence(nobody, owners()).text
+    assert "No node stores" in sentence(nobody, owners()).text
     unheard = replace(nobody, copies=(*nobody.copies, KeyCopy(owners()[1], 0)))
-    assert f"{owners()[1]} did not answer: it may exist" in sentence(unheard, owners()).text
+    assert f"might exist, because {owners()[1]} did not respond" in sentence(unheard, owners()).text
 
 
 @pytest.mark.wording
@@ -168,23 +174,23 @@ def test_a_rooms_key_says_what_it_is_a_record_of() -> None:
 def test_where_nobody_can_be_asked_it_says_so_and_shows_where_the_key_belongs() -> None:
     why = why_nobody(live=True, following=False, simulated=False)
     shown = text(paint(scene(Inspection(KEY, why_not=why)), 120, 36))
-    assert "This is the past" in shown
+    assert "only live" in shown
     assert all(name in shown for name in owners())
     assert "simulated" in why_nobody(live=True, following=True, simulated=True)
-    assert "Nobody answers" in why_nobody(live=False, following=True, simulated=False)
+    assert "No node is reachable" in why_nobody(live=False, following=True, simulated=False)
     assert not why_nobody(live=True, following=True, simulated=False)
 
 
 @pytest.mark.wording
 def test_before_any_ring_is_known_nothing_breaks() -> None:
     shown = paint(Scene(ClusterView(), START, inspection=Inspection(KEY)), 120, 36)
-    assert "Asking every node" in text(shown)
+    assert "Querying the nodes" in text(shown)
 
 
 def test_an_owner_that_is_dead_is_shown_dead() -> None:
     assert N4 in view_at(DEAD).nodes
-    shown = text(paint(scene(whole()), 120, 36))
-    assert ("✕" in shown) == (N4 in owners())
+    rows = [line for line in paint(scene(whole()), 120, 36).lines() if " replica " in line]
+    assert ["✕" in row for row in rows] == [name == N4 for name in owners()]
 
 
 # --- typing ---------------------------------------------------------------------------------------
@@ -213,8 +219,7 @@ def test_keys_that_were_used_lately_are_offered_and_chosen_with_arrows() -> None
     assert first == "room:7/a1"
     assert inspector.typed("down", None)
     shown = text(paint(replace(scene_of, inspection=inspector.seen), 80, 24))
-    assert f"▸ {first}" in shown
-    assert shown.count(first) == 2, "in the list and in the input line"
+    assert f"◆ {first}" in shown
     assert inspector.typed("up", None)
     assert inspector.seen.typing == [first, *others][-1]
     assert inspector.typed("down", None)
@@ -222,31 +227,21 @@ def test_keys_that_were_used_lately_are_offered_and_chosen_with_arrows() -> None
     assert inspector.seen.key == first
 
 
-def test_where_nothing_was_traced_a_key_is_typed() -> None:
-    nothing = replace(scene(Inspection(typing="")), view=ClusterView())
-    assert "used lately" not in text(paint(nothing, 80, 24))
-
-
-@pytest.mark.wording
-def test_when_a_node_was_asked_does_not_look_like_the_age_of_its_value() -> None:
-    old = value("n1", 2, "blue", DEAD - 180 * SECOND)
-    copies = tuple(copy(name, B, old, at=DEAD - SECOND) for name in owners())
-    shown = text(paint(scene(Inspection(KEY, copies=copies)), 120, 36))
-    assert shown.count("asked 1.0s ago") == len(copies)
-    assert shown.count("ago") == len(copies)
-
-
-@pytest.mark.wording
-def test_wording_of_the_offered_keys() -> None:
-    live = Scene(*real_view(), own=True)
+def test_tab_shows_the_followed_key_and_lists_recent_keys_without_a_prompt() -> None:
+    live = Scene(*real_view(), live=False)
     inspector = KeyInspector(lambda: None)
-    inspector.follow(live, looking=False)
-    inspector.ask_for_a_name()
-    inspector.typed("down", None)
-    shown = text(paint(replace(live, inspection=inspector.seen), 80, 24))
-    assert "used lately" in shown
-    assert "key room:7/a1" in shown
-    assert re.search(r"room:7/a1 +(written|read) .* ago through n\d", shown)
+    inspector.follow(live, looking=True)
+    assert inspector.seen.key == "room:7/a1"
+    assert inspector.seen.key in inspector.seen.offered
+    assert not inspector.typing
+
+
+def test_list_is_left_of_the_details_on_a_large_screen() -> None:
+    frame = paint(scene(replace(forked(), offered=("other", KEY))), 200, 55)
+    hits = {hit.target: hit for hit in frame.hits if isinstance(hit.target, str)}
+    listed = hits[KEY_TARGET + "other"], hits[KEY_TARGET + KEY]
+    assert listed[0].y + 1 == listed[1].y
+    assert all(hits[name].x > listed[1].x + listed[1].width for name in owners())
 
 
 def test_a_fork_or_a_silent_owner_makes_the_sentence_a_warning() -> None:

@@ -1,0 +1,75 @@
+"""The actions that the footer offers, and the shortcuts that pick a target themselves."""
+
+from __future__ import annotations
+
+from typing import get_args
+
+import pytest
+from msgspec.structs import replace
+
+from tests.tui.headless import FakeHands, dashboard, see, see_cluster
+from tests.tui.story import DEAD, KILLED, QUIET, scene_at
+from tui.dashboard import DashboardOptions
+from tui.footer import fit_actions, footer_actions
+from tui.keys import KEYS
+from tui.names import ScreenName
+from tui.scene import Scene
+from tui.slow_replay import LEAD_US, NO_FAILURE
+
+
+def demo(at: int) -> Scene:
+    return replace(scene_at(at), own=True, writable=True, selected=None)
+
+
+def footer(scene: Scene, width: int, screen: ScreenName = "home") -> list[str]:
+    fitted = fit_actions(footer_actions(scene, screen), width)
+    return [f"{action.cap} {label}" for action, label in fitted]
+
+
+@pytest.mark.wording
+def test_footer_names_the_next_useful_action() -> None:
+    assert footer(demo(QUIET), 118)[:4] == ["↑↓ node", "k kill", "w write a key", "a add a node"]
+    assert footer(demo(DEAD), 118)[:4] == [
+        "↑↓ node",
+        "s start n4",
+        "r replay slowly",
+        "w write a key",
+    ]
+    assert "w write a key" not in footer(replace(demo(QUIET), writable=False), 118)
+
+
+@pytest.mark.parametrize("screen", get_args(ScreenName))
+def test_footer_fits_and_always_offers_help_and_quit(screen: ScreenName) -> None:
+    for width in (38, 78, 118, 198):
+        entries = footer(demo(DEAD), width, screen)
+        assert len("   ".join(entries)) <= width
+        assert [entry[0] for entry in entries[-2:]] == ["?", "q"]
+
+
+def test_no_key_is_bound_twice() -> None:
+    names = [name for key in KEYS for name in key.keys]
+    assert len(names) == len(set(names))
+
+
+async def test_s_restarts_the_stopped_node_and_r_replays_its_failure_slowly() -> None:
+    hands = FakeHands()
+    hands.go.set()
+    app = dashboard(DEAD, hands, options=DashboardOptions(screen="events"))
+    async with app.run_test(size=(80, 24)) as pilot:
+        await see_cluster(pilot)
+        await pilot.press("s")
+        await see(pilot, lambda: hands.done == ["start n4"])
+        app.do("replay")
+        player = app.playback.player
+        assert player.spot is not None
+        assert (player.spot.t, player.playing, player.pace_word) == (KILLED - LEAD_US, True, "¼×")
+        await pilot.press("L")
+        assert app.playback.following
+
+
+async def test_r_without_a_failure_stays_live() -> None:
+    app = dashboard(options=DashboardOptions(screen="events"))
+    async with app.run_test(size=(80, 24)) as pilot:
+        await see_cluster(pilot)
+        await pilot.press("r")
+        assert (app.seen().notice, app.playback.following) == (NO_FAILURE, True)

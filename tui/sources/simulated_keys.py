@@ -1,0 +1,59 @@
+"""Converts a simulation's answers about keys to the values that the dashboard shows."""
+
+from __future__ import annotations
+
+import json
+
+from msgspec.structs import replace
+
+from cluster.api.routes_kv import describe_copy
+from cluster.membership.members import NodeId
+from cluster.messages import ReadResponse, Refusal, WriteResponse
+from cluster.sim.manual_requests import RequestResult
+from cluster.store.crdt import typed
+from cluster.store.versions import Versions, readable
+from tui.view.key_operation import KeyOperation, KeyOutcome, display_value
+from tui.view.model import KeyCopy
+
+
+def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOperation:
+    """Return the finished operation. `result` is None if a rewind interrupted the request."""
+    outcome: KeyOutcome
+    if result is None:
+        outcome = "unknown" if operation.kind == "put" else "failed"
+        return replace(operation, outcome=outcome, detail="the simulation was rewound")
+    match result.response:
+        case None:
+            outcome = "unknown" if result.write_sent else "failed"
+            return replace(operation, outcome=outcome, detail=f"{operation.node} did not respond")
+        case Refusal(detail=detail):
+            return replace(operation, outcome="failed", detail=detail)
+        case ReadResponse(versions, replicas):
+            values = _values(versions)
+            outcome = "ok" if values else "absent"
+            return replace(operation, outcome=outcome, values=values, replicas=replicas)
+        case WriteResponse() as write if write.outcome == "ok":
+            return replace(
+                operation, outcome="ok", replicas=write.replicas, siblings=write.siblings
+            )
+        case WriteResponse() as write:
+            outcome = "unknown" if write.outcome == "maybe written" else "failed"
+            return replace(operation, outcome=outcome, detail=write.detail or "no quorum")
+
+
+def _values(versions: Versions) -> tuple[str, ...]:
+    if (value := typed(versions)) is not None:
+        return (display_value(json.dumps(value[1], ensure_ascii=False).encode()),)
+    return tuple(display_value(sibling.value or b"") for sibling in readable(versions))
+
+
+def as_copies(
+    nodes: tuple[NodeId, ...], stored: dict[NodeId, Versions], now: int
+) -> tuple[KeyCopy, ...]:
+    """Return one row per node. The Keys tab takes ownership from the ring, not from these rows."""
+    return tuple(
+        KeyCopy(name, now, describe_copy(name, False, stored[name]))
+        if name in stored
+        else KeyCopy(name, 0, trouble="not running")
+        for name in nodes
+    )
