@@ -186,7 +186,9 @@ def _next_playing(
 
 
 def _play_time(story: Story, view: ClusterView) -> int:
-    return max(PLAY_US, (len(sequence_of(story, view).rows) + 2) * ROW_US)
+    """Return how long a story stays. A probe is only a substitute, so it soon yields to an operation."""
+    shortest = 0 if story.subject == "exchange" else PLAY_US
+    return max(shortest, (len(sequence_of(story, view).rows) + 2) * ROW_US)
 
 
 def _any_story(index: TraceIndex, start: int, changed_at: int, now: int) -> Story | None:
