@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Final
 
@@ -16,6 +17,8 @@ from tui.view.model import Memo
 
 OFFSET_MAX_US: Final = 600_000_000
 """Largest offset from the start of an incident. Later rows show the clock time."""
+_CLAUSE_END: Final = re.compile(r", (?!\S+(?:,| and) )|: | \(")
+"""A colon, a parenthesis, or a comma that isn't inside a list of names."""
 _ROWS: Final[Memo[list[EventRow]]] = Memo(8)
 
 
@@ -117,7 +120,7 @@ def whole_clauses(text: str, room: int) -> str:
     """Shorten a sentence at the end of a clause, or with an ellipsis if too little would remain."""
     if len(text) <= room:
         return text
-    start = text[: room + 1]
-    clauses = start[: max(0, *(start.rfind(separator) for separator in (", ", ": ", " (")))]
+    ends = [end.start() for end in _CLAUSE_END.finditer(text) if end.start() <= room]
+    clauses = text[: max(ends, default=0)]
     balanced = clauses.count("(") == clauses.count(")")
     return clauses if balanced and len(clauses) > room // 3 else fit(text, room)

@@ -18,6 +18,7 @@ from tui.draw.frame import Button, Frame, Jump
 from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, offered
+from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome import fit
 from tui.screens.forecast import Due, forecasts
@@ -31,12 +32,14 @@ from tui.screens.stages import (
     remedy,
     stage_amount,
     stage_duration,
+    stage_mark,
     stage_state,
     stage_titles,
     stages_of,
     wait_text,
 )
 from tui.status.alarms import unattended
+from tui.status.statements import capitalized
 from tui.view.format import duration
 
 COUNTDOWN_COLUMNS: Final = 8
@@ -51,22 +54,53 @@ _CHIP_ROLES: Final[dict[StageState, tuple[str, str]]] = {
 
 def paint_recovery_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the stages of the current incident and the next event. The panel needs 4 or 5 rows."""
-    incident = recent_incident(scene)
+    paint_incident_panel(frame, scene, box, recent_incident(scene), tab="recovery")
+
+
+def paint_incident_panel(
+    frame: Frame, scene: Scene, box: Box, incident: Incident | None, *, tab: ScreenName | None
+) -> None:
+    """Draw the panel for a given incident. Each row beyond the fifth shows another forecast."""
     stages, due = stages_of(scene, incident), forecasts(scene)
-    countdowns_first = sorted(due, key=lambda each: each.left < 0)
-    advice = unattended(scene.view, scene.now)
     strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
-    rows = max(1, box.height - 2 - strip_rows)
-    legend = _later_forecasts(countdowns_first[rows:], box.width - 6)
-    inner = paint_incident_border(frame, scene, box, incident, stages, legend, bool(due or advice))
-    if not inner.width or not inner.height:
-        return
-    strip, rest = inner.split_top(strip_rows)
-    paint_strip(frame, scene, strip, incident, stages, due)
-    for row, each in enumerate(countdowns_first[:rows]):
-        paint_forecast(frame, scene, Box(rest.x, rest.y + row, rest.width, 1), each, first=not row)
+    later = _countdowns_first(due)[max(1, box.height - 2 - strip_rows) :]
+    legend = _later_forecasts(later, box.width - 6)
+    status, role = _status(scene, incident, stages)
+    if incident is None and (due or unattended(scene.view, scene.now)):
+        status = []
+    inner = paint_panel(
+        frame,
+        box,
+        "Recovery",
+        tab=tab,
+        status=status,
+        status_role=role,
+        legend=[[(legend, "muted")]] if legend else (),
+        border="warn" if role == "warn" else "border",
+    )
+    if inner.width and inner.height:
+        strip, rest = inner.split_top(strip_rows)
+        _paint_strip(frame, scene, strip, incident, stages, due)
+        paint_forecasts(frame, scene, rest, incident, stages, due)
+
+
+def paint_forecasts(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    due: list[Due],
+) -> None:
+    """Draw one forecast per row, or the next step if there are none."""
+    for row, each in enumerate(_countdowns_first(due)[: box.height]):
+        _paint_forecast(frame, scene, Box(box.x, box.y + row, box.width, 1), each, first=not row)
     if not due:
-        paint_next_step(frame, scene, rest, incident, stages)
+        _paint_next_step(frame, scene, box, incident, stages)
+
+
+def _countdowns_first(due: list[Due]) -> list[Due]:
+    return sorted(due, key=lambda each: each.left < 0)
 
 
 def _later_forecasts(due: list[Due], width: int) -> str:
@@ -74,41 +108,23 @@ def _later_forecasts(due: list[Due], width: int) -> str:
     if not due:
         return ""
     more = f" (+{len(due) - 1} more)" if len(due) > 1 else ""
-    texts = [f"{due[0].when}: {text}{more}" for text in due[0].variants]
-    return first_fitting([*texts, f"+{len(due)} more on the Recovery tab"], width)
+    texts = [f"{capitalized(due[0].when)}: {text}{more}" for text in due[0].variants]
+    return first_fitting([*texts, f"+{len(due)} more"], width)
 
 
-def paint_incident_border(
-    frame: Frame,
-    scene: Scene,
-    box: Box,
-    incident: Incident | None,
-    stages: list[IncidentStage],
-    legend: str = "",
-    pending: bool = False,
-) -> Box:
-    """Draw the panel's border with the state of the incident, and return the content area."""
-    glyphs = SETS[scene.glyphs]
+def _status(
+    scene: Scene, incident: Incident | None, stages: list[IncidentStage]
+) -> tuple[list[str], str]:
+    """Return the variants and the role of the status in the panel's border."""
     if incident is None:
-        status, role = ([], "muted") if pending else ([f"{glyphs.yes} idle"], "good")
-    elif incident.ended:
-        status, role = _outcome(scene, incident), "good" if incident.returned else "muted"
-    else:
-        age = f"{duration(scene.now - incident.began)} ago"
-        numbers = [str(index + 1) for index, stage in enumerate(stages) if stage.open]
-        position = f"stage{'s' if len(numbers) > 1 else ''} {', '.join(numbers)} of {len(stages)}"
-        event = f"{fault_label(incident)} {age}"
-        status, role = [f"{event} · {position}" if numbers else event, event, age], "warn"
-    return paint_panel(
-        frame,
-        box,
-        "Recovery",
-        tab="recovery",
-        status=status,
-        status_role=role,
-        legend=[[(legend, "muted")]] if legend else (),
-        border="warn" if role == "warn" else "border",
-    )
+        return [f"{SETS[scene.glyphs].yes} idle"], "good"
+    if incident.ended:
+        return _outcome(scene, incident), "good" if incident.returned else "muted"
+    age = f"{duration(scene.now - incident.began)} ago"
+    numbers = [str(index + 1) for index, stage in enumerate(stages) if stage.open]
+    position = f"stage{'s' if len(numbers) > 1 else ''} {', '.join(numbers)} of {len(stages)}"
+    event = f"{fault_label(incident)} {age}"
+    return [f"{event} · {position}" if numbers else event, event, age], "warn"
 
 
 def _outcome(scene: Scene, incident: Incident) -> list[str]:
@@ -138,21 +154,29 @@ def _strip_layout(
     """Choose the stages that fit under their full names, and share the spare columns among them."""
     last = len(titles) - 1
 
+    padding = [2 * (state != "later") for state in states]
+    """Columns that a stage with a mark needs to keep a space on each side."""
+
     def needed(shown: list[int]) -> int:
         ellipses = (0 not in shown) + (last not in shown)
-        return sum(len(titles[index]) + 3 for index in shown) - 1 + ellipses
+        padded = sum(padding[index] for index in shown) if len(shown) <= last else 0
+        return sum(len(titles[index]) + 3 for index in shown) - 1 + ellipses + padded
 
     def importance(index: int) -> tuple[bool, bool, int, int]:
-        return states[index] == "running", states[index] != "skipped", -abs(index - current), index
+        return states[index] == "running", states[index] != "skipped", -abs(index - current), -index
 
     shown = sorted(range(len(titles)), key=importance, reverse=True)
     while shown and needed(shown) > width:
         shown.pop()
     widths = {index: len(titles[index]) + 2 for index in sorted(shown)}
     spare = width - needed(shown) if shown else 0
-    for _ in range(min(spare, 2 * len(shown))):  # First pad the marks, starting at the left.
-        widths[min(widths, key=lambda index: widths[index] - len(titles[index]))] += 1
-    for _ in range(spare - 2 * len(shown)):
+    for index in shown:
+        if len(shown) <= last:
+            widths[index] += padding[index]
+        elif spare >= padding[index] and states[index] != "skipped":
+            widths[index] += padding[index]
+            spare -= padding[index]
+    for _ in range(spare):
         widths[min(widths, key=widths.__getitem__)] += 1
     cells: list[_Cell] = []
     x = int(0 not in shown)
@@ -162,7 +186,7 @@ def _strip_layout(
     return tuple(cells)
 
 
-def paint_strip(
+def _paint_strip(
     frame: Frame,
     scene: Scene,
     box: Box,
@@ -173,8 +197,6 @@ def paint_strip(
     """Draw the stages in the box's first row, and their figures in the second row if it has one."""
     if not box.height:
         return
-    glyphs = SETS[scene.glyphs]
-    marks = {"finished": f"{glyphs.yes} ", "running": f"{glyphs.here} ", "skipped": "– "}
     titles, states = tuple(stage_titles(scene, stages)), tuple(map(stage_state, stages))
     cells = _strip_layout(titles, states, current_stage(stages), box.width)
     previous = -1
@@ -184,7 +206,7 @@ def paint_strip(
             frame.text(x - 1, box.y, "›" if index == previous + 1 else "…", "faint")
         previous = index
         role, background = _CHIP_ROLES[state]
-        label = f"{marks.get(state, '')}{titles[index]}".center(width)
+        label = f"{stage_mark(scene, stages[index])} {titles[index]}".strip().center(width)
         frame.text(x, box.y, label, role, bg=background, bold=state in ("finished", "running"))
         if box.height > 1:
             variants, role = _stage_figure(scene, incident, stages[index], due)
@@ -215,10 +237,10 @@ def _stage_figure(
     return tuple(each.when for each in starts), "muted"
 
 
-def paint_forecast(frame: Frame, scene: Scene, box: Box, due: Due, *, first: bool = False) -> None:
+def _paint_forecast(frame: Frame, scene: Scene, box: Box, due: Due, *, first: bool = False) -> None:
     """Draw a forecast in one row: its time, its countdown bar if that fits, and the event."""
     glyphs, timed = SETS[scene.glyphs], due.left >= 0
-    when = due.when[:1].upper() + due.when[1:]
+    when = capitalized(due.when)
     key = ""
     if due.user is not None and due.user == scene.selected and scene.takes_keys:
         key = f" Press s to start {due.user}." if offered(BY_ACTION["start"], scene) else ""
@@ -239,7 +261,7 @@ def paint_forecast(frame: Frame, scene: Scene, box: Box, due: Due, *, first: boo
         frame.hit(x + start, box.y, end - start, 1, jump)
 
 
-def paint_next_step(
+def _paint_next_step(
     frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
     """Draw the row that replaces the forecasts when there are none: advice, a wait or a key to press."""

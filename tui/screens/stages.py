@@ -19,6 +19,7 @@ from cluster.analysis.incident_stages import (
     StageName,
 )
 from cluster.snapshot import ReportedFigure
+from tui.glyphs import SETS
 from tui.keys import BY_ACTION, offered
 from tui.names import Action
 from tui.scene import Scene
@@ -92,6 +93,20 @@ REQUIRED_FIGURE: Final[dict[StageName, ReportedFigure]] = {
     "trees clean": "copies",
 }
 """The stages that repair replicas, each with the figure that an external system must report for it."""
+STAGE_ROLES: Final[dict[StageName, str]] = {
+    "silent": "muted",
+    "suspected": "suspect",
+    "dead": "dead",
+    "promoted": "accent",
+    "covered": "joining",
+    "hints": "accent",
+    "rebuilt": "accent",
+    "back": "joining",
+    "returned": "joining",
+    "trees clean": "joining",
+    "one view": "alive",
+}
+"""The colour of each stage on the talk's slides."""
 _COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
     "hints": ("hint", "stored"),
     "rebuilt": ("partition", "rebuilt"),
@@ -180,6 +195,14 @@ def stage_state(stage: IncidentStage) -> StageState:
     return "finished" if stage.ended else "running" if stage.began else "later"
 
 
+def stage_mark(scene: Scene, stage: IncidentStage) -> str:
+    """Return the symbol that shows a stage's state without colour. Later stages have none."""
+    glyphs = SETS[scene.glyphs]
+    return {"finished": glyphs.yes, "running": glyphs.here, "skipped": "–", "later": ""}[
+        stage_state(stage)
+    ]
+
+
 def current_stage(stages: list[IncidentStage]) -> int:
     """Return the index of the running stage that began last, or else of the stage to come."""
     running = [index for index, stage in enumerate(stages) if stage.open]
@@ -207,9 +230,12 @@ def stage_amount(stage: IncidentStage) -> tuple[str, str]:
     return counted(stage.count, noun), verb
 
 
-def wait_text(stage: IncidentStage, incident: Incident) -> str:
-    """Describe what a stage waits for, as the object of "waiting for". Empty if it isn't waiting."""
-    node, nodes = incident.subject, joined(stage.wait_nodes, 4)
+def wait_text(stage: IncidentStage, incident: Incident, most: int = 4) -> str:
+    """Describe what a stage waits for, as the object of "waiting for". More than `most` nodes are counted.
+
+    The result is empty if the stage isn't waiting.
+    """
+    node, nodes = incident.subject, joined(stage.wait_nodes, most)
     state = "dead" if stage.name == "dead" else "alive"
     texts = {
         "detection": f"a node to suspect {node}",

@@ -75,7 +75,7 @@ _SUMMARIES: Final[dict[str, _Summary]] = {
     "follows": _Summary("{nodes} now follow {subjects}", "{nodes} now follows {subjects}"),
     "rooms.opened": _Summary("{nodes} opened rooms"),
     "rooms.moved": _Summary("{nodes} moved rooms to {subjects}"),
-    "rooms.died": _Summary("{nodes} restarted rooms of dead nodes"),
+    "rooms.died": _Summary("{nodes} took over rooms from dead nodes"),
     "rooms.won": _Summary("{nodes} merged rooms that ran twice", per_subject=False),
     "rooms.lost": _Summary("{nodes} stopped rooms that ran twice", per_subject=False),
 }
@@ -204,6 +204,8 @@ def highlights(rows: Sequence[EventRow], count: int) -> list[EventRow]:
         row = rows[index]
         if row.at < since:
             return 0, index
+        if row.kind == "rooms.recovered" and row.tone != "good":
+            return 2, index
         if row.kind in _IMPORTANT or row.kind.startswith("fault.") or row.tone == "bad":
             return 3, index
         repeats_others = row.kind in ("probe", "confirmed") or row.kind.startswith("link.")

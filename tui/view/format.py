@@ -11,7 +11,7 @@ from msgspec import Struct
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from cluster.snapshot import RingTable
-from tui.view.model import OBSERVER
+from tui.view.model import LAB, OBSERVER
 
 Tone = Literal["plain", "good", "warn", "bad", "muted"]
 
@@ -179,8 +179,8 @@ def joined(names: tuple[NodeId, ...] | list[NodeId], most: int = 5) -> str:
 
 
 def speaker(name: NodeId) -> str:
-    """The name before a log line: a node's, the lab's, or `we` for this program."""
-    return "we" if name == OBSERVER else name
+    """Return the source of a log line: a node's name, or "cluster" if no node reported the event."""
+    return "cluster" if name in (LAB, OBSERVER) else name
 
 
 def short_names(names: Iterable[str], room: int) -> dict[str, str]:

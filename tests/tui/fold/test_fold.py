@@ -339,9 +339,9 @@ def test_log_lines_about_nodes_have_this_wording() -> None:
         MemberFlapped(N2, 3, 30 * SECOND),
     )
     assert [line.text for line in view.events] == [
-        "doubts itself: its event loop runs late",
-        "trusts its own probes again",
-        "n2 flaps: back 3 times within 30.0 s",
+        "extended its probe timeouts: its event loop is running late",
+        "reset its probe timeouts",
+        "saw n2 flap 3 times within 30.0 s",
     ]
-    assert any("all there" in line.text for line in view_at(END).events)
+    assert any("read back all" in line.text for line in view_at(END).events)
     assert {"n4 is suspect", "n4 is dead"} <= {d.text for d in view_at(END).disagreements}

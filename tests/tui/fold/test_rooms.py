@@ -396,16 +396,14 @@ def test_log_lines_about_rooms_have_this_wording() -> None:
     lost = (N1, NameLost("room-7", token, N2))
     lines = {
         "opened room-7": told(started(N1, 1)),
-        "room-7 went to n2: 4.0 ms without service, 2 messages sent on": told(
-            started(N1, 1), moved
-        ),
-        "room-7 ran twice: it ends here, n2 has all it had": told(started(N1, 1), lost),
-        "rooms run again on 4 nodes 1.5 s after it was killed, the last after 2.0 s": view_at(
+        "moved room-7 to n2: 4.0 ms of downtime, 2 messages forwarded": told(started(N1, 1), moved),
+        "stopped its instance of room-7, which n2 merged": told(started(N1, 1), lost),
+        "rooms restarted on 4 nodes, 1.5 s after it was killed, the last after 2.0 s": view_at(
             HOME_AGAIN, thousand
         ),
-        "that ran twice go on here": view_at(HEALED, twins),
+        "rooms that also ran on": view_at(HEALED, twins),
         "4 crashes of room-": view_at(KILLED + 5 * SECOND, drained),
-        "is given up": view_at(KILLED + 5 * SECOND, drained),
+        "stopped restarting": view_at(KILLED + 5 * SECOND, drained),
     }
     for phrase, view in lines.items():
         assert any(phrase in line.text for line in view.events), phrase

@@ -142,6 +142,6 @@ def test_log_lines_about_broadcasts_have_this_wording() -> None:
     telling = broadcast()
     telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
     assert {line.text for line in telling.view().events} == {
-        "hears late of a message of n1 on show: n2 told it",
-        "sends 240 subscribers of show one message each: 180 messages on the wire",
+        "recovered a message of n1 on show from n2",
+        "published to 240 subscribers of show separately: 180 messages on the wire",
     }

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from msgspec.structs import replace
 
 from cluster.membership.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import BACK, DEAD, QUIET, SECOND, START, scene_at
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
 from tui.scene import Scene
-from tui.screens.events import paint
+from tui.screens.events import paint, paint_events_panel
 from tui.view.model import EVENTS_MAX, ClusterView, EventLine
 
 
@@ -29,10 +33,36 @@ def test_no_size_is_an_error(size: tuple[int, int]) -> None:
 @pytest.mark.wording
 def test_lines_of_and_about_the_chosen_node_are_marked() -> None:
     lines = paint(scene_at(DEAD, selected=NodeId("n5")), 120, 36).lines()
-    marked = [line for line in lines if line.startswith("▸")]
-    assert any("n5 suspects n4 too" in line for line in marked)
-    assert any("keeps a write for n4" in line and " n5 " in line for line in marked)
-    assert not any("declares n4 dead" in line for line in marked)
+    marked = [line for line in lines if line.startswith("│▸")]
+    assert any("that n5 also suspects n4" in line for line in marked)
+    assert any("n5 stored a hint for n4" in line for line in marked)
+    assert not any("declared n4 dead" in line for line in marked)
+
+
+def panel(scene: Scene, rows: int) -> list[str]:
+    """Return the content of the Events panel."""
+    frame = Frame(62, rows + 2)
+    paint_events_panel(frame, scene, Box(0, 0, 62, rows + 2))
+    return [line.strip("│ ") for line in frame.lines()[1:-1]]
+
+
+@pytest.mark.wording
+def test_the_panel_keeps_the_most_informative_rows_with_offsets_from_the_fault() -> None:
+    killed, suspected, dead = panel(scene_at(DEAD, own=True), 3)
+    assert killed == "+0.00 s  ✕ You killed n4"
+    assert suspected.startswith("+0.31 s  ◐ n1, n2")
+    assert suspected.endswith("suspect n4")
+    assert dead.endswith("✕ All four declared n4 dead")
+    assert panel(scene_at(DEAD, own=False), 3)[0].endswith("n4 was killed")
+
+
+def test_the_panel_shows_clock_times_outside_an_incident() -> None:
+    assert all(re.match(r"\d\d:\d\d:\d\d  ", line) for line in panel(scene_at(QUIET), 1))
+
+
+def test_routine_maintenance_reaches_the_panel_only_through_a_filter() -> None:
+    assert not any("hint" in line for line in panel(scene_at(DEAD), 20))
+    assert any("hint" in line for line in panel(scene_at(DEAD, filter="hint"), 20))
 
 
 def busy(lines: int) -> Scene:
@@ -52,7 +82,8 @@ def test_a_full_log_says_how_far_back_it_goes_so_that_nobody_takes_it_for_all(wi
     assert "the last 39.8 s" in text(full, width)
     assert "the last 39" not in text(busy(EVENTS_MAX - 1), width), "before, it has everything"
     hidden = text(replace(full, filter="room-9"), width)
-    assert f"{EVENTS_MAX} of {EVENTS_MAX} hidden, of the last 39.8 s" in hidden
+    assert f"{EVENTS_MAX} of {EVENTS_MAX} hidden" in hidden
+    assert "the last 39.8 s" in hidden
 
 
 def text(scene: Scene, width: int) -> str:

@@ -44,11 +44,11 @@ def beside(*incidents: Incident, at: int = RECOVERED) -> Scene:
 THREE = (earlier(0.5, 400), earlier(1.5, 300), earlier(2.0, 200))
 
 
-def row(scene: Scene, number: int, width: int = 120, height: int = 36) -> tuple[str, str]:
-    """A stage's line and the one below it."""
+def row(scene: Scene, number: int, width: int = 120, height: int = 36) -> str:
+    """Return a stage's row of the chart."""
     lines = paint(scene, width, height).lines()
-    (index,) = [i for i, line in enumerate(lines) if line.startswith(f"  {number} ")]
-    return lines[index], lines[index + 1]
+    (line,) = [line for line in lines if line.startswith(f"│ {number} ")]
+    return line
 
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
@@ -64,43 +64,28 @@ def test_it_paints_at_any_size(width: int, height: int) -> None:
         assert_known_roles(paint(beside(*THREE, at=at), width, height))
 
 
-@pytest.mark.wording
-def test_a_stage_stands_above_the_median_and_range_of_the_failures_before() -> None:
-    this, below = row(beside(*THREE), 1)
-    assert "0.31 s   0.5 s" in this
-    assert "0.47 s  median of 3 before, 0.15–0.62 s" in below
+@pytest.mark.parametrize("size", SIZES)
+def test_a_stage_shows_the_median_and_range_of_earlier_incidents(size: tuple[int, int]) -> None:
+    assert "0.31 s    0.5 s 0.47 s (0.15–0.62) ×3" in row(beside(*THREE), 1, *size)
 
 
-def test_where_rows_are_scarce_they_stand_beside_it() -> None:
-    this, _ = row(beside(*THREE), 1, 80, 24)
-    assert this.endswith("0.31 s   0.5 s  0.47 s   0.15–0.62 s ×3")
+def test_an_open_incident_is_compared_in_stages_that_have_not_begun() -> None:
+    assert "2.4 s" in row(beside(*THREE, at=DEAD), 4)
+    assert "×3" in row(beside(*THREE, at=DEAD), 9)
 
 
-@pytest.mark.wording
-def test_an_open_failure_is_compared_as_far_as_it_has_come() -> None:
-    this, below = row(beside(*THREE, at=DEAD), 4)
-    assert "2.4 s" in this
-    assert "median of 3 before" in below
-    not_begun, then = row(beside(*THREE, at=DEAD), 9)
-    assert " took" not in not_begun
-    assert "median of 3 before" in then
+def test_one_earlier_incident_has_no_range() -> None:
+    line = row(beside(THREE[0]), 1)
+    assert "0.15 s" in line
+    assert "(" not in line
 
 
 @pytest.mark.wording
-def test_with_one_before_there_is_no_median() -> None:
-    _, below = row(beside(THREE[0]), 1)
-    assert "0.15 s  in the one before" in below
-    assert "median" not in below
-
-
-@pytest.mark.wording
-def test_nothing_is_said_where_there_was_none_or_only_of_another_kind() -> None:
-    alone = paint(scene_at(RECOVERED), 120, 36).lines()
-    assert not any("median" in line or "one before" in line for line in alone)
-    paused = paint(beside(earlier(1.0, 300, "pause")), 120, 36).lines()
-    assert not any("median" in line or "one before" in line for line in paused)
-    assert "not needed" in row(beside(*THREE), 5)[0]
-    assert not row(beside(*THREE), 5)[1].strip(" ·│")
+def test_only_incidents_of_the_same_kind_are_compared() -> None:
+    assert any("earlier" in line for line in paint(beside(*THREE), 120, 36).lines())
+    for scene in (scene_at(RECOVERED), beside(earlier(1.0, 300, "pause"))):
+        assert not any("earlier" in line for line in paint(scene, 120, 36).lines())
+    assert "×" not in row(beside(*THREE), 5)
 
 
 def test_what_was_cut_short_or_not_needed_is_not_counted() -> None:

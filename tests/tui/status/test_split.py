@@ -13,6 +13,7 @@ from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_
 from tui.scene import Scene
 from tui.screens import home, matrix, recovery
 from tui.screens.forecast import MOST_BACK, RECONNECTED, claims, forecasts
+from tui.screens.recovery_chart import cut_off_with
 from tui.status.agreement import agreement
 from tui.status.answers import everybody
 from tui.status.coverage import apart, common_ring, served, side_with_most
@@ -135,15 +136,12 @@ def test_nor_is_anybody_late_once_the_split_is_over() -> None:
     scene, incident = Scene(view, AT), view.incidents[0]
     others = [other.subject for other in view.incidents[1:]]
     over = replace(incident.stage("dead"), ended=AT, overtaken=True)
-    assert figures(recovery.cut_off_with(scene, incident, over)) == others[:1]
-    assert not recovery.cut_off_with(scene, incident, replace(over, overtaken=False))
+    assert figures(cut_off_with(scene, incident, over)) == others[:1]
+    assert not cut_off_with(scene, incident, replace(over, overtaken=False))
 
 
 @pytest.mark.wording
 def test_wording_of_a_node_that_was_cut_off_with_another() -> None:
     first, second = split().incidents
     over = replace(first.stage("dead"), ended=AT, overtaken=True)
-    assert (
-        recovery.cut_off_with(Scene(split(), AT), first, over)
-        == f"{second.subject} was cut off with it"
-    )
+    assert cut_off_with(Scene(split(), AT), first, over) == f"{second.subject} was cut off with it"

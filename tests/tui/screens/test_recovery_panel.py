@@ -1,0 +1,101 @@
+"""The Recovery panel: the strip of stages, the countdown and the suggested keys."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.analysis.incident_stages import STAGES
+from tests.tui.picture import assert_known_roles
+from tests.tui.story import DEAD, N4, QUIET, RECOVERED, SUSPECTED, scene_at
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
+from tui.scene import Scene
+from tui.screens.recovery_panel import paint_recovery_panel
+from tui.screens.stages import RECENT_US, TERMS
+
+TITLES = [TERMS[name].title for name in STAGES]
+
+
+def panel(scene: Scene, width: int = 120, height: int = 5) -> list[str]:
+    frame = Frame(width, height)
+    paint_recovery_panel(frame, scene, Box(0, 0, width, height))
+    assert_known_roles(frame)
+    return frame.lines()
+
+
+def chips(scene: Scene, width: int = 120) -> list[str]:
+    return [chip.strip() for chip in re.split("[│›…]", panel(scene, width)[1]) if chip.strip()]
+
+
+def test_finished_running_and_later_stages_differ_without_colour() -> None:
+    assert chips(scene_at(DEAD))[:5] == [
+        "✓ Silent",
+        "✓ Suspect",
+        "✓ Dead",
+        "▸ Hinted handoff",
+        "Re-replicate",
+    ]
+    assert "– Re-replicate" in chips(scene_at(RECOVERED))
+
+
+@pytest.mark.parametrize("width", [40, 60, 80, 100, 120, 200])
+def test_a_narrow_strip_drops_stages_but_keeps_their_names(width: int) -> None:
+    shown = chips(scene_at(DEAD), width)
+    assert "▸ Hinted handoff" in shown
+    assert all(chip.lstrip("✓▸– ") in TITLES for chip in shown)
+    assert (len(shown) == len(TITLES)) == (width >= 120)
+    assert ("…" in panel(scene_at(DEAD), width)[1]) == (width < 120)
+
+
+@pytest.mark.parametrize(("width", "height"), [(120, 5), (80, 4)])
+@pytest.mark.wording
+def test_the_last_row_counts_down_to_the_next_event(width: int, height: int) -> None:
+    for at, event in ((SUSPECTED, "n4 is declared dead"), (DEAD, "n4 leaves the ring")):
+        assert re.search(rf"[Ii]n [\d.]+ s.* {event}", panel(scene_at(at), width, height)[-2])
+
+
+@pytest.mark.wording
+def test_keys_are_offered_only_where_they_work() -> None:
+    scene = scene_at(QUIET, selected=N4, own=True, writable=True)
+    assert " k  to kill n4" in panel(scene)[3]
+    assert " w  to write" in panel(scene)[3]
+    assert " w " not in panel(replace(scene, writable=False))[3]
+    for passive in (
+        replace(scene, own=False, writable=False),
+        replace(scene, exported=True),
+        replace(scene, frozen=True),
+    ):
+        assert "Press" not in panel(passive)[3]
+
+
+def test_the_strip_returns_to_rest_some_time_after_an_incident() -> None:
+    scene = scene_at(RECOVERED)
+    assert chips(scene) != TITLES
+    assert chips(replace(scene, now=scene.now + RECENT_US)) == TITLES
+
+
+@pytest.mark.parametrize(
+    ("architecture", "elects"),
+    [("single", False), ("primary", False), ("failover", True), ("majority", True)],
+)
+def test_architectures_with_a_master_have_their_own_stages(architecture: str, elects: bool) -> None:
+    scene = scene_at(QUIET)
+    nodes = {
+        name: replace(node, architecture=architecture) for name, node in scene.view.nodes.items()
+    }
+    shown = chips(replace(scene, view=replace(scene.view, nodes=nodes)))
+    assert "Hinted handoff" not in shown
+    assert ("Failover" in shown) == elects
+
+
+@pytest.mark.parametrize("width", [1, 4, 5, 9, 20, 33])
+@pytest.mark.parametrize("height", [1, 2, 3, 4, 9])
+def test_nothing_is_drawn_outside_the_box(width: int, height: int) -> None:
+    for at in (QUIET, DEAD, RECOVERED):
+        frame = Frame(width + 30, height + 3)
+        paint_recovery_panel(frame, scene_at(at), Box(0, 0, width, height))
+        assert all(len(line) <= width for line in frame.lines())
+        assert not any(frame.lines()[height:])
