@@ -19,7 +19,7 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.draw.ring_band import Arc, Weight, swatch
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.followed import shown_arrows
+from tui.screens.followed import playing_rows, shown_arrows
 from tui.screens.ring_state import (
     RingState,
     has_masters,
@@ -32,6 +32,7 @@ from tui.screens.ring_state import (
 )
 from tui.status.agreement import is_live
 from tui.status.foreign import engine_info
+from tui.status.key_detail import key_in_facts
 from tui.status.masters import architecture_of, leaders, mastership
 from tui.status.placement import (
     Health,
@@ -40,6 +41,7 @@ from tui.status.placement import (
     master_ranges,
     partitions_by_node,
     ring_health,
+    slot_range,
 )
 from tui.view.format import counted, share_of_keys, short_number
 
@@ -69,7 +71,7 @@ class LegendEntry(NamedTuple):
     """One kind of arc, and the number of partitions that look like it."""
 
     arc: Arc
-    count: int
+    partitions: int
     short: str
     long: str
     """Continues a sentence that starts with the count."""
@@ -92,6 +94,12 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box) -> None:
     status = first_fitting(summary.status[-1:], box.width)
     room = box.width - len(summary.title) - len(status) - 13
     subtitle = first_fitting(summary.subtitles, room)
+    entries, arrows = legend(scene, summary, location), _arrows(scene)
+    story = scene.look.pictured or playing_rows(scene)[0]
+    if location is not None and story is not None and story.key not in ("", key_in_facts(location.key)):
+        # In colour, these arrows would seem to belong to the key that is marked.
+        arrows = tuple(arrow._replace(role="faint") for arrow in arrows)
+        entries.append([("▶", "faint"), (" another key", "muted")])
     paint_panel(
         frame,
         box,
@@ -100,13 +108,13 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box) -> None:
         subtitle=subtitle,
         status=summary.status[-1:] if subtitle else summary.status,
         status_role=summary.status_role,
-        legend=legend(scene, summary, location),
-    )
-    arrows = tuple(
-        Arrow(arrow.source, arrow.target, arrow.label, arrow.role, arrow.lost)
-        for arrow in shown_arrows(scene)
+        legend=entries,
     )
     paint_picture(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
+
+
+def _arrows(scene: Scene) -> tuple[Arrow, ...]:
+    return tuple(Arrow(a.source, a.target, a.label, a.role, a.lost) for a in shown_arrows(scene))
 
 
 def paint_picture(
@@ -172,7 +180,7 @@ def summarise(scene: Scene) -> ClusterSummary:
         entries = (
             LegendEntry(Arc("selection"), len(owned), f"on {name}", f"have a replica on {name}"),
             LegendEntry(others, rest, "elsewhere", "do not"),
-            *(entry for entry in entries[1:] if entry.count),
+            *(entry for entry in entries[1:] if entry.partitions),
         )
     if ring.slots:
         subtitles = [f"{ring.slots:,} hash slots"]
@@ -281,13 +289,24 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
     return ClusterSummary("Cluster", [*subtitles, nodes], [status], role)
 
 
+def table_conflict(scene: Scene) -> list[StyledText]:
+    """Return a legend entry if some nodes use another table than the one that is drawn."""
+    state, nodes = ring_state(scene), scene.view.nodes
+    if state.table is None or not state.has_ring:
+        return []
+    tables = [ring for name in state.judged.observers if (ring := nodes[name].ring) is not None]
+    other = sum(table.digest != state.table.digest for table in tables)
+    verb = "uses" if other == 1 else "use"
+    return [[(f"{other} of {len(tables)} nodes {verb} another ring", "warn")]] if other else []
+
+
 def legend(scene: Scene, summary: ClusterSummary, location: Location | None) -> list[StyledText]:
     """Return the entries for the bottom border, most important first."""
     state, glyphs = ring_state(scene), SETS[scene.glyphs]
-    entries: list[StyledText] = [
+    entries = table_conflict(scene) + [
         [swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
         for entry in summary.entries
-        if entry.count
+        if entry.partitions
     ]
     line = swatch(Arc("band", "line"), scene.glyphs)
     if has_masters(scene):
@@ -306,13 +325,11 @@ def _pin(ring: RingTable, location: Location, box: Box) -> Pin:
     turn = (location.partition + 0.5) / ring.partitions
     place = f"partition {location.partition}"
     if ring.slots:
-        size = ring.slots // ring.partitions
-        first = location.partition * size
-        place = f"slot {location.slot}" if location.key else f"{first}-{first + size - 1}"
+        place = f"slot {location.slot}" if location.key else slot_range(ring, location.partition)
     if not location.key:
         return Pin(turn, place if ring.slots or box.height >= 20 else str(location.partition))
     return Pin(
-        turn, shorten(location.key, max(7, box.width // 4)), place if box.height >= 20 else ""
+        turn, shorten(location.key, max(8, box.width // 4)), place if box.height >= 20 else ""
     )
 
 

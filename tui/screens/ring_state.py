@@ -136,8 +136,9 @@ def node_labels(names: tuple[NodeId, ...], width: int) -> dict[str, str]:
 
 
 def shorten(text: str, width: int) -> str:
-    """Shorten a key or a name that a user chose, keeping both of its ends."""
+    """Shorten a key or a name that a user chose. Its end is kept, because keys share prefixes."""
     if len(text) <= width:
         return text
-    head = max(0, (width - 1) // 2)
-    return f"{text[:head]}…{text[len(text) - max(0, width - 1 - head) :]}"
+    end = text[len(text) - max(0, width - 1) :]
+    slash = end.find("/", 0, len(end) // 2)
+    return f"…{end[max(0, slash) :]}"

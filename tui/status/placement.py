@@ -113,6 +113,12 @@ def master_ranges(ring: RingTable) -> list[MasterRange]:
     return _RANGES.get(ring, None, collect)
 
 
+def slot_range(ring: RingTable, partition: int) -> str:
+    """Return the hash slots of a partition, such as "64-127"."""
+    size = ring.slots // ring.partitions
+    return f"{partition * size}-{partition * size + size - 1}"
+
+
 def hash_tag(key: str) -> str:
     """Return the part of a key that Redis hashes: the first non-empty `{tag}`, else the whole key."""
     tag, closed, _ = key.partition("{")[2].partition("}")
