@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import lru_cache
+from itertools import product
 from math import atan2, hypot, tau
 from typing import Final, NamedTuple
 
@@ -53,7 +54,8 @@ class Pin(NamedTuple):
     """The mark of a key or a partition on the band."""
 
     turn: float
-    label: str
+    labels: tuple[str, ...]
+    """Variants of the label, longest first."""
     caption: str = ""
 
 
@@ -149,19 +151,19 @@ class _Painter:
     def _paint_pin(self, pin: Pin) -> None:
         """Put the mark exactly on the band, and its label beside the mark or as near as possible."""
         x, y = self.band.cell_at(pin.turn)
-        ink, width = Ink("badge", "accent", bold=True), len(pin.label) + 4
-        choices = [
-            (f" {KEY_MARK} {pin.label} ", Box(x - 1, y, width, 1)),
-            (f" {pin.label} {KEY_MARK} ", Box(x + 2 - width, y, width, 1)),
-        ]
-        for text, box in choices if pin.turn < 0.5 else reversed(choices):
+        ink = Ink("badge", "accent", bold=True)
+        outward = pin.turn < 0.5
+        for rightward, label in product((outward, not outward), pin.labels):
+            text = f" {KEY_MARK} {label} " if rightward else f" {label} {KEY_MARK} "
+            box = Box(x - 1 if rightward else x + 2 - len(text), y, len(text), 1)
             if self._label(text, [box], ink, over_band=True):
                 break
         else:
             self.frame.text(x, y, KEY_MARK, ink.fg, bg=ink.bg, bold=True)
             self.reserved.append(Box(x, y, 1, 1))
-            text, box = choices[0]
-            self._label(text, nearby(box._replace(x=x - width // 2), width, 2), ink, over_band=True)
+            label = pin.labels[-1]
+            home = Box(x - len(label) // 2, y, len(label), 1)
+            self._label(label, nearby(home, len(label), 3), Ink("accent", bold=True))
         if pin.caption:
             home = Box(x - len(pin.caption) // 2, y, len(pin.caption), 1)
             self._label(pin.caption, self._outside_band(home, 3), Ink("accent"))
@@ -220,7 +222,8 @@ class _Painter:
             return node.selected, KEY_MARK in marks, down, bool(node.symbol), node.name in ends
 
         homes = list(zip(self.nodes, scatter(self.arena), strict=True))
-        notable = [home for home in homes if any(importance(home[0]))]
+        few = len(homes) <= _NAMED_MAX
+        notable = [home for home in homes if few or any(importance(home[0]))]
         notable.sort(key=lambda home: importance(home[0]), reverse=True)
         for node, point in notable[:_NAMED_MAX]:
             box = box_near(self.arena, point, len(node.label) + 3, self.reserved)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
-from math import cos, hypot, sin, sqrt, tau
+from math import atan2, cos, hypot, sin, sqrt, tau
 from typing import Final, NamedTuple
 
 from tui.draw.frame import DOTS_X, DOTS_Y, Point
@@ -52,6 +52,12 @@ class Arena(NamedTuple):
         dx = max(abs(2 * box.x - self.width), abs(2 * box.right - self.width)) * DOTS_X / 2
         dy = max(abs(2 * box.y - self.height), abs(2 * box.bottom - self.height)) * DOTS_Y / 2
         return not self.enclosed or hypot(dx, dy) <= self.radius
+
+    def side_at(self, box: Box) -> int:
+        """Return the side whose sector contains the middle of a box."""
+        dx = (2 * box.x + box.width - self.width) * DOTS_X
+        dy = (2 * box.y + box.height - self.height) * DOTS_Y
+        return int((atan2(dx, -dy) / tau - 0.5) % 1.0 * len(self.sides)) % len(self.sides)
 
     def turn(self, side: int, fraction: float) -> float:
         """Return the direction at a fraction of a side's sector. The first side is on the left."""
@@ -101,7 +107,7 @@ def circle_layout(arena: Arena, label_width: int) -> tuple[Box, ...] | None:
     sizes = [(label_width + 3, 1)]
     if count <= _TALL_NODES_MAX and arena.radius >= 34:
         sizes.insert(0, (max(8, label_width + 4), 3))
-    if count <= _TALL_NODES_MAX and arena.radius >= 66:
+    if count <= _TALL_NODES_MAX and arena.radius >= 58:
         sizes.insert(0, (max(15, label_width + 4), LARGE_ROWS))
     layouts = (_on_circle(arena, turns, width, height) for width, height in sizes)
     return next((boxes for boxes in layouts if boxes is not None), None)
@@ -130,7 +136,16 @@ def _on_circle(arena: Arena, turns: list[float], width: int, height: int) -> tup
             taken.append(reserved(box))
         else:
             return tuple(boxes)
-    return None
+    if height > 1:
+        return None
+    # As a last resort, let each node leave the circle for a free place nearby.
+    boxes = []
+    for turn, distance in zip(turns, limits, strict=True):
+        near = box_near(arena, arena.point(turn, distance), width, [*walls(arena), *boxes], gap=0)
+        if near is None:
+            return None
+        boxes.append(near)
+    return tuple(boxes)
 
 
 @lru_cache(maxsize=4)
@@ -147,11 +162,14 @@ def scatter(arena: Arena) -> tuple[Point, ...]:
     )
 
 
-def box_near(arena: Arena, point: Point, width: int, taken: Sequence[Box]) -> Box | None:
-    """Return a free box of one row close to a point, without crossing a wall."""
+def box_near(
+    arena: Arena, point: Point, width: int, taken: Sequence[Box], gap: int = 1
+) -> Box | None:
+    """Return a free box of one row close to a point, on the same side of a split."""
     home = _box_at(point, width, 1)
-    for box in nearby(home, width // 2 + 2, 2):
-        if arena.contains(box) and not overlaps(box, taken, 1):
+    for box in nearby(home, width + 2, 3):
+        free = arena.contains(box) and not overlaps(box, taken, gap)
+        if free and arena.side_at(box) == arena.side_at(home):
             return box
     return None
 

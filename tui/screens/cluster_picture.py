@@ -18,6 +18,7 @@ from tui.draw.node_box import NodeBox, Tag
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.draw.ring_band import Arc, Weight, swatch
 from tui.glyphs import SETS
+from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.followed import playing_rows, shown_arrows
 from tui.screens.ring_state import (
@@ -88,7 +89,7 @@ class ClusterSummary(NamedTuple):
     entries: tuple[LegendEntry, ...] = ()
 
 
-def paint_ring_panel(frame: Frame, scene: Scene, box: Box) -> None:
+def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "ring") -> None:
     """Draw the cluster picture in a panel, with the arrows of the story that is playing."""
     summary, location = summarise(scene), key_location(scene)
     status = first_fitting(summary.status[-1:], box.width)
@@ -96,7 +97,11 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box) -> None:
     subtitle = first_fitting(summary.subtitles, room)
     entries, arrows = legend(scene, summary, location), _arrows(scene)
     story = scene.look.pictured or playing_rows(scene)[0]
-    if location is not None and story is not None and story.key not in ("", key_in_facts(location.key)):
+    if (
+        location is not None
+        and story is not None
+        and story.key not in ("", key_in_facts(location.key))
+    ):
         # In colour, these arrows would seem to belong to the key that is marked.
         arrows = tuple(arrow._replace(role="faint") for arrow in arrows)
         entries.append([("▶", "faint"), (" another key", "muted")])
@@ -104,7 +109,7 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box) -> None:
         frame,
         box,
         summary.title,
-        tab="ring",
+        tab=tab,
         subtitle=subtitle,
         status=summary.status[-1:] if subtitle else summary.status,
         status_role=summary.status_role,
@@ -327,10 +332,9 @@ def _pin(ring: RingTable, location: Location, box: Box) -> Pin:
     if ring.slots:
         place = f"slot {location.slot}" if location.key else slot_range(ring, location.partition)
     if not location.key:
-        return Pin(turn, place if ring.slots or box.height >= 20 else str(location.partition))
-    return Pin(
-        turn, shorten(location.key, max(8, box.width // 4)), place if box.height >= 20 else ""
-    )
+        return Pin(turn, (place,) if ring.slots else (place, str(location.partition)))
+    labels = tuple(shorten(location.key, width) for width in (max(9, box.width // 4), 9))
+    return Pin(turn, labels, place if box.height >= 20 else "")
 
 
 def _ranges(ring: RingTable, labels: dict[str, str]) -> tuple[Range, ...]:

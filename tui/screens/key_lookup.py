@@ -59,13 +59,20 @@ def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location 
     if ring is None or location is None:
         _paint_wrapped(frame, inner, [_without_key(scene, ring)], "muted")
         return
-    across = _steps(scene, state, ring, location, max(9, inner.width - 56))
-    if inner.height >= 4 and (fitted := _fit_across(across, inner.width)):
-        rest = inner.split_top(1 if inner.height >= 9 else 0)[1]
-        _paint_across(frame, rest, fitted)
-        rest = rest.split_top(3)[1]
+    steps = _steps(scene, state, ring, location, inner.width - _HEADING_WIDTH - 4)
+    spare_row = inner.height >= 9
+    across = _fit_across(steps, inner.width)
+    if not across and location.key and inner.height >= 7:
+        # A long key gets a row of its own, and the mark stands for it in the steps.
+        mark = steps[0]._replace(chips=[_Chip(f" {KEY_MARK} ", "badge", "accent")])
+        if across := _fit_across([mark, *steps[1:]], inner.width):
+            _paint_chips(frame, inner.x, inner.y, steps[0].chips, inner.right)
+            spare_row = True
+    if across and inner.height >= 4:
+        rest = inner.split_top(spare_row)[1]
+        _paint_across(frame, rest, across)
+        rest = rest.split_top(3 if rest.height >= 7 else 2)[1]
     else:
-        steps = _steps(scene, state, ring, location, inner.width - _HEADING_WIDTH - 4)
         rest = _paint_down(frame, inner, steps)
     note, role = _note(scene, state, ring, location)
     rules = _rules(scene, state, ring, location)
@@ -88,10 +95,14 @@ def _paint_wrapped(frame: Frame, box: Box, variants: list[str], role: str) -> No
 
 def _without_key(scene: Scene, ring: RingTable | None) -> str:
     if ring is None:
-        reported = any(node.ring is not None and node.ring.owners for node in scene.view.nodes.values())
+        reported = any(
+            node.ring is not None and node.ring.owners for node in scene.view.nodes.values()
+        )
         if missing := without(scene.view, "ring"):
             return missing
-        return "Every member stores every key." if reported else "No node has reported its ring yet."
+        return (
+            "Every member stores every key." if reported else "No node has reported its ring yet."
+        )
     rule = f"A key's hash picks its {'slot' if ring.slots else 'partition'}, which picks its nodes."
     return f"{rule} Press / to look up a key." if scene.takes_keys else rule
 
@@ -113,7 +124,7 @@ def _steps(
         steps += [_Step("key", [key]), _Step("CRC16" if ring.slots else "hash", [_Chip(digits)])]
     replicas = [chip(name) for name in location.replicas]
     if not ring.slots:
-        steps.append(_Step("partition", [_Chip(f"{location.partition:^9}")]))
+        steps.append(_Step("partition", [_Chip(f" {location.partition} ")]))
     elif location.key:
         steps.append(_Step("slot", [_Chip(f" {location.slot} ")]))
     else:
@@ -125,7 +136,11 @@ def _steps(
     if state.has_ring and (spare := fallbacks(ring, location.partition)):
         active = stand_ins(state, location)
         chips = [
-            _Chip(chip(name).text, *(("badge", "warn") if name in active else ("muted", "bar.bg")), name)
+            _Chip(
+                chip(name).text,
+                *(("badge", "warn") if name in active else ("muted", "bar.bg")),
+                name,
+            )
             for name in spare[:_FALLBACKS_MAX]
         ]
         steps.append(_Step("fallbacks", chips, derived=False))
@@ -236,7 +251,9 @@ def _note(
     return ["If a replica is down, the first fallback keeps its writes."], "muted"
 
 
-def _note_on_slots(ring: RingTable, location: Location, down: list[NodeId]) -> tuple[list[str], str]:
+def _note_on_slots(
+    ring: RingTable, location: Location, down: list[NodeId]
+) -> tuple[list[str], str]:
     """The table names the master of most slots in each partition, so it is inexact where ranges meet."""
     if not location.replicas:
         return ["Some of these slots have no master."], "bad"
@@ -247,5 +264,11 @@ def _note_on_slots(ring: RingTable, location: Location, down: list[NodeId]) -> t
     slots = slot_range(ring, location.partition)
     if others:
         other = joined(sorted(others))
-        return [f"Some of slots {slots} may belong to {other}.", f"Or on {other}: a range ends here."], "warn"
-    return [f"This is the master of most or all of slots {slots}.", f"Master of slots {slots}."], "muted"
+        return [
+            f"Some of slots {slots} may belong to {other}.",
+            f"Or on {other}: a range ends here.",
+        ], "warn"
+    return [
+        f"This is the master of most or all of slots {slots}.",
+        f"Master of slots {slots}.",
+    ], "muted"

@@ -188,14 +188,18 @@ def _draw_marks(grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: in
             run = range(start, min(grid.partitions, start + grid.per_column))
             frame.text(grid.x(start), y, *_mark(row, run, glyphs))
         if not grid.slots and total:
-            count, down = f"{len(row.owned):>3}", row.condition == "down"
-            share = "unreachable" if down else f"{len(row.owned) / grid.partitions:.0%} of the ring"
-            variants = [f"{count} replicas, {share}", f"{count} replicas", count]
-            room = width - grid.right - 2
-            longest = [f"{count} replicas, 100% of the ring", *variants[1:]]
-            fitting = (v for v, most in zip(variants, longest, strict=True) if len(most) <= room)
-            frame.text(grid.right + 1, y, next(fitting, ""), "bad" if down else "muted")
+            _paint_count(frame, grid.right + 1, y, row, total)
     return frame
+
+
+def _paint_count(frame: Frame, x: int, y: int, row: _Row, total: int) -> None:
+    """Write a node's number of replicas, in a form that fits for every row."""
+    text, room, down = f"{len(row.owned):>3}", frame.width - x - 1, row.condition == "down"
+    if room >= len("000 replicas, 100.0% of all"):
+        text += " replicas, " + ("unreachable" if down else f"{len(row.owned) / total:.1%} of all")
+    elif room >= len("000 replicas"):
+        text += " replicas"
+    frame.text(x, y, first_fitting([text], room), "bad" if down else "muted")
 
 
 @lru_cache(maxsize=8)

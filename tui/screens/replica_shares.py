@@ -41,7 +41,7 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
     status = [f"{total} in all; even would be {total / max(1, len(owned)):.1f}", f"{total} in all"]
     title = "Slots per node" if ring.slots else "Replicas per node"
     inner = paint_panel(frame, box, title, status=[] if ring.slots else status)
-    if inner.width < 30 or inner.height < 1:
+    if inner.width < 26 or inner.height < 1:
         return
     members = [name for name in state.states if name in owned]
     after = _loads_after_removal(scene, state, ring)
@@ -51,8 +51,8 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
     rows = max(rows, min(len(members), inner.height - 1))
     used = _paint_bars(frame, scene, inner._replace(height=rows), ring, members, after)
     rest = inner.split_top(used + (inner.height > used + _NOTE_ROWS))[1]
-    notes = [*_forecast(ring, after), *_activity(scene), *_selected(scene, state)]
-    _paint_notes(frame, rest, notes or _at_rest(ring))
+    notes = [*_forecast(ring, after), *_activity(scene)]
+    _paint_notes(frame, rest, [*notes, *_selected(scene, state), *(() if notes else _at_rest(ring))])
 
 
 def _loads_after_removal(scene: Scene, state: RingState, ring: RingTable) -> dict[NodeId, int]:
@@ -92,7 +92,7 @@ def _paint_bars(
             frame.text(left, y, SETS[scene.glyphs].ghost * solid, "bad")
         else:
             x = frame.text(left, y, block * solid, "selection" if selected else "band")
-            frame.text(x, y, "▒" * (expected - solid), "warn")
+            frame.text(x, y, (block if scene.colour else "▒") * (expected - solid), "warn")
         figures = _figures(ring, name, complete, after)
         frame.runs(box.right - sum(len(text) for text, _ in figures), y, figures)
         frame.hit(box.x, y, box.width, 1, name)
@@ -144,7 +144,7 @@ def _forecast(ring: RingTable, after: dict[NodeId, int]) -> list[Note]:
     text = f"Unless {joined(dead)} {'returns' if len(dead) == 1 else 'return'} in time, "
     if len(after) < ring.replicas:
         return [(f"{text}the ring shrinks to {counted(len(after), 'node')}.", "")]
-    return [(f"{text}the others take over {counted(count, 'replica')} (▒).", "")]
+    return [(f"{text}the others take over {counted(count, 'replica')}.", "")]
 
 
 def _activity(scene: Scene) -> list[Note]:
@@ -193,5 +193,5 @@ def _at_rest(ring: RingTable) -> list[Note]:
         return [("A replica copies all slots of its master.", "muted")]
     if len(ring.members) <= ring.replicas:
         return [("Every node has a replica of every partition.", "muted")]
-    text = "Each node's partitions are scattered, so if one node fails, all the others share the extra work."
+    text = "Partitions are scattered, so all nodes share a failed node's work."
     return [(text, "muted")]
