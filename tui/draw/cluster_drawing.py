@@ -40,6 +40,7 @@ _HEADS: Final[dict[GlyphSet, str]] = {
 _NAMED_MAX: Final = 14
 """Number of nodes that get a box when there are too many to name all."""
 _ARROW_CELLS_MIN: Final = 3
+_ROUTED_LINKS_MAX: Final = 10
 
 
 class Arrow(NamedTuple):
@@ -267,9 +268,12 @@ class _Painter:
         if not self.drawing.links:
             return
         dots, covered = DotRaster(self.frame.width, self.frame.height), self._reserved_cells()
+        # Many links are drawn straight, because routing them all would delay the frame.
+        nodes = tuple(self.areas.values()) if len(self.drawing.links) <= _ROUTED_LINKS_MAX else ()
         for one, other in self.drawing.links:
             if one in self.areas and other in self.areas:
-                points = _curve(_centre(self.areas[one]), _centre(self.areas[other]), 0.0)
+                source, target = self.areas[one], self.areas[other]
+                points = _route(self.arena, source, target, nodes, False, False)
                 visible = [point for point in points[::2] if _cell(point) not in covered]
                 dots.dots(visible, ink_index(Ink("faint" if self.drawing.arrows else "band")))
         dots.onto(self.frame, 0, 0, self.drawing.glyphs, free=True)

@@ -18,7 +18,8 @@ from tui.draw.panel import Box
 
 SPLIT_LABEL: Final = " SPLIT "
 _TALL_NODES_MAX: Final = 6
-_CIRCLE_NODES_MAX: Final = 40
+CIRCLE_NODES_MAX: Final = 40
+"""With more nodes than this, most are drawn as dots at every size."""
 _WALLS_MAX: Final = 6
 """With more sides than this, walls would leave no room for the nodes."""
 _GOLDEN_TURN: Final = (3 - sqrt(5)) / 2
@@ -96,7 +97,7 @@ def walls(arena: Arena) -> tuple[Box, ...]:
 def circle_layout(arena: Arena, label_width: int) -> tuple[Box, ...] | None:
     """Return a box for every node, side by side, or None if they don't fit."""
     count = sum(arena.sides)
-    if count > _CIRCLE_NODES_MAX:
+    if count > CIRCLE_NODES_MAX:
         return None
     offset = arena.rotation if len(arena.sides) == 1 else 0.5
     turns = [
@@ -105,7 +106,9 @@ def circle_layout(arena: Arena, label_width: int) -> tuple[Box, ...] | None:
         for index in range(size)
     ]
     sizes = [(label_width + 3, 1)]
-    if count <= _TALL_NODES_MAX and arena.radius >= 34:
+    if count <= _TALL_NODES_MAX and arena.radius >= max(
+        34, 9 * label_width if arena.enclosed else 0
+    ):
         sizes.insert(0, (max(8, label_width + 4), 3))
     if count <= _TALL_NODES_MAX and arena.radius >= 58:
         sizes.insert(0, (max(15, label_width + 4), LARGE_ROWS))

@@ -114,12 +114,12 @@ def _cells(band: Band) -> list[_Cell]:
     return sorted(cells, key=lambda cell: cell.turn)
 
 
-def _character(dots: int, weight: Weight, glyphs: GlyphSet) -> str:
+def _character(cell: _Cell, weight: Weight, glyphs: GlyphSet) -> str:
+    dots = cell.dots[weight]
     if glyphs == "braille":
         return chr(_BRAILLE + dots) if dots else " "
     if glyphs == "ascii" or weight in ("line", "broken"):
-        least = 3 if weight == "full" else 2
-        return _SWATCHES[glyphs][weight] if dots.bit_count() >= least else " "
+        return _SWATCHES[glyphs][weight] if cell.dots["full"].bit_count() >= 4 else " "
     upper, lower = (dots & _UPPER_DOTS).bit_count() >= 2, (dots & ~_UPPER_DOTS).bit_count() >= 2
     return " ▀▄█"[upper + 2 * lower]
 
@@ -142,7 +142,7 @@ def draw_band(
     half_gap = 2.0 / (tau * band.radius)
     for cell, arc in zip(cells, shown, strict=True):
         if not any(abs((cell.turn - gap + 0.5) % 1.0 - 0.5) < half_gap for gap in gaps):
-            character = _character(cell.dots[arc.weight], arc.weight, glyphs)
+            character = _character(cell, arc.weight, glyphs)
             if character != " ":
                 frame.put(cell.x, cell.y, character, ink_index(Ink(arc.role)))
     return frame

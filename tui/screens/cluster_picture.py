@@ -15,6 +15,7 @@ from cluster.snapshot import RingTable
 from tui.draw.cluster_drawing import HINT_MARK, KEY_MARK, Arrow, Drawing, Pin, Range, draw_cluster
 from tui.draw.frame import Frame, StyledText
 from tui.draw.node_box import NodeBox, Tag
+from tui.draw.node_layout import CIRCLE_NODES_MAX
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.draw.ring_band import Arc, Weight, swatch
 from tui.glyphs import SETS
@@ -92,9 +93,6 @@ class ClusterSummary(NamedTuple):
 def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "ring") -> None:
     """Draw the cluster picture in a panel, with the arrows of the story that is playing."""
     summary, location = summarise(scene), key_location(scene)
-    status = first_fitting(summary.status[-1:], box.width)
-    room = box.width - len(summary.title) - len(status) - 13
-    subtitle = first_fitting(summary.subtitles, room)
     entries, arrows = legend(scene, summary, location), _arrows(scene)
     story = scene.look.pictured or playing_rows(scene)[0]
     if (
@@ -105,6 +103,20 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
         # In colour, these arrows would seem to belong to the key that is marked.
         arrows = tuple(arrow._replace(role="faint") for arrow in arrows)
         entries.append([("▶", "faint"), (" another key", "muted")])
+    paint_border(frame, box, summary, entries, tab)
+    paint_picture(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
+
+
+def paint_border(
+    frame: Frame,
+    box: Box,
+    summary: ClusterSummary,
+    entries: list[StyledText],
+    tab: ScreenName | None,
+) -> None:
+    """Draw the panel's border. A subtitle takes precedence over the long form of the status."""
+    room = box.width - len(summary.title) - len(summary.status[-1]) - (13 if tab else 11)
+    subtitle = first_fitting(summary.subtitles, room)
     paint_panel(
         frame,
         box,
@@ -115,7 +127,6 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
         status_role=summary.status_role,
         legend=entries,
     )
-    paint_picture(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
 
 
 def _arrows(scene: Scene) -> tuple[Arrow, ...]:
@@ -288,7 +299,10 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
     elif has_masters(scene):
         status, role = f"{glyphs.dead} no {word}", "bad"
     elif unwell:
-        status, role = f"{glyphs.suspect} {len(state.states) - unwell} of {nodes} up", "warn"
+        status, role = (
+            f"{glyphs.suspect} {len(state.states) - unwell} of {len(state.states)} up",
+            "warn",
+        )
     else:
         status, role = f"{glyphs.yes} all up" if state.states else "", "good"
     return ClusterSummary("Cluster", [*subtitles, nodes], [status], role)
@@ -319,6 +333,8 @@ def legend(scene: Scene, summary: ClusterSummary, location: Location | None) -> 
         entries.append([line, (" follows", "muted")])
     elif not state.has_ring and _links(scene, state):
         entries.append([line, (" see each other as alive", "muted")])
+    if len(state.states) > CIRCLE_NODES_MAX:
+        entries.append([(glyphs.alive, "band"), (" node", "muted")])
     if state.has_ring and state.judged.parted and not has_masters(scene):
         entries.append([(HINT_MARK, "warn"), (" hints", "muted")])
     if location is not None and location.key:
@@ -376,7 +392,7 @@ def _tags(
         for index, name in enumerate(location.replicas):
             ordinal = _ORDINALS[index] if index < len(_ORDINALS) else f"{index + 1}th"
             ranked = numbered and state.has_ring and location.slot is None and location.key
-            texts = (ordinal,) if ranked else (location.key, "replica", "key")
+            texts = (ordinal,) if ranked else (location.key, "key")
             if state.conditions[name] != "down":
                 tags[name] = (Tag(KEY_MARK, texts if location.key else (ordinal,), "accent"),)
     if state.judged.parted:

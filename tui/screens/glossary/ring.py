@@ -4,14 +4,51 @@ from __future__ import annotations
 
 from typing import Final
 
+from tui.names import ScreenName
 from tui.screens.glossary.entry import E
 from tui.screens.glossary.figures import (
     replicas_now,
 )
 
+_PICTURE: Final[tuple[ScreenName, ...]] = ("home", "ring", "flow", "recovery")
+_TABLE: Final[tuple[ScreenName, ...]] = ("home", "ring")
+_TAB: Final[tuple[ScreenName, ...]] = ("ring",)
+
 ENTRIES: Final = (
-    E(("bands",), "A partition's place on the circle has a band for each owner, in that node's colour.",
-      replicas_now, screens=("home", "ring")),
-    E(("moving now", "nothing", "nothing is moving", "every copy"),
-      "Copies, hints and rooms that are on their way from one node to another.", screens=("ring",)),
+    E(("vnode", "vnodes"), "Another name for a partition: a fixed range of key hashes that is assigned to nodes as a unit."),
+    E(("replicas up", "replica up", "all up", "or none up", "none up", "only 2"),
+      "The band's colour shows how many replicas of each partition are up: all, a quorum, or fewer.",
+      replicas_now, screens=_PICTURE,
+      foreign="Every member that {} lists is alive.",
+      led="The band's colour shows whether the master and the replicas of each range of slots are up."),
+    E(("replica down", "no master"), "Slots are served while their master is up. A replica can take over if the master fails.",
+      screens=_PICTURE),
+    E(("below quorum", "no quorum"), "Fewer replicas of these partitions are reachable than a write needs, unless fallbacks help.",
+      screens=_TAB),
+    E(("divided", "on one side"), "A partition is divided if the network split separates its replicas, which can then diverge.",
+      screens=_PICTURE),
+    E(("SPLIT",), "The nodes on one side of the wall cannot reach the nodes on the other side.", screens=_PICTURE),
+    E(("elsewhere",), "The selected node has no replica of these partitions.", screens=_PICTURE),
+    E(("another ring",), "These nodes have a different member list, so they compute other owners. The most common ring is drawn.",
+      screens=_PICTURE, led="These nodes report a different slot table. The most common table is drawn."),
+    E(("another key",), "Press / on the Ring tab to follow another key. Grey arrows belong to a key other than the followed one.",
+      screens=_PICTURE),
+    E(("see each other", "Links", "sees"), "Two members are linked if each reports the other as alive.", screens=_TABLE),
+    E(("Roles", "as each node reports them"), "Each row shows one node's own view: the master that it follows, or the peers that it sees.",
+      screens=_TABLE),
+    E(("Ownership", "unrolled", "one column"), "The table has a row per node and a column per partition. A mark is a replica on that node.",
+      screens=_TABLE, led="The table has a row per node, and its columns are ranges of slots. A mark means that the node stores them."),
+    E(("part of the column",), "The column covers several partitions, and the node stores only some of them.", screens=_TABLE),
+    E(("being transferred",), "The node owns this partition, but is still receiving its data.", screens=_TABLE),
+    E(("hash",), "The key's 32-bit BLAKE2b hash. Its leading bits select the partition.", screens=_TAB),
+    E(("CRC16", "slot", "hash slots", "hash tag"),
+      "Redis assigns a key to one of 16,384 slots by the CRC16 of the key, or of its hash tag if it has one.",
+      screens=_TABLE),
+    E(("fallbacks", "fallback"), "If a replica is down, the first fallback that is up accepts its writes as hints.", screens=_TAB),
+    E(("N =",), "N is the number of replicas of each key.", screens=_TAB),
+    E(("W =",), "W is the number of nodes that must store a write before it is acknowledged.", screens=_TAB),
+    E(("R =",), "R is the number of nodes that must respond to a read.", screens=_TAB),
+    E(("Replicas per node", "in all", "of all"), "The number of partitions that each node stores, and its share of all replicas.",
+      screens=_TABLE),
+    E(("Slots per node",), "The share of the slots that each node stores, as their master or as a replica.", screens=_TAB),
 )  # fmt: skip

@@ -1,0 +1,49 @@
+"""Clusters of any size and a Redis cluster, built directly as views for the tests of the ring."""
+
+from __future__ import annotations
+
+from functools import cache
+
+from msgspec.structs import replace
+
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import FollowedMaster, RingTable
+from tests.tui.narrator import names, table
+from tests.tui.sources.failover import TELLING
+from tests.tui.story import QUIET, view_at
+from tui.scene import Scene
+from tui.view.model import ClusterView, NodeView
+
+OBSERVERS = 12
+
+
+def _view(members: list[NodeId], ring: RingTable, dead: tuple[str, ...]) -> ClusterView:
+    """Return a view in which the first nodes report, and all agree on the nodes that are dead."""
+    template = view_at(QUIET).nodes[NodeId("n1")]
+    alive = template.beliefs[NodeId("n2")]
+    beliefs = {n: replace(alive, state=MemberState.DEAD) if n in dead else alive for n in members}
+    nodes = {name: NodeView(name) for name in members}
+    for name in members[:OBSERVERS]:
+        if name not in dead:
+            others = {other: belief for other, belief in beliefs.items() if other != name}
+            nodes[name] = replace(template, name=name, beliefs=others, ring=ring, epoch=alive.epoch)
+    return ClusterView(at=QUIET, nodes=nodes)
+
+
+@cache
+def cluster_of(count: int, *dead: str) -> Scene:
+    members = names(count)
+    return Scene(_view(members, table(tuple(members)), dead), QUIET, followed_key="cat")
+
+
+@cache
+def redis(*dead: str) -> Scene:
+    """Return three masters, r7001 to r7003, with equal ranges, and their replicas r7004 to r7006."""
+    members = [NodeId(f"r{port}") for port in range(7001, 7007)]
+    owners = tuple((p * 3 // 256, p * 3 // 256 + 3) for p in range(256))
+    view = _view(members, RingTable("r", tuple(members), 256, 2, owners, 16_384, led=True), dead)
+    nodes = {
+        name: replace(node, telling=TELLING, rule=FollowedMaster(members[index % 3], 1, index < 3))
+        for index, (name, node) in enumerate(view.nodes.items())
+    }
+    return Scene(replace(view, nodes=nodes), QUIET, followed_key="{user1000}.following")
