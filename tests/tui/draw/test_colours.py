@@ -112,8 +112,7 @@ def test_the_second_band_of_every_owner_is_seen(palette: Palette) -> None:
 def test_no_two_of_eight_owners_are_taken_for_each_other(
     palette: Palette, depth: ColourDepth, eyes: Eyes
 ) -> None:
-    # Any two of them may be neighbours on the ring. A ninth shares the first one's hue, and its
-    # arcs are dashed (`tui.draw.ring_circle.bands`).
+    # Any two of them may be neighbouring series of a chart.
     theme = Theme(depth, palette)
     hues = [shown(theme, Ink(f"owner{number}"))[0] for number in range(8)]
     for one, other in combinations(hues, 2):
