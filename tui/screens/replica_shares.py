@@ -52,7 +52,9 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
     used = _paint_bars(frame, scene, inner._replace(height=rows), ring, members, after)
     rest = inner.split_top(used + (inner.height > used + _NOTE_ROWS))[1]
     notes = [*_forecast(ring, after), *_activity(scene)]
-    _paint_notes(frame, rest, [*notes, *_selected(scene, state), *(() if notes else _at_rest(ring))])
+    _paint_notes(
+        frame, rest, [*notes, *_selected(scene, state), *(() if notes else _at_rest(ring))]
+    )
 
 
 def _loads_after_removal(scene: Scene, state: RingState, ring: RingTable) -> dict[NodeId, int]:
