@@ -171,8 +171,8 @@ class PutRequest(Struct, frozen=True, array_like=True, gc=False, tag=20):
     """Write only if the key still holds what `context` saw; empty: only if it holds nothing. Kept by the master of a
     majority cluster alone, as nobody else knows."""
     condition: Precondition | None = None
-    trace: bool = False
-    """Trace this operation even if sampling would skip it."""
+    trace: bool | None = None
+    """Whether to trace this operation. None leaves the decision to sampling."""
 
 
 class DeleteRequest(Struct, frozen=True, array_like=True, tag=21):
@@ -197,8 +197,8 @@ class GetRequest(Struct, frozen=True, array_like=True, gc=False, tag=22):
     r: Quorum = 0
     pr: Quorum = 0
     here: bool = False
-    trace: bool = False
-    """Trace this operation even if sampling would skip it."""
+    trace: bool | None = None
+    """Whether to trace this operation. None leaves the decision to sampling."""
 
 
 class UpdateRequest(Struct, frozen=True, array_like=True, tag=35):

@@ -36,6 +36,9 @@ NODES_MAX: Final = 64
 OFFERED_MAX: Final = 40
 """Keys in the list of the Keys tab."""
 
+UNTRACED: Final = {"X-Masterless-Trace": "0"}
+"""Keeps the polling reads out of the trace, where they would look like the user's own."""
+
 ReadReplicas = Callable[[str, tuple[NodeId, ...]], Awaitable[tuple[KeyCopy, ...]]]
 """Returns what some nodes store under a key, in a cluster that has no HTTP API."""
 
@@ -220,7 +223,9 @@ async def _read(name: NodeId, window: Address, key: str, r: int) -> KeyReading:
     began = clock.now()
     try:
         async with HttpApiClient(window, timeout_s=PATIENCE_S) as client:
-            reply = await client.get(key, query=f"?r={r}" if r else "")
+            reply = await client.send(
+                "GET", key_path(key) + (f"?r={r}" if r else ""), headers=UNTRACED
+            )
     except HttpApiError:
         return KeyReading(name, r, 0, clock.now() - began)
     took = clock.now() - began

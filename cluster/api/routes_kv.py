@@ -170,7 +170,7 @@ async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespons
         return await serve_untagged(_read_here, api, key, request)
     quorum = _quorums(request.parameters("r", "pr"), "r", "pr")
     conditions = request.conditions()
-    get = GetRequest(key, quorum["r"], quorum["pr"], trace=_asks_for_trace(request))
+    get = GetRequest(key, quorum["r"], quorum["pr"], trace=_trace_wish(request))
     result = await ask(api.node, get, ReadResponse)
     response = _value_response(result)
     if conditions is None or response.status != 200:
@@ -182,8 +182,8 @@ async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespons
     return response if holds(condition, result.versions) else not_modified(response)
 
 
-def _asks_for_trace(request: HttpRequest) -> bool:
-    return request.headers.get(TRACE.lower()) == "1"
+def _trace_wish(request: HttpRequest) -> bool | None:
+    return {"1": True, "0": False}.get(request.headers.get(TRACE.lower(), ""))
 
 
 async def _read_here(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
@@ -200,7 +200,7 @@ async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespon
         raise HttpError(400, "bad header", detail)
     condition = _write_condition(api.node, request)
     context = context_from(request.headers.get(CONTEXT.lower(), ""))
-    trace = _asks_for_trace(request)
+    trace = _trace_wish(request)
     put = PutRequest(key, request.body, media, context, quorum["w"], quorum["pw"], trace=trace)
     return _write_response(await _submit(api.node, put, condition))
 

@@ -22,8 +22,8 @@ class TracingClient(AsyncClient):
         transport = self._get_transport()
 
         async def send(address: str, request: Request) -> HttpReply:
-            if request.method == self.traced_method:
-                request = request._replace(headers={**(request.headers or {}), TRACE_HEADER: "1"})
-            return await transport.send(address, request)
+            wish = "1" if request.method == self.traced_method else "0"
+            headers = {**(request.headers or {}), TRACE_HEADER: wish}
+            return await transport.send(address, request._replace(headers=headers))
 
         return await _drive(operation, send)

@@ -215,7 +215,7 @@ class Operations:
             request=request,
             partition=partition,
             started=self._out.now,
-            traced=self._grants_trace(request) or self._out.may_trace(MESSAGES_PER_OPERATION),
+            traced=self._should_trace(request),
         )
         self.open[op.number] = op
         if op.traced:
@@ -224,15 +224,16 @@ class Operations:
             op.causes = (began.id,)
         return op
 
-    def _grants_trace(self, request: DataRequest) -> bool:
-        """Return whether the request asks to be traced and is within the rate limit."""
-        if not (isinstance(request, PutRequest | GetRequest) and request.trace):
+    def _should_trace(self, request: DataRequest) -> bool:
+        """Follow the client's wish within the rate limit, and otherwise sample."""
+        wish = request.trace if isinstance(request, PutRequest | GetRequest) else None
+        if wish is False:
             return False
         recent, now = self._requested_traces, self._out.now
-        if len(recent) == REQUESTED_TRACES_PER_S and now - recent[0] < 1_000_000:
-            return False
-        recent.append(now)
-        return True
+        if wish and (len(recent) < REQUESTED_TRACES_PER_S or now - recent[0] >= 1_000_000):
+            recent.append(now)
+            return True
+        return self._out.may_trace(MESSAGES_PER_OPERATION)
 
     def suboperation(self, op: Operation) -> Operation:
         """Repeat an operation on behalf of the first, whose client need not wait for it: it has the whole time

@@ -267,7 +267,7 @@ async def test_media_type_is_stored_and_returned_unchanged(media: str) -> None:
 @pytest.mark.parametrize("method", ["GET", "PUT"])
 @pytest.mark.parametrize("header", ["1", "0"])
 async def test_trace_header_asks_the_node_to_trace_the_operation(method: str, header: str) -> None:
-    traces: list[bool] = []
+    traces: list[bool | None] = []
 
     def answer(request: Request) -> Response:
         assert isinstance(request, GetRequest | PutRequest)
