@@ -188,5 +188,7 @@ def mark_shape(glyphs: Glyphs, kind: str) -> tuple[str, str]:
             return glyphs.joining, "joining"
         case "back":
             return glyphs.alive, "alive"
+        case "key":
+            return "*" if glyphs is _ASCII else "◆", "accent"
         case _:
             return glyphs.here, "notice"

@@ -40,6 +40,16 @@ def assert_golden_body(name: str, frame: Frame) -> None:
     assert_golden(name, cropped)
 
 
+def assert_golden_chrome(name: str, *frames: Frame) -> None:
+    """Compare only the rows around the body, of one or more frames of the same width."""
+    rows = Frame(frames[0].width, 0)
+    for frame in frames:
+        box = body_box(frame.width, frame.height)
+        rows.chars += [*frame.chars[: box.y], *frame.chars[box.bottom :]]
+        rows.inks += [*frame.inks[: box.y], *frame.inks[box.bottom :]]
+    assert_golden(name, rows)
+
+
 def assert_known_roles(frame: Frame) -> None:
     """No painter names a role that the theme does not know."""
     used = {ink_at(index) for row in frame.inks for index in row}

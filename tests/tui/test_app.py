@@ -35,8 +35,8 @@ from tui.dashboard import (
     waited_for,
 )
 from tui.frame_widget import FrameView
-from tui.keys import BY_ACTION, KEYS, SCREENS, help_sentence
-from tui.names import TAB_DIGITS
+from tui.keys import BY_ACTION, KEYS, help_sentence
+from tui.names import SCREEN_TITLES, TAB_DIGITS
 from tui.view.model import ClusterView
 
 
@@ -216,7 +216,7 @@ async def test_the_help_lists_every_key_that_is_bound() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         await pilot.press("question_mark")
-        await see_text(pilot, "keys on this screen")
+        await see_text(pilot, "Main shortcuts")
         sheet = shown(app)
         while "more line" in shown(app):  # below the last row
             before = shown(app)
@@ -225,16 +225,16 @@ async def test_the_help_lists_every_key_that_is_bound() -> None:
             sheet += shown(app)
         scene = app.seen()
         wanted = {
-            key.action: f"{key.cap} {key.action}"
-            if key.action in SCREENS
-            else help_sentence(key, scene, "home")
+            key.action: f"{TAB_DIGITS[key.action]} {SCREEN_TITLES[key.action]}"
+            if key.action in TAB_DIGITS
+            else help_sentence(key, scene, "home")[:60]
             for key in KEYS
-            if "home" in key.screens and not key.simulated
+            if "home" in key.screens and not key.simulated and key.action != "write"
         }
         missing = {action: said for action, said in wanted.items() if said not in sheet}
         assert not missing, "keys of home that its sheet does not list"
         await pilot.press("escape")
-        await see(pilot, lambda: "keys on this screen" not in shown(app))
+        await see(pilot, lambda: "Main shortcuts" not in shown(app))
         assert app.selection.screen == "home"
 
 

@@ -12,6 +12,7 @@ from cluster.config import SECOND
 from cluster.sim.watch import ManualFault, Play, Setup, WatchedWorld
 from tests.tui.headless import (
     COLOUR,
+    see_screen,
     see_text,
 )
 from tests.tui.monkey import Kept, play
@@ -100,7 +101,7 @@ async def over_a_world(number: int, times: int) -> None:
                 if app.view.nodes and not app.facts:
                     break
                 await pilot.pause(0.1)
-            await see_text(pilot, "sim / home")
+            await see_screen(pilot, "home")
             await play(pilot, Random(number), times, said)
     finally:
         await source.stop()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from textual.events import MouseScrollDown, MouseScrollUp
 from textual.pilot import Pilot
 
@@ -43,23 +44,24 @@ async def turn(pilot: Pilot[int], step: int, at: tuple[int, int]) -> None:
     await pilot.pause()
 
 
-async def test_every_key_of_the_footer_is_a_button() -> None:
+async def test_tabs_and_footer_actions_are_buttons() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
-        await click(pilot, "3 matrix", last=True)
+        await click(pilot, "3 Members")
         await see_screen(pilot, "matrix")
         await click(pilot, "? help", last=True)
         await see(pilot, lambda: app.selection.help)
         await click(pilot, "? help", last=True)
         await see(pilot, lambda: not app.selection.help)
-        await click(pilot, "5 recovery", last=True)
+        await click(pilot, "5 Recovery")
         await see_screen(pilot, "recovery")
 
 
-async def test_the_narrow_footers_numbers_are_the_views() -> None:
+@pytest.mark.wording
+async def test_the_shared_tab_opens_the_first_hidden_screen() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
-    async with app.run_test(size=(80, 24)) as pilot:
-        await click(pilot, "6 7 8", last=True)
+    async with app.run_test(size=(80, 30)) as pilot:
+        await click(pilot, "6-0 More")
         await see_screen(pilot, "events")
 
 
@@ -82,6 +84,7 @@ async def test_a_click_on_the_time_line_seeks_and_on_live_comes_back() -> None:
         await see_text(pilot, "● LIVE")
 
 
+@pytest.mark.wording
 async def test_the_wheel_chooses_nodes_and_scrolls_a_log_and_the_sheet() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(80, 24)) as pilot:
@@ -106,10 +109,10 @@ async def test_the_wheel_chooses_nodes_and_scrolls_a_log_and_the_sheet() -> None
         await pilot.press("question_mark")
         await see(pilot, lambda: app.selection.help)
         await see_cluster(pilot)
-        assert "14:07:45" not in shown(app)
+        assert "more lines below" in shown(app)
         for _ in range(30):
             await turn(pilot, 1, (10, 6))
-        await see_text(pilot, "14:07:45")
+        await see(pilot, lambda: "more line" not in shown(app))
 
 
 async def test_tab_walks_through_what_is_explained_enter_goes_there_and_backspace_returns() -> None:

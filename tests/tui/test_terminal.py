@@ -76,12 +76,8 @@ class Terminal:
             time.sleep(0.02)
 
     def see_agreement(self) -> None:
-        """Wait until the verdict line starts with the number of nodes, as it does when all agree."""
-        self.see("demo / ")
-        deadline = time.monotonic() + 60
-        while not (text := self.text()).split("\n")[VERDICT].startswith(" 5 "):
-            assert time.monotonic() < deadline, text
-            time.sleep(0.02)
+        """Wait until the state chip shows that all nodes agree."""
+        self.see("HEALTHY", line=VERDICT)
 
     def processes(self) -> list[str]:
         """The nodes that this demo started and that still run."""
@@ -140,7 +136,7 @@ def test_a_key_kills_a_node_and_the_verdict_says_so(
     terminal = terminals(120, 36, COLORTERM="truecolor")
     terminal.see_agreement()
     terminal.press("2")
-    terminal.see("demo / ring")
+    terminal.see("Ownership")
     assert terminal.colours(), "so that the test without colour can fail"
     terminal.press("Down", "Down", "Down", "Down")
     terminal.see("n4  ● alive")

@@ -13,6 +13,7 @@ from tui.cli.argument_types import address, new_file, new_folder
 from tui.cli.errors import FINE, WRONG_CALL, CommandError
 from tui.cli.output import say
 from tui.cli.parser import Commands, closest
+from tui.names import SCREEN_TITLES, TAB_DIGITS
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 PACKAGES: Final = ("cluster", "tui", "talk")
@@ -22,7 +23,11 @@ WIDTH_MAX: Final = 100
 SHELLS: Final = ("bash", "zsh", "fish")
 LINK: Final = r"\[([^\]]*)\]\((?![a-z]+://)([^)#]*)(?:#[^)]*)?\)"
 """To another page, or within one."""
-HELP_ENDS: Final = "Without a word: all commands and all pages."
+HELP_ENDS: Final = (
+    "Without an argument, lists all commands and pages. `help terms` lists the glossary."
+)
+GLOSSARY: Final = ("terms", "glossary")
+"""The words that list all terms."""
 COMPLETION_ENDS: Final = """\
 bash, in ~/.bashrc:                   eval "$({0} completion bash)"
 zsh, in ~/.zshrc, after compinit:     eval "$({0} completion zsh)"
@@ -54,8 +59,11 @@ FUNCTION_words() {
 
 
 def add(words: Commands) -> None:
-    word = words.add("help", show_help, "a page of the manual, or what a command takes")
-    word.add_argument("word", nargs="?", metavar="PAGE|COMMAND", help="which one")
+    word = words.add(
+        "help", show_help, "show a manual page, a command's options, or a term's definition"
+    )
+    word.add_argument("word", nargs="?", metavar="PAGE|COMMAND|TERM", help="the topic to show")
+    word.add_argument("rest", nargs="*", help=argparse.SUPPRESS)  # A term can have several words.
     word.epilog = HELP_ENDS
     word.set_defaults(commands=words)
 
@@ -80,6 +88,8 @@ def pages() -> dict[str, Path]:
 
 
 def show_help(args: argparse.Namespace) -> int:
+    from tui.terms import TERM_NAMES
+
     commands: Commands = args.commands
     if args.word is None:
         say(commands.top.format_help())
@@ -88,8 +98,12 @@ def show_help(args: argparse.Namespace) -> int:
             with path.open(encoding="utf-8") as page:
                 title = page.readline().strip("# \n")
             say(f"  {name:<20}{title}")
+        say(
+            f"\n`{args.prog} help TERM` defines a term such as quorum. `{args.prog} help terms` lists them."
+        )
         return FINE
-    name = args.word.lower()
+    asked = " ".join((args.word, *getattr(args, "rest", ())))
+    name = asked.lower()
     if name in pages():
         also = f"\n`{args.prog} {name} --help` lists what the command takes.\n"
         text = pages()[name].read_text(encoding="utf-8") + (
@@ -98,10 +112,37 @@ def show_help(args: argparse.Namespace) -> int:
         show_page(text, args.prog)
     elif name in commands.parsers:
         say(commands.parsers[name].format_help().rstrip())
+        if name in TERM_NAMES:
+            say(f"\n{_glossary_text(name, args.prog, ())}")
     else:
-        meant = closest(name, (*pages(), *commands.parsers)) or f"{args.prog} help lists all"
-        raise CommandError(f"there is no page and no command {args.word!r}; {meant}", WRONG_CALL)
+        say(_glossary_text(asked, args.prog, (*pages(), *commands.parsers)))
     return FINE
+
+
+def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
+    """Return the definition of a term, or the list of terms. Raise `CommandError` for an unknown word."""
+    from textwrap import fill
+
+    from tui.terms import TERM_NAMES, look_up, suggest
+
+    if word.lower() in GLOSSARY:
+        return fill(f"Terms, each shown by `{prog} help TERM`: {', '.join(TERM_NAMES)}.", 79)
+    term = look_up(word)
+    if term is None:
+        similar = suggest(word)
+        advice = (
+            closest(word, (*similar, *other_topics))
+            or (f"did you mean {similar[0]}?" if similar else "")
+            or f"`{prog} help` lists all topics"
+        )
+        raise CommandError(f"there is no page, command or term {word!r}; {advice}", WRONG_CALL)
+    paragraphs = [fill(text, 79) for text in (term.definition, term.application) if text]
+    references = [f"See also: {', '.join(term.related)}"]
+    if term.screen is not None:
+        references.append(f"Dashboard: tab {TAB_DIGITS[term.screen]}, {SCREEN_TITLES[term.screen]}")
+    if term.page:
+        references.append(f"Manual: {prog} help {term.page}")
+    return "\n\n".join((term.name, *paragraphs, "\n".join(references)))
 
 
 def show_page(text: str, prog: str) -> None:
@@ -161,6 +202,8 @@ def completion(args: argparse.Namespace) -> int:
         return FINE
     import shtab
 
+    from tui.terms import TERM_NAMES
+
     commands: Commands = args.commands
     called = called_from_anywhere()
     commands.top.prog = os.path.basename(called.strip("'"))
@@ -169,7 +212,7 @@ def completion(args: argparse.Namespace) -> int:
         _mark(parser._actions, addresses)
     for action in commands.parsers["help"]._actions:
         if action.dest == "word":
-            action.choices = [*pages(), *commands.parsers]
+            action.choices = [*pages(), *commands.parsers, *(t for t in TERM_NAMES if " " not in t)]
     script = shtab.complete(commands.top, args.shell)
     say(_with_whole_words(script) if args.shell == "bash" else script)
     return FINE

@@ -29,8 +29,8 @@ def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
     labels = [SourceLabel(f"{fit(first, room)}{more}", "title")]
     if (architecture := architecture_of(scene.view)) != "masterless":
         labels.append(SourceLabel(architecture, "crown"))
-    if scene.view.sample is not None and width >= 100:
-        watched = f"{len(scene.view.sample.watched)} of {scene.view.sample.nodes:,} nodes watched"
+    if scene.view.sample is not None:
+        watched = f"{scene.view.sample.nodes:,} nodes, {len(scene.view.sample.watched)} watched"
         labels.append(SourceLabel(watched, "muted"))
     if scene.filter:
         wanted = fit(scene.filter, max(8, width // 6))

@@ -12,7 +12,7 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from tui.draw.frame import Button, Frame
+from tui.draw.frame import Button, Frame, Hit
 from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
 
 BAR: Final = "bar.bg"
@@ -67,7 +67,19 @@ def _shared(screen: ScreenName, hidden: tuple[ScreenName, ...]) -> Tab:
 
 def paint_tabs(frame: Frame, tabs: tuple[Tab, ...]) -> None:
     """Fill the first row with the bar, and draw the tabs on it."""
-    frame.text(0, 0, " " * frame.width, bg=BAR)
+    paste_row(frame, _row(tabs, frame.width), 0)
+
+
+def paste_row(frame: Frame, row: Frame, y: int) -> None:
+    """Copy a cached row into a frame, with its click targets."""
+    frame.paste(row, 0, y)
+    frame.hits += [Hit(hit.x, y, hit.width, 1, hit.target) for hit in row.hits]
+
+
+@lru_cache(maxsize=16)
+def _row(tabs: tuple[Tab, ...], width: int) -> Frame:
+    frame = Frame(width, 1)
+    frame.text(0, 0, " " * width, bg=BAR)
     x = 0
     for tab in tabs:
         if tab.is_open:
@@ -81,3 +93,4 @@ def paint_tabs(frame: Frame, tabs: tuple[Tab, ...]) -> None:
         if tab.opens in TAB_DIGITS:
             frame.hit(x, 0, tab.width, 1, Button(tab.opens))
         x += tab.width
+    return frame

@@ -18,6 +18,7 @@ from tests.tui.headless import (
     see,
     see_cluster,
     see_notice,
+    see_screen,
     see_text,
     shown,
 )
@@ -118,7 +119,7 @@ async def test_while_the_cluster_goes_on_its_past_is_looked_at_on_every_screen()
         death = next(line.text for line in app.view.events[::-1] if line.tone == "bad")
         for key, screen in (("2", "ring"), ("3", "matrix"), ("5", "recovery"), ("6", "events")):
             await pilot.press(key)
-            await see_text(pilot, f"demo / {screen}")
+            await see_screen(pilot, screen)
             await see_text(pilot, "FROZEN")
             assert death not in shown(app)
         await pilot.press("L")

@@ -74,12 +74,12 @@ async def test_a_browser_shows_the_cluster_and_its_keys_work(tmp_path: Path) -> 
 async def it_takes_keys_and_refuses_faults(page: Page) -> None:
     assert "n1" in await page.evaluate("window.text()")
     await page.press("2")
-    await page.until(shows("sim / ring"))
+    await page.until(shows("Ownership"))
     await page.press("ArrowDown", "k")
     await page.until(shows(ONLY_LOOKS))
     await page.press(":", *"add", "Enter")
     await page.press("1")
-    await page.until(shows("sim / home"))
+    await page.until(shows("Membership"))
     await page.until(shows_alive(3))
 
 
@@ -98,7 +98,7 @@ async def it_redraws_when_it_is_resized(page: Page) -> None:
 async def it_is_a_picture(page: Page, path: Path) -> None:
     """Letters were really painted: a page without any is a far smaller file."""
     await page.press("2")
-    await page.until(shows("sim / ring"))
+    await page.until(shows("Ownership"))
     drawn = await page.screenshot(path)
     await page.evaluate("document.body.style.visibility = 'hidden'")
     empty = await page.screenshot()
@@ -137,7 +137,7 @@ async def it_fits_a_phone(page: Page) -> None:
             "for (const button of document.querySelectorAll('nav button'))"
             f" if (button.textContent === {word!r}) button.click()"
         )
-    await page.until(shows("sim / ring"))
+    await page.until(shows("Ownership"))
     await page.until(shows("n1 "))
 
 

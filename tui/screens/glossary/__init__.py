@@ -13,9 +13,11 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from tui.names import ScreenName
+from tui.scene import Scene
 from tui.screens.glossary import engines, general, keys, messages, overview, panels, recovery, ring
 from tui.screens.glossary.entry import E, Explanation, Words, explain, meaning
 from tui.screens.glossary.figures import MOST, about_node
+from tui.status.foreign import reports
 
 __all__ = [
     "CLOCK",
@@ -26,6 +28,7 @@ __all__ = [
     "FoundWord",
     "Words",
     "about_node",
+    "current_value",
     "explain",
     "explained_words",
     "meaning",
@@ -85,3 +88,11 @@ def explained_words(line: str, screen: ScreenName) -> list[FoundWord]:
         for match in pattern.finditer(line)
         if match.lastindex is not None
     ]
+
+
+def current_value(word: str, scene: Scene) -> str:
+    """Return the sentence with the live figures for a general term, or an empty string if there is none."""
+    entry = next((each for each in general.ENTRIES if word in each.words), None)
+    if entry is None or (entry.figure is not None and not reports(scene.view, entry.figure)):
+        return ""
+    return entry.today(scene)

@@ -13,7 +13,7 @@ from tui.status.coverage import common_ring
 from tui.status.foreign import engine_info, without
 
 Words = Callable[[Scene], str]
-"""A sentence with the values of a moment; empty: there is nothing to add."""
+"""Returns a sentence with current values, or an empty string."""
 
 
 def _nothing(_scene: Scene) -> str:
@@ -21,32 +21,33 @@ def _nothing(_scene: Scene) -> str:
 
 
 class Explanation(Struct, frozen=True):
-    """The meaning of some words of the screens."""
+    """The meaning of one or more labels."""
 
     words: tuple[str, ...]
-    """As they are written; a longer one is looked for first. Blanks before one: only where a text begins, as
-    labels do, because in a sentence it means something else."""
+    """The labels as screens write them. The longest match wins. A label with leading spaces matches only at
+    the start of a text, because it means something else within a sentence."""
     means: str
     today: Words = _nothing
+    """Returns the sentence with the current values."""
     screens: tuple[ScreenName, ...] = ()
-    """Where it is meant; empty: everywhere."""
+    """The screens on which the entry applies. Empty for all."""
     foreign: str = ""
-    """Of a cluster of another engine, whose name stands for {}; empty: the same is true there."""
+    """The meaning in an external system, whose name replaces {}. Empty if `means` applies."""
     led: str = ""
-    """Where partitions have masters (Redis); empty: as `foreign`."""
+    """The meaning where partitions have masters, as in Redis. Empty if `foreign` applies."""
     figure: ReportedFigure | None = None
-    """What it is about; a cluster that does not report this is said to have none."""
+    """The figure that the entry describes. If the cluster doesn't report it, the explanation says so."""
 
 
 def explain(found: Explanation, scene: Scene) -> str:
-    """The meaning of a word, and in a line of its own its state at this moment."""
+    """Return the meaning of an entry, followed by a line with its current values."""
     if found.figure is not None and (missing := without(scene.view, found.figure)):
         return missing
     return "\n".join(part for part in (meaning(found, scene), found.today(scene)) if part)
 
 
 def meaning(found: Explanation, scene: Scene) -> str:
-    """The first sentence, true of this cluster."""
+    """Return the definition that applies to this cluster."""
     engine = engine_info(scene.view)
     if engine is None:
         return found.means

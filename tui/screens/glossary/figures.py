@@ -17,11 +17,11 @@ from tui.view.model import NodeView, Sample
 from tui.view.series import operations
 
 MOST: Final = 3
-"""More than so many examples are only counted."""
+"""The most examples that a sentence lists."""
 
 
 def abbreviated(parts: Iterable[str]) -> str:
-    """The first few, and how many more there are."""
+    """List the first few parts, and count the remainder."""
     found = list(parts)
     more = [f"{len(found) - MOST + 1} more"] if len(found) > MOST else []
     *before, last = [*(found[: MOST - 1] if more else found), *more] or [""]
@@ -33,7 +33,7 @@ def live_nodes(scene: Scene) -> list[NodeView]:
 
 
 def in_state(*words: StateName) -> Words:
-    """A sentence that names the nodes in one of these states."""
+    """Return a function that names the nodes in one of these states."""
 
     def said(scene: Scene) -> str:
         states = node_states(scene.view, scene.now)
@@ -58,7 +58,7 @@ def alive_now(scene: Scene) -> str:
 
 def nodes_now(scene: Scene) -> str:
     live = len(live_nodes(scene))
-    return f"{live} of {len(scene.view.nodes)} nodes answer now."
+    return f"{live} of {len(scene.view.nodes)} nodes are reporting."
 
 
 def selected_node_now(scene: Scene) -> str:
@@ -72,12 +72,12 @@ def about_node(scene: Scene, name: NodeId) -> str:
 
 def hints_now(scene: Scene) -> str:
     kept = [
-        f"{node.name} keeps {depth.count:,} for {depth.target}"
+        f"{node.name} holds {depth.count:,} for {depth.target}"
         for node in live_nodes(scene)
         for depth in node.hints
         if depth.count
     ]
-    return f"Now {abbreviated(kept)}." if kept else "No node keeps any now."
+    return f"Now {abbreviated(kept)}." if kept else "No node holds hints now."
 
 
 def partitions_now(scene: Scene) -> str:
@@ -86,7 +86,7 @@ def partitions_now(scene: Scene) -> str:
         return ""
     if ring.slots:
         return f"There are {ring.slots:,} slots, drawn as {counted(ring.partitions, 'partition')}."
-    return f"There are {ring.partitions}, with {counted(ring.replicas, 'copy', 'copies')} each."
+    return f"There are {ring.partitions}, with {counted(ring.replicas, 'replica')} each."
 
 
 def replicas_now(scene: Scene) -> str:
@@ -96,8 +96,8 @@ def replicas_now(scene: Scene) -> str:
     full = len(counts) - 1
     short = sum(counts[:full])
     if not short:
-        return "Now every partition has all its owners."
-    return f"Now {short} of {sum(counts)} partitions cannot reach all their owners."
+        return "Now every partition has all its replicas."
+    return f"Now {short} of {sum(counts)} partitions lack a replica."
 
 
 def shares_now(scene: Scene) -> str:
@@ -125,7 +125,7 @@ def last_heard_now(scene: Scene) -> str:
     if not known:
         return ""
     longest = min(known, key=lambda name: known[name])
-    return f"Longest ago: {longest}, {duration(scene.now - known[longest])}."
+    return f"The longest silence is that of {longest}, at {duration(scene.now - known[longest])}."
 
 
 def agreement_now(scene: Scene) -> str:
@@ -145,7 +145,7 @@ def incarnations_now(scene: Scene) -> str:
         for node in scene.view.nodes.values()
         if node.incarnation
     ]
-    return f"Now {abbreviated(raised)}." if raised else "No node had to yet."
+    return f"Now {abbreviated(raised)}." if raised else "No node has had to refute a suspicion yet."
 
 
 def masters_now(scene: Scene) -> str:
@@ -153,11 +153,11 @@ def masters_now(scene: Scene) -> str:
     if architecture_of(scene.view) == "masterless" and not found:
         return "This cluster has none."
     verb = "is master" if len(found) == 1 else "are masters"
-    return f"Now {joined(found)} {verb}." if found else "Nobody is master now."
+    return f"Now {joined(found)} {verb}." if found else "No node is master now."
 
 
 def _latest(value: Callable[[Sample], int], what: str) -> Words:
-    """The largest of the last reports, in milliseconds."""
+    """Return a function that reports the highest recent value and its node."""
 
     def said(scene: Scene) -> str:
         found = {
@@ -195,7 +195,7 @@ def write_rate_now(scene: Scene) -> str:
 def operations_now(scene: Scene) -> str:
     rates = [trend(node, scene.now, operations).now for node in live_nodes(scene)]
     known = [rate for rate in rates if rate >= 0]
-    return f"Now {sum(known):.0f} at all nodes together." if known else ""
+    return f"Now {sum(known):.0f} on all nodes together." if known else ""
 
 
 def rooms_now(scene: Scene) -> str:
@@ -208,12 +208,16 @@ def incidents_now(scene: Scene) -> str:
     if not past:
         return "Nothing has failed yet."
     open_ = [incident.subject for incident in past if not incident.ended]
-    return f"Not over yet: {joined(list(dict.fromkeys(open_)))}." if open_ else "All are over."
+    return (
+        f"Still open: {joined(list(dict.fromkeys(open_)))}."
+        if open_
+        else "All incidents have ended."
+    )
 
 
 def facts_now(scene: Scene) -> str:
     lost = f", {scene.view.lost:,} were missed" if scene.view.lost else ""
-    return f"{scene.view.facts:,} were heard{lost}."
+    return f"{scene.view.facts:,} were received{lost}."
 
 
 def suspicions_now(scene: Scene) -> str:
@@ -227,4 +231,4 @@ def suspicions_now(scene: Scene) -> str:
     if not due:
         return in_state("suspect")(scene)
     at, name = min(due)
-    return f"{name} has {duration(at - scene.now)} left to answer."
+    return f"{name} has {duration(at - scene.now)} left to respond."

@@ -1,0 +1,107 @@
+"""The last row of every screen: a notice if there is one, and the actions that are available."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Final
+
+from tui.draw.frame import Button, Frame
+from tui.draw.panel import fit
+from tui.fold.fold import fact_text
+from tui.footer import FooterAction, fit_actions, footer_actions
+from tui.glyphs import SETS, GlyphSet, spelled
+from tui.names import Action, ScreenName
+from tui.scene import Scene, clock
+from tui.screens.layout import TIMELINE_MIN_HEIGHT
+from tui.screens.tabs import BAR, paste_row
+from tui.view.format import speaker
+
+FooterPart = tuple[str, str, Action | None]
+"""A text, its role, and the action of a click on it."""
+_GAP: Final = 2
+_ESSENTIAL_WIDTH: Final = 29
+"""Columns that a stepped event leaves for the keys that return to live, open the help and quit."""
+_ARROWS: Final = (
+    ("↑↓", "up down"), ("←→", "left right"), ("→", "right"), ("←", "left"), ("↓", "down"), ("↑", "up"),
+)  # fmt: skip
+"""The ASCII names of the arrow keys. ">" would be mistaken for the key of that name."""
+
+
+def plainly(cap: str, scene: Scene) -> str:
+    """Return the names of keyboard keys in the scene's glyph set."""
+    return _spell(cap, scene.glyphs)
+
+
+def _spell(cap: str, glyphs: GlyphSet) -> str:
+    if glyphs == "ascii":
+        for arrow, name in _ARROWS:
+            cap = cap.replace(arrow, name)
+    return cap
+
+
+def footer(scene: Scene, screen: ScreenName, width: int) -> list[FooterPart]:
+    """Return the parts of the actions that fit in `width` columns, including a margin on each side."""
+    return _parts(footer_actions(scene, screen), width, scene.glyphs)
+
+
+def _parts(actions: Sequence[FooterAction], width: int, glyphs: GlyphSet) -> list[FooterPart]:
+    parts: list[FooterPart] = []
+    for action, label in fit_actions(actions, width - 2, _GAP, lambda cap: _spell(cap, glyphs)):
+        parts.append((" " * (_GAP if parts else 1), "", None))
+        parts += _caps(_spell(action.cap, glyphs), action.actions)
+        single = action.actions[0] if len(action.actions) == 1 else None
+        parts.append((f" {label}", "muted", single))
+    return parts
+
+
+def _caps(cap: str, actions: tuple[Action, ...]) -> list[FooterPart]:
+    """Split the written form of several keys into one clickable part for each key."""
+    if len(actions) == 1:
+        return [(cap, "accent", actions[0])]
+    separator = " " if " " in cap else ""
+    keys = cap.split(" ") if separator else list(cap)
+    return [
+        (f"{separator if index else ''}{key}", "accent", action)
+        for index, (key, action) in enumerate(zip(keys, actions, strict=False))
+    ]
+
+
+def _message(frame: Frame, scene: Scene) -> str:
+    """Return the notice, or else the event or the mark that the user has just moved to."""
+    line = scene.line
+    if scene.notice or line is None:
+        return spelled(scene.notice, scene.glyphs)
+    if line.fact is not None:
+        # The timeline's clock never runs backward between steps, but the nodes' clocks can.
+        time = clock(scene, scene.now, 3 if frame.width < 100 else 6)
+        text = f"{time}  {speaker(line.fact.node)}  {fact_text(line.fact)}"
+        return fit(text, frame.width - _ESSENTIAL_WIDTH)
+    return line.label if frame.height < TIMELINE_MIN_HEIGHT else ""
+
+
+def paint_footer(
+    frame: Frame, scene: Scene, screen: ScreenName, only: tuple[Action, ...] = ()
+) -> None:
+    """Draw the row. If `only` isn't empty, other actions are left out."""
+    actions = tuple(a for a in footer_actions(scene, screen) if not only or a.actions[0] in only)
+    row = _row(_message(frame, scene), actions, frame.width, scene.glyphs)
+    paste_row(frame, row, frame.height - 1)
+
+
+@lru_cache(maxsize=16)
+def _row(message: str, actions: tuple[FooterAction, ...], width: int, glyphs: GlyphSet) -> Frame:
+    """Return the row. A message takes the room that it needs, and the actions get the remainder."""
+    frame = Frame(width, 1)
+    frame.text(0, 0, " " * width, bg=BAR)
+    x = 0
+    if message:
+        x = frame.text(1, 0, fit(f"{SETS[glyphs].here} {message}", width - 2), "notice", bg=BAR)
+    parts = _parts(actions, width - x - (_GAP if message else 0), glyphs)
+    if message:
+        x = width - 1 - sum(len(text) for text, _, _ in parts)
+    for text, role, action in parts:
+        if action is not None:
+            frame.hit(x, 0, len(text), 1, Button(action))
+        x = frame.text(x, 0, text, role, bg=BAR, bold=role == "accent")
+    return frame

@@ -1,0 +1,57 @@
+"""The line that the user is typing, in the last row, and its completions in the row above."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tui.draw.frame import Frame
+from tui.glyphs import SETS
+from tui.line_editor import TypedLine
+from tui.scene import Scene
+
+_BG: Final = "sheet.bg"
+_HINTS: Final = {"/": "enter applies the filter, esc clears it", ":": "tab completes, esc cancels"}
+
+
+def paint_typing(frame: Frame, line: TypedLine, scene: Scene) -> None:
+    """Draw the line and its completions over a finished screen."""
+    paint_input(frame, line)
+    if frame.height >= 8 and line.offered:
+        _paint_completions(frame, line, scene, frame.height - 2)
+
+
+def paint_input(frame: Frame, line: TypedLine) -> None:
+    """Draw the line. A long text is scrolled to the cursor."""
+    y = frame.height - 1
+    frame.text(0, y, " " * frame.width, bg=_BG)
+    x = frame.text(1, y, line.prompt or line.kind, "notice", bg=_BG, bold=True)
+    room = max(1, frame.width - x - 2)
+    start = max(0, line.cursor - room + 1)
+    frame.text(x, y, line.text[start : start + room], "title", bg=_BG)
+    under_cursor = line.text[line.cursor : line.cursor + 1] or " "
+    frame.text(x + line.cursor - start, y, under_cursor, "frozen", bg="frozen.bg", bold=True)
+    hint = line.hint or _HINTS.get(line.kind, "")
+    if x + len(line.text) + len(hint) + 6 < frame.width:
+        frame.right(frame.width - 1, y, hint, "muted", bg=_BG)
+
+
+def _paint_completions(frame: Frame, line: TypedLine, scene: Scene, y: int) -> None:
+    """Draw the last word of as many completions as fit, including the selected one."""
+    frame.text(0, y, " " * frame.width, bg=_BG)
+    words = [text.rpartition(" ")[2] for text in line.offered]
+    first = 0
+    while line.place > first and _span(words[first : line.place + 1]) > frame.width - 6:
+        first += 1
+    x = 1 if first == 0 else frame.text(1, y, "… ", "muted", bg=_BG)
+    for place, word in enumerate(words[first:], start=first):
+        if x + len(word) > frame.width - 4:
+            frame.text(x, y, "…", "muted", bg=_BG)
+            return
+        selected = place == line.place
+        if selected:
+            frame.text(x - 1, y, SETS[scene.glyphs].here, "notice", bg=_BG, bold=True)
+        x = frame.text(x, y, word, "title" if selected else "muted", bg=_BG, bold=selected) + 2
+
+
+def _span(words: list[str]) -> int:
+    return sum(len(word) + 2 for word in words)
