@@ -43,7 +43,7 @@ def membership_rows(scene: Scene, width: int) -> int:
 
 
 def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    members = summarize_members(scene, max(4, box.width // 4))
+    members = summarize_members(scene, max(4, box.width // 5))
     names = [node.name for node in kept_nodes(scene)]
     one_row_each = len(names) <= box.height - 2
     as_table = box.width >= TABLE_MIN_WIDTH and len(names) <= box.height - 3

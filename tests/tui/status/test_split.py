@@ -11,12 +11,11 @@ from cluster.membership.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures
 from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_at
 from tui.scene import Scene
-from tui.screens import home, matrix, recovery
+from tui.screens import matrix, recovery
 from tui.screens.forecast import MOST_BACK, RECONNECTED, claims, forecasts
 from tui.screens.recovery_chart import cut_off_with
 from tui.status.agreement import agreement
-from tui.status.answers import everybody
-from tui.status.coverage import apart, common_ring, served, side_with_most
+from tui.status.coverage import common_ring, served
 from tui.status.event_log import cut_off_text
 from tui.view.model import ClusterView
 
@@ -40,23 +39,6 @@ def test_owners_are_counted_together_on_the_side_that_has_most_of_them() -> None
     counts = served(view.nodes, judged, AT)
     assert counts == tuple(expected)
     assert counts[1] == 0, "of three owners two are always together"
-
-
-def test_each_place_is_drawn_from_the_side_where_most_of_its_owners_are() -> None:
-    view = split()
-    judged, ring = agreement(view, AT), common_ring(view.nodes, AT)
-    assert ring is not None
-    sides = apart(ring, view.nodes, judged)
-    lost = sum(
-        owner not in side_with_most(owners, sides) for owners in ring.owners for owner in owners
-    )
-    lines = home.paint(Scene(view, AT), 120, 36).lines()
-    wall = [
-        line for line in lines if re.match(r" +\d\w\w \w{4} ", line)
-    ]  # "1st copy" to "3rd copy"
-    assert len(wall) == 3
-    assert sum(line.count("✕") for line in wall) == lost
-    assert any(everybody(view, AT).text in line for line in lines)
 
 
 def test_what_is_due_names_the_side_on_which_it_is_due() -> None:

@@ -13,7 +13,6 @@ from tests.tui.status.scenarios import SCENARIOS
 from tui.scene import Scene
 from tui.screens.forecast import forecasts
 from tui.status.alarms import alarms, reason_text
-from tui.status.answers import data_safe, everybody
 from tui.status.verdict import verdict
 
 pytestmark = pytest.mark.wording
@@ -28,8 +27,6 @@ def render(name: str) -> str:
         ("rest", line.rest),
         ("short", line.short),
         *(("reason", reason_text(view, alarm)) for alarm in alarms(view, now)),
-        ("nodes", everybody(view, now).text),
-        ("data", data_safe(view, now).text),
         *(("next", due.said) for due in forecasts(Scene(view, now))),
     ]
     return "\n".join([name, *(f"  {label:8}{text}" for label, text in rows if text)])

@@ -28,7 +28,6 @@ from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
 from tui.fold.fold import fold
 from tui.sources.polled import ForeignSource, poll_once, read_cluster
 from tui.status.agreement import agreement
-from tui.status.answers import everybody
 from tui.status.verdict import verdict
 from tui.view.model import ClusterView
 
@@ -336,7 +335,6 @@ async def test_a_paused_node_falls_silent_and_the_others_go_on(tmp_path: Path) -
             view, at, _ = await poll_once(some.address(N1))
             (reason,) = status(view, at).reasons
             assert (reason.word, reason.nodes) == ("member-away", [N2])
-            assert N2 in everybody(view, at).text
             assert diagnoses(view) == [("node-stuck", (N2,))]
             failure = (await read_cluster(some.address(N2))).failure
             assert failure is not None

@@ -126,7 +126,7 @@ def test_names_of_one_host_head_the_matrix_without_it(size: tuple[int, int]) -> 
 def test_home_names_nodes_by_what_tells_them_apart(size: tuple[int, int]) -> None:
     lines = said(home.paint(scene(), *size))
     row = next(line for line in lines if "shop1 " in line and "longest queue" in line)
-    assert "@" not in row
+    assert "@" not in row.partition("││")[2]
 
 
 @pytest.mark.wording

@@ -34,9 +34,9 @@ async def test_messages_match_the_golden_file(section: str) -> None:
 
 async def test_home_screen() -> None:
     seen = await scenarios.no_inbound_links.last()
-    assert "Yes, but not all of them reach each other." in "".join(seen.home(120))
+    assert "cannot connect to e2" in "".join(seen.home(120))
     seen = await scenarios.forced_new_cluster.last()
-    assert f"Is everybody there?    ✕ {seen.finding.impact}." in "".join(seen.home(120))
+    assert "✕ No etcd member answers at" in "".join(seen.home(120))
 
 
 def test_invalid_addresses() -> None:

@@ -41,25 +41,25 @@ HOME_SCREENS = [
     ("recording/valkey_moving", 0, (120,), "Valkey is polled", ""),
     ("dead_shard_with_hung_process/replica", 0, (120, 80), "Nothing until r7004 goes on", "once r7002 is back"),
     ("dead_shard_with_hung_process/master", 0, (120, 80), "Nothing until r7002 goes on", "once r7002 is back"),
-    ("unknown_address", 0, (80,), "Is everybody there?    ✕ No redis server answers at 127.0.0.1:7899.", ""),
-    ("master_stopped_before_first_poll", 0, (120,), "No, r7803 refuses our connection", ""),
-    ("stopped_master_without_replica", 0, (120,), "once r7002 is back", ""),
-    ("promoted_replica_dead", 0, (120, 80), "once r7304 is back", ""),
-    ("two_dead_masters", 0, (120, 80), "eplicas keep 66% of the slots", ""),
-    ("hung_master_recovers", 0, (120,), "No, r7803 does not answer", ""),
-    ("hung_master_recovers", 0, (120,), "Out of reach", ""),
-    ("hung_master_recovers", 1, (120,), "Yes, all 6 nodes are alive", ""),
+    ("unknown_address", 0, (80,), "No redis server answers at 127.0.0.1:7899", ""),
+    ("master_stopped_before_first_poll", 0, (120,), "r7803 refuses connections", ""),
+    ("stopped_master_without_replica", 0, (120,), "nce r7002 is back", ""),
+    ("promoted_replica_dead", 0, (120, 80), "nce r7304 is back", ""),
+    ("two_dead_masters", 0, (120, 80), "66% of the slots", ""),
+    ("hung_master_recovers", 0, (120,), "5 of 6 alive", ""),
+    ("hung_master_recovers", 0, (120,), "unavailable", ""),
+    ("hung_master_recovers", 1, (120,), "6 of 6 alive", ""),
     ("new_node_at_master_address/unknown", 0, (120, 80), "Nothing until a replica is told to take over", ""),
-    ("first_poll/restarted_just_now", 0, (120,), "No: slots ", ""),
-    ("first_poll/restarted_empty", 0, (120,), "No: slots ", ""),
-    ("first_poll/all_emptied", 0, (80,), "No: slots 0-16383 hold no keys", ""),
+    ("first_poll/restarted_just_now", 0, (120,), "hold no keys", ""),
+    ("first_poll/restarted_empty", 0, (120,), "✕ Slots ", ""),
+    ("first_poll/all_emptied", 0, (80,), "Slots 0-16383 hold no keys", ""),
     ("all_masters_restart_empty", 1, (80,), "In seconds the replicas drop these keys.", ""),
-    ("new_writes_after_loss", 2, (120,), "No: 5,000 keys are lost", ""),
+    ("new_writes_after_loss", 2, (120,), "5,000 keys are lost", ""),
     ("wrong_announced_port/discovered", 0, (100,), "announces a wrong address", "not noticed"),
     ("wrong_announced_port/listed", 0, (100,), "announces a wrong address", "not noticed"),
     ("busy_master/script", 1, (100,), "is busy with a script", "not noticed"),
     ("busy_master_marked_dead", 0, (100,), "Clients go on when the script ends", "start r7803"),
-    ("different_passwords/none", 0, (100,), "but r7803 does not answer us; the others hold it alive", ""),
+    ("different_passwords/none", 0, (100,), "r7803 wants a password", ""),
     ("replica_removed/listed", 1, (100,), "r27505 has left", "split"),
 ]  # fmt: skip
 """A scenario, the index of an observation, widths, a phrase that is shown, and one that isn't."""
@@ -96,15 +96,9 @@ async def test_no_screen_sounds_healthy_during_an_alarm() -> None:
             assert "Nothing is due" not in screens, case
 
 
-async def test_silent_master_is_missing_from_the_first_copy() -> None:
+async def test_overview_forecasts_the_failover_of_a_silent_master() -> None:
     stopped = await outages.master_stopped_before_first_poll.last()
-    hung, _ = await outages.hung_master_recovers.run()
-    for seen in (stopped, hung):
-        assert "256 of 256" not in next(line for line in seen.home(120) if "1st copy" in line)
-    assert any(
-        "once noticed" in line and "a replica of r7803 is elected" in line
-        for line in stopped.home(120)
-    )
+    assert "a replica of r7803 is elected" in "".join(stopped.home(120))
 
 
 async def test_recovery_screen_waits_for_the_right_event() -> None:

@@ -1,0 +1,108 @@
+"""The Diagnosis panel: the full text of each problem, with its cause and the next step.
+
+On the Overview it takes the place of the Messages panel if the source traces no messages, or if an
+inspected cluster needs an operator. The remaining rows list the details that each node reports.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from textwrap import wrap
+from typing import NamedTuple
+
+from cluster.findings import Finding
+from tui.draw.frame import Frame, HitTarget, Jump, StyledText
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.links import finding_target
+from tui.screens.members_table import node_details
+from tui.screens.parts import kept_nodes
+from tui.status.agreement import agreement
+from tui.status.findings import findings
+from tui.status.foreign import engine_info, remedies, reports
+from tui.view.format import counted, short_names
+
+
+class _Row(NamedTuple):
+    text: StyledText
+    target: HitTarget
+
+
+def needs_diagnosis(scene: Scene) -> bool:
+    """Return whether this panel is more useful than the sequence of messages."""
+    if not reports(scene.view, "messages"):
+        return True
+    return not scene.own and any(f.alarm and f.next_step for f in findings(scene.view, scene.now))
+
+
+def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    alarms = [finding for finding in findings(scene.view, scene.now) if finding.alarm]
+    glyphs = SETS[scene.glyphs]
+    status = (
+        f"{glyphs.no} {counted(len(alarms), 'problem')}" if alarms else f"{glyphs.yes} no problems"
+    )
+    rows = list(_rows(scene, alarms, max(10, box.width - 4)))
+    hidden = len(rows) - (box.height - 2)
+    more = first_fitting(("The status command prints the rest.", "more: status"), box.width - 5)
+    content = paint_panel(
+        frame,
+        box,
+        "Diagnosis",
+        status=(status,),
+        status_role="bad" if alarms else "good",
+        legend=[[(more, "faint")]] if hidden > 0 and more else [],
+    )
+    if content.width < 10:
+        return
+    if engine_info(scene.view) is not None:
+        rows += [_Row([], Jump("home"))] if rows and hidden < -3 else []
+        rows += _detail_rows(scene, content.width, content.height - len(rows))
+    for y, row in enumerate(rows[: content.height], content.y):
+        frame.runs(content.x, y, row.text)
+        frame.hit(content.x, y, content.width, 1, row.target)
+
+
+def _paragraph(
+    lead: tuple[str, str], text: str, role: str, width: int, target: HitTarget
+) -> Iterator[_Row]:
+    """Wrap a text, with `lead` before its first line and the other lines indented."""
+    indent = len(lead[0])
+    for number, line in enumerate(wrap(text, max(1, width - indent), break_on_hyphens=False)):
+        yield _Row([(" " * indent, "") if number else lead, (line, role)], target)
+
+
+def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_Row]:
+    view, glyphs = scene.view, SETS[scene.glyphs]
+    for finding in (*alarms, *(notice for notice in view.troubles if not notice.alarm)):
+        target = finding_target(finding, view)
+        mark = (f"{glyphs.no} ", "bad") if finding.alarm else (f"{glyphs.here} ", "muted")
+        impact = finding.impact
+        text = f"{impact}: {finding.cause}." if finding.cause else f"{impact}."
+        yield from _paragraph(mark, text, "", width, target)
+        yield from _paragraph(("  → ", "accent"), finding.next_step, "accent", width, target)
+    shown = {finding.detail for finding in alarms}
+    for when, step in remedies(view, split=bool(agreement(view, scene.now).sides)):
+        if step not in shown:
+            yield from _paragraph(
+                ("  → ", "accent"), f"{when}: {step}", "accent", width, Jump("matrix")
+            )
+
+
+def _detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Row]:
+    """Share the rows among the nodes, starting with the selected one. A detail is never cut."""
+    nodes = sorted(kept_nodes(scene), key=lambda node: node.name != scene.selected)[
+        : max(0, height)
+    ]
+    short = short_names(scene.view.nodes, width // 5)
+    for node in nodes:
+        lead = f"{short.get(node.name, node.name[: width // 2])}  "
+        lines = [""]
+        for detail in node_details(scene, node):
+            longer = f"{lines[-1]}, {detail}" if lines[-1] else detail
+            if len(lead) + len(longer) <= width:
+                lines[-1] = longer
+            elif len(lead) + len(detail) <= width and len(lines) < height // len(nodes):
+                lines.append(detail)
+        for number, line in enumerate(filter(None, lines)):
+            yield _Row([(" " * len(lead) if number else lead, "title"), (line, "muted")], node.name)
