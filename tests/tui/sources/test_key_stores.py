@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.effects import Response
+from cluster.facts import Fact, OperationStarted, WatchSampled
 from cluster.inputs import Request
 from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
@@ -15,6 +16,7 @@ from cluster.sim.manual_requests import RequestResult
 from cluster.sim.watch import STANDS_US, Setup
 from cluster.store.versions import Sibling, Versions
 from tests.api.fake_node import FakeNode, window
+from tui.fold.fold import fold
 from tui.sources.http_keys import HttpKeyStore
 from tui.sources.simulated import SimSource
 from tui.sources.simulated_keys import with_result
@@ -80,3 +82,10 @@ async def test_simulation_returns_the_second_value_and_shows_its_replicas() -> N
     finally:
         running.cancel()
         await asyncio.wait([running])
+
+
+def test_operation_on_an_unwatched_node_is_traced_without_making_it_a_reporter() -> None:
+    started = Fact(N2, 1, 1, 2, 2, OperationStarted(1, "put", "cat", 0, (N2,)), ())
+    view = fold(ClusterView(sample=WatchSampled(1_000, (N1,), 1, 1_000)), [started])
+    assert list(view.trace.tail) == [started]
+    assert N2 not in view.nodes
