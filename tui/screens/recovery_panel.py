@@ -17,7 +17,7 @@ from cluster.analysis.incident_stages import Incident, IncidentStage
 from tui.draw.frame import Button, Frame, Jump
 from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
 from tui.glyphs import SETS
-from tui.keys import BY_ACTION, offered
+from tui.keys import BY_ACTION, offered, start_target
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome import fit
@@ -242,7 +242,7 @@ def _paint_forecast(frame: Frame, scene: Scene, box: Box, due: Due, *, first: bo
     glyphs, timed = SETS[scene.glyphs], due.left >= 0
     when = capitalized(due.when)
     key = ""
-    if due.user is not None and due.user == scene.selected and scene.takes_keys:
+    if due.user and scene.takes_keys and due.user == start_target(scene.view, scene.selected):
         key = f" Press s to start {due.user}." if offered(BY_ACTION["start"], scene) else ""
     texts = [f"{text}.{hint}" for hint in (key, "") for text in due.variants]
     label = f"Next, {due.when}" if first and timed else when
@@ -290,12 +290,15 @@ def _offers(scene: Scene) -> list[str]:
         return []
     can_write = scene.writable and not scene.frozen
     if offered(BY_ACTION["start"], scene):
-        steps = [f"Press |s| to start {scene.selected}"]
+        steps = [f"Press |s| to start {start_target(scene.view, scene.selected)}"]
+    elif offered(BY_ACTION["kill"], scene) and scene.selected not in scene.view.nodes:
+        steps = [
+            "Press |k| to select a node and again to kill it",
+            "Press |k| twice to kill a node",
+        ]
     elif offered(BY_ACTION["kill"], scene):
         kill = f"Press |k| to kill {scene.selected}"
         steps = [f"{kill} and watch these stages", kill]
-    elif scene.selected is None and offered(BY_ACTION["add"], scene):
-        steps = ["Select a node and press |k| to kill it"]
     else:
         return ["Press |w| to write a key."] if can_write else []
     with_write = [f"{step}, or |w| to write a key." for step in steps] if can_write else []

@@ -20,7 +20,7 @@ from cluster.analysis.incident_stages import (
 )
 from cluster.snapshot import ReportedFigure
 from tui.glyphs import SETS
-from tui.keys import BY_ACTION, offered
+from tui.keys import BY_ACTION, offered, start_target
 from tui.names import Action
 from tui.scene import Scene
 from tui.status.foreign import engine_info, with_advice
@@ -289,7 +289,7 @@ def remedy(scene: Scene, incident: Incident) -> Remedy | None:
         return None
     if action == "undo":
         return Remedy(key, "heal the network", ("u heals the network", "u heals"))
-    if scene.selected != node:
+    if node != (start_target(scene.view, scene.selected) if action == "start" else scene.selected):
         return Remedy("", f"{verb} {node}", (f"select {node}, then {key}", f"{verb} {node}"))
     return Remedy(key, f"{verb} {node}", (f"{key} {verb}s {node}", f"{key} {verb}s"))
 

@@ -63,6 +63,7 @@ def test_keys_are_offered_only_where_they_work() -> None:
     assert " k  to kill n4" in panel(scene)[3]
     assert " w  to write" in panel(scene)[3]
     assert " w " not in panel(replace(scene, writable=False))[3]
+    assert " k  to select a node" in panel(replace(scene, selected=None))[3]
     for passive in (
         replace(scene, own=False, writable=False),
         replace(scene, exported=True),
