@@ -14,7 +14,8 @@ from cluster.config import DEMO
 from cluster.membership.members import NodeId
 from tests.tui.story import DEAD, KILLED, MS, SECOND, SUSPECTED, scene_at
 from tui.scene import Scene
-from tui.screens.matrix import paint, spread_comparison, spread_in_a_line
+from tui.screens.gossip_tree import spread_comparison
+from tui.screens.matrix import paint
 from tui.status.metrics import NODES_MAX, gossip_forecast
 from tui.view.model import ClusterView
 
@@ -89,17 +90,17 @@ def test_who_learned_it_when_is_beside_when_half_and_all_were_predicted_to() -> 
     assert found.half_us == 62 * MS
     assert not found.all_know
     shown = said(scene)
-    assert "3 of 4 know" in shown
-    assert "half +44 ms, all +122 ms" in shown
-    assert "for 4 nodes, fan-out 3 every 100 ms, gossip alone" in shown
-    assert "all 4 by +122 ms" in said(scene_at(DEAD))
+    assert "reached 3 of 4" in shown
+    assert "44 ms  122 ms" in shown
+    assert "fan-out 3 every 100 ms" in shown
+    assert "reached 4 in 122 ms" in said(scene_at(DEAD))
 
 
 @pytest.mark.wording
 def test_a_narrow_screen_says_it_in_a_line() -> None:
-    line = "half +48 ms, all +122 ms; predicted +50 ms, +50 ms (fan-out 3 / 100 ms)"
+    line = "reached 4 in 122 ms  predicted 50 ms"
     assert line in said(scene_at(DEAD), 80, 24)
-    assert "all not yet; predicted" in said(scene_at(SUSPECTED), 80, 24)
+    assert "reached 3 of 4  predicted 122 ms" in said(scene_at(SUSPECTED), 80, 24)
 
 
 def test_the_curve_of_what_was_seen_ends_now() -> None:
@@ -116,6 +117,6 @@ def test_without_a_profile_or_news_nothing_is_predicted() -> None:
     unknown = replace(scene, view=replace(scene.view, nodes=nodes))
     assert spread_comparison(unknown) is None
     assert "predicted" not in said(unknown)
-    assert "who learned that n4 is dead" in said(unknown)
+    assert "reached 4 in 122 ms" in said(unknown)
     alone = {NodeId("n1"): scene.view.nodes[NodeId("n1")]}
-    assert spread_in_a_line(Scene(ClusterView(nodes=alone), DEAD + SECOND), 80) == []
+    assert spread_comparison(Scene(ClusterView(nodes=alone), DEAD + SECOND)) is None

@@ -64,7 +64,7 @@ def test_home_and_matrix_say_the_same_of_who_agrees() -> None:
     (claim,) = (c for c in claims(scene) if c.text == "live nodes agree who is alive")
     assert (claim.mark, claim.figure) == ("no", "2 sides: 3 | 2")
     lines = "\n".join(matrix.paint(scene, 120, 36).lines())
-    assert "differs from its own side: n3 n4 n5 | n1 n2" in lines
+    assert "split: n3 n4 n5 | n1 n2" in lines
 
 
 def test_a_disagreement_names_all_that_are_cut_off() -> None:

@@ -14,7 +14,17 @@ from typing import Final, NamedTuple
 
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.glossary import engines, general, keys, messages, overview, panels, recovery, ring
+from tui.screens.glossary import (
+    engines,
+    general,
+    keys,
+    members,
+    messages,
+    overview,
+    panels,
+    recovery,
+    ring,
+)
 from tui.screens.glossary.entry import E, Explanation, Words, explain, meaning
 from tui.screens.glossary.figures import MOST, about_node
 from tui.status.foreign import reports
@@ -38,7 +48,7 @@ CLOCK: Final = E((), "The time of the event, by the clock of the node that repor
 
 EXPLANATIONS: Final[tuple[Explanation, ...]] = tuple(
     entry
-    for area in (general, overview, ring, recovery, keys, messages, panels, engines)
+    for area in (general, overview, ring, recovery, keys, messages, panels, engines, members)
     for entry in area.ENTRIES
 )
 

@@ -1,0 +1,35 @@
+"""Charts that fill their width while the history is still shorter than their full span."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from tui.view.series import Series
+
+SPAN_US: Final = 60_000_000
+_SLOT_STEP_US: Final = 500_000
+
+
+class Slots(NamedTuple):
+    """The equal intervals into which a chart divides its history."""
+
+    number: int
+    width_us: int
+
+    @property
+    def span_us(self) -> int:
+        return self.number * self.width_us
+
+
+def history_slots(first_at: int, now: int, columns: int, interval_us: int = 0) -> Slots:
+    """Return at most `columns` slots from the first sample until now. None is shorter than `interval_us`."""
+    sampled_us = max(1, round(interval_us / _SLOT_STEP_US)) * _SLOT_STEP_US
+    needed_us = min(SPAN_US, now - first_at) // max(1, columns - 1)
+    width_us = max(sampled_us, -(-needed_us // _SLOT_STEP_US) * _SLOT_STEP_US)
+    elapsed = now // width_us - first_at // width_us + 1
+    return Slots(max(1, min(elapsed, SPAN_US // width_us, columns)), width_us)
+
+
+def stretched(series: Series, columns: int) -> Series:
+    """Repeat the values of a series so that it has one for each column."""
+    return [series[column * len(series) // columns] for column in range(columns)] if series else []
