@@ -348,6 +348,9 @@ def snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
         told_from=fact.at,
         other_secrets=payload.other_secrets,
         recent=payload.recent,
+        path_problems=payload.path_problems,
+        room_code=payload.room_code,
+        voting=payload.voting,
     )
 
 
@@ -406,6 +409,9 @@ def pulse(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
         new_disks=payload.new_disks,
         unproven=payload.unproven,
         recent=payload.recent,
+        path_problems=payload.path_problems,
+        room_code=payload.room_code,
+        voting=payload.voting,
     )
 
 
