@@ -21,7 +21,7 @@ from cluster.api.http import (
 )
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import SnapshotQuery
-from cluster.membership.members import MemberState
+from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import DurationBuckets, RoomState, middle_of
 
 if TYPE_CHECKING:
@@ -56,9 +56,10 @@ async def health(api: ApiContext, _rest: str, request: HttpRequest) -> HttpRespo
 
 
 def unready(state: SnapshotTaken) -> str:
-    """The reason to send clients elsewhere, and to stop no other node for now; empty when it is ready.
+    """Return the reason to send clients to other nodes, or an empty string if the node is ready.
 
-    A node alone is ready: else nobody could start a cluster one node after the other.
+    A `masterless` node that knows no other member is ready, so that nodes can start one after another.
+    Problems with room code don't count, because the node still serves keys.
     """
     own = next(known.claim for known in state.members if known.claim.name == state.name)
     if own.state is MemberState.LEFT:
@@ -70,8 +71,43 @@ def unready(state: SnapshotTaken) -> str:
     if state.filling:
         count = len(state.filling)
         return f"it fills {count} {'partition' if count == 1 else 'partitions'}"
-    if state.architecture == "masterless" and not _has_places(state):
+    if state.architecture != "masterless":
+        return _master_problem(state)
+    if not _has_places(state):
         return "it has yet to take its places"
+    return _quorum_problem(state)
+
+
+def _reachable(state: SnapshotTaken) -> set[NodeId]:
+    """Return the members that the node can send requests to, including the node itself."""
+    blocked = {each.peer for each in state.path_problems if each.kind == "tcp-blocked"}
+    claims = (known.claim for known in state.members)
+    running = {claim.name for claim in claims if claim.state <= MemberState.SUSPECT}
+    return (running - blocked) | {state.name}
+
+
+def _quorum_problem(state: SnapshotTaken) -> str:
+    """Return why the node can serve neither reads nor writes, or an empty string."""
+    members = sum(known.claim.state is not MemberState.LEFT for known in state.members)
+    reachable, quorum = len(_reachable(state)), min(state.read_quorum, state.write_quorum)
+    if reachable >= min(quorum, members):
+        return ""
+    return (
+        f"it can reach {reachable} of {members} nodes, including itself, and the quorum is {quorum}"
+    )
+
+
+def _master_problem(state: SnapshotTaken) -> str:
+    """Return why no master serves the node's requests, or an empty string."""
+    master, reachable = state.rule.master, _reachable(state)
+    if not master or (master == state.name and not state.rule.leads):
+        return "it has no master"
+    if master not in reachable:
+        return f"it cannot reach the master {master}"
+    if state.rule.leads and state.voting is not None:
+        founders = state.voting.founders
+        if 2 * len(reachable.intersection(founders)) <= len(founders):
+            return "it cannot reach a majority of the founders"
     return ""
 
 

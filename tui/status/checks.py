@@ -20,10 +20,13 @@ from tui.status.foreign import strangers
 from tui.status.incident_text import audit_was_early
 from tui.status.legacy_findings import upgrade
 from tui.status.masters import architecture_of, leaders
+from tui.status.network_checks import check_network
+from tui.status.room_checks import check_room_code
 from tui.status.secrets import other_secret
 from tui.status.statements import present, restate
+from tui.status.voter_checks import check_voters, explain_missing_master
 from tui.view.format import joined
-from tui.view.model import ClusterView
+from tui.view.model import ClusterView, NodeView
 
 TROUBLED: Final = frozenset(("refusing", "suspect", "dead", "removed", "gone", "paused", "silent"))
 """Words for a member that is not well and has not left."""
@@ -51,9 +54,10 @@ def run_checks(
             *own,
             Finding("nobody-reports", "no node is reporting", subcode="no-reports"),
         ]
+    own += check_network(view, judged)
     own += present(
         keys_refused(view, judged, now) or operations_fail(view, judged, now),
-        _no_master(view, now),
+        _no_master(view, judged, now),
         _split(view, judged, now) or _unconnected(view, judged),
         *(_members(view, now, state, names) for state, names in troubled(view, now).items()),
         _failing_apis(view, judged),
@@ -62,6 +66,7 @@ def run_checks(
     only_risks = all(each.subcode in _RISKS and each.code != "writes-refused" for each in own)
     if only_risks and not requests_fail and all(upgrade(each).clients_served for each in reported):
         own = [replace(each, clients_served=True) for each in own]
+    own += [*check_room_code(view, judged), *check_voters(view, judged, now)]
     return sorted([*reported, *own], key=lambda each: _RANK.get(each.code, len(_RANK)))
 
 
@@ -81,9 +86,11 @@ def _data_loss(view: ClusterView, now: int) -> list[Finding]:
     return alarms
 
 
-def _no_master(view: ClusterView, now: int) -> Finding | None:
+def _no_master(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
     if architecture_of(view) == "masterless" or _ruled(view, now):
         return None
+    if explained := explain_missing_master(view, judged, now):
+        return explained
     impact = "not all nodes follow one master"
     return Finding("no-master", impact, nodes=leaders(view, now), subcode="not-followed")
 
@@ -347,7 +354,7 @@ def operations_fail(view: ClusterView, judged: Agreement, now: int) -> Finding |
         or any(incident.ended > now - LATELY_US for incident in view.incidents)
         or any(node.started_at > now - COPYING_US - LATELY_US for node in nodes)
         or other_secret(view, judged, now) is not None
-        or architecture_of(view) != "masterless"
+        or (architecture_of(view) != "masterless" and not _fails_despite_master(view, nodes, now))
         or (refusing and too_few_disks(view, now, refusing))
         or keys_refused(view, judged, now) is not None
     ):
@@ -360,6 +367,20 @@ def operations_fail(view: ClusterView, judged: Agreement, now: int) -> Finding |
     else:
         text = f"{100 * share:.0f} % of recent reads and writes failed {where}"
     return Finding("queries-refused", text, nodes=names, subcode="operations-fail")
+
+
+def _fails_despite_master(view: ClusterView, nodes: list[NodeView], now: int) -> bool:
+    """Return whether every request at one of `nodes` fails although a `majority` cluster has a master.
+
+    A lower share of failures is the normal cost of an election, and so are failures just after a start.
+    """
+    newest = max(node.started_at for node in view.nodes.values())
+    return (
+        architecture_of(view) == "majority"
+        and _ruled(view, now)
+        and newest <= now - COPYING_US - LATELY_US
+        and any(node.recent.failed == node.recent.tried for node in nodes)
+    )
 
 
 COPYING_US: Final = 5_000_000

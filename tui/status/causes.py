@@ -1,0 +1,61 @@
+"""Builds the alarms that diagnose a cause which membership alone does not show.
+
+`network_checks`, `room_checks` and `voter_checks` derive these alarms from evidence that the nodes
+report. The verdict shows the cause with a short next step, and `status` also prints the full text.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final, Literal, get_args
+
+from cluster.findings import AlarmCode, Finding
+from cluster.membership.members import NodeId, natural_order
+
+Cause = Literal[
+    "tcp-blocked", "too-many-files", "udp-blocked", "mtu-too-small",
+    "rooms-file-missing", "rooms-file-differs", "room-kind-missing", "room-quarantined",
+    "room-worker-fails",
+    "founders-differ", "founders-not-started", "voters-down", "voters-lost-data",
+    "founder-missing", "founder-without-vote",
+]  # fmt: skip
+"""Subcodes of these alarms. Scripts depend on them."""
+CAUSES: Final[frozenset[str]] = frozenset(get_args(Cause))
+SHORT_NAMES_MAX: Final = 3
+"""The most nodes that a short text lists by name."""
+
+
+def diagnose(
+    code: AlarmCode,
+    subcode: Cause,
+    nodes: Iterable[NodeId],
+    *,
+    impact: str,
+    cause: str,
+    next_step: str,
+    short: str,
+    short_step: str,
+    link: str = "",
+    clients_served: bool = False,
+    must_start: Iterable[NodeId] = (),
+) -> Finding:
+    """Return an alarm. `short` is a full sentence that names the cause."""
+    return Finding(
+        code,
+        impact,
+        cause,
+        in_order(nodes),
+        must_start=in_order(must_start),
+        next_step=next_step,
+        short=short,
+        link=link,
+        clients_served=clients_served,
+        short_step=short_step,
+        subcode=subcode,
+        summary=f"{short}; {short_step}",
+    )
+
+
+def in_order(names: Iterable[NodeId]) -> tuple[NodeId, ...]:
+    """Return the distinct names in natural order."""
+    return tuple(sorted(set(names), key=natural_order))
