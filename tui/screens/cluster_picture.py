@@ -6,7 +6,6 @@ a ring is drawn as its members, with a line from each follower to its master or 
 
 from __future__ import annotations
 
-from functools import lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
 
@@ -46,6 +45,7 @@ from tui.status.placement import (
     slot_range,
 )
 from tui.view.format import counted, share_of_keys, short_number
+from tui.view.model import Memo
 
 _ROLES: Final = {Health.FULL: "band", Health.DEGRADED: "warn", Health.CRITICAL: "bad"}
 _WEIGHTS: Final[dict[Health, Weight]] = {
@@ -102,7 +102,7 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
     ):
         # In colour, these arrows would seem to belong to the key that is marked.
         arrows = tuple(arrow._replace(role="faint") for arrow in arrows)
-        entries.append([("▶", "faint"), (" another key", "muted")])
+        entries += [[("▶", "faint"), (" another key", "muted")]] if arrows else []
     paint_border(frame, box, summary, entries, tab)
     paint_picture(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
 
@@ -174,12 +174,20 @@ def paint_picture(
 # --- the band, the title and the legend ---------------------------------------------------------------
 
 
+_SUMMARIES: Final = Memo[ClusterSummary](16)
+
+
 def summarise(scene: Scene) -> ClusterSummary:
     state = ring_state(scene)
     if state.table is None or not state.has_ring:
         return _summarise_members(scene, state)
     ring = state.table
     health = ring_health(scene.view, ring, state.judged)
+    choices = scene.selected, scene.colour, scene.glyphs
+    return _SUMMARIES.of((ring, health), choices, lambda: _summarise_ring(scene, ring, health))
+
+
+def _summarise_ring(scene: Scene, ring: RingTable, health: RingHealth) -> ClusterSummary:
     owned = partitions_by_node(ring).get(scene.selected) if scene.selected else None
     shaped = not scene.colour or scene.glyphs == "ascii"
     arcs, lit = _arcs(health.partitions, owned, shaped)
@@ -221,7 +229,6 @@ def _arc(health: Health, lit: bool | None, shaped: bool, *, calm: bool = False) 
     return Arc(role, "line" if shaped and health < Health.CRITICAL else "half", health)
 
 
-@lru_cache(maxsize=16)
 def _arcs(
     partitions: tuple[Health, ...], owned: frozenset[int] | None, shaped: bool
 ) -> tuple[tuple[Arc, ...], bool]:

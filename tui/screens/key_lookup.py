@@ -209,7 +209,7 @@ def _rules(
     if not state.has_ring or not write:
         return []
     return [
-        (f"N = {ring.replicas}", f"The key is stored on {counted(ring.replicas, 'node')}."),
+        (f"N = {ring.replicas}", f"Each key is stored on {counted(ring.replicas, 'node')}."),
         (f"W = {write}", f"A write succeeds once it is on {counted(write, 'disk')}."),
         (f"R = {read}", f"A read waits for {counted(read, 'node')} and merges the versions."),
     ]
