@@ -19,6 +19,7 @@ from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
 from cluster.outbox import key_text
 from tui.status.sequence import has_client, sequence_of
 from tui.status.stories import (
+    EPISODE_US,
     FRESH_US,
     SETTLED_US,
     Story,
@@ -124,11 +125,19 @@ def _failure_stories(
     accused_at = next(
         (mark.at for mark in reversed(view.marks) if mark.kind in ("suspect", "dead")), None
     )
-    if accused_at is None or (kept.at and kept.at - accused_at > 4 * SETTLED_US and now >= kept.at):
+    # Only a sample of the writes is traced, so the first hint can appear seconds after the failure.
+    search_us = FRESH_US if first_hint is None else RECENT_US
+    if accused_at is None or (kept.at and kept.at - accused_at > search_us and now >= kept.at):
         return detection, first_hint
     index = TraceIndex(view.trace)
     for root in beginnings(index, now, 0)[:1]:
         story = build_story(index, root, now)
+        if (
+            detection is not None
+            and story.about == detection.about
+            and 0 < story.began - detection.began < EPISODE_US
+        ):
+            break  # The trace has dropped the start of the same failure.
         if detection is None or story.root != detection.root:
             first_hint = None
         detection = _fuller(detection, story)
@@ -143,7 +152,7 @@ def _first_hint(index: TraceIndex, detection: Story, now: int) -> Story | None:
         for fact in index.between(detection.began, now - SETTLED_US)
         if isinstance(fact.payload, HintStored) and fact.payload.target == detection.about
     )
-    for fact in islice(hints, CANDIDATES_MAX):
+    for fact in hints:
         while causes := index.causes(fact):
             fact = causes[0]
         if isinstance(fact.payload, OperationStarted):
