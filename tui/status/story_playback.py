@@ -36,7 +36,7 @@ ROW_US: Final = 600_000
 PLAY_US: Final = 7_200_000
 """Minimum time for which a story stays, including the pause after its last row."""
 REFRESH_US: Final = 200_000
-"""Minimum time between two searches of the trace."""
+"""Time between two searches of the trace, unless new facts are awaited."""
 CANDIDATES_MAX: Final = 24
 """Number of recent operations among which the most instructive one is chosen."""
 USER_STORIES_MAX: Final = 4
@@ -61,6 +61,8 @@ class KeptStories(Struct, frozen=True):
     playing_since: int = 0
     speed: float = 1.0
     """Cluster seconds per real second. A fast simulation plays its stories no faster than a real cluster."""
+    facts: int = 0
+    """The number of facts in the view that was last searched."""
 
 
 NO_STORIES: Final = KeptStories()
@@ -74,7 +76,10 @@ def refresh_stories(
     """Return the kept stories at `now`. `key` is the user's key, or empty."""
     if speed is not None and speed != kept.speed:
         kept = replace(kept, speed=speed)
-    if kept.at and key == kept.key and 0 <= now - kept.at < REFRESH_US * min(1.0, kept.speed):
+    recent = key == kept.key and 0 <= now - kept.at < REFRESH_US * min(1.0, kept.speed)
+    # Facts can arrive while the clock stands still, as in a paused simulation.
+    awaited = view.facts != kept.facts and (bool(key) or kept.playing is None)
+    if kept.at and recent and not awaited:
         return kept
     if not kept.at:
         memo_key = (now // REFRESH_US, key, kept.speed)
@@ -94,7 +99,9 @@ def _search(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptSto
         yours = _user_stories(yours, TraceIndex(view.trace, searched), now, key)
     detection, first_hint = _failure_stories(kept, view, now)
     playing, since = _next_playing(kept, yours, view, now, key)
-    return KeptStories(now, key, yours, detection, first_hint, playing, since, kept.speed)
+    return KeptStories(
+        now, key, yours, detection, first_hint, playing, since, kept.speed, view.facts
+    )
 
 
 def _fuller(old: Story | None, new: Story) -> Story:

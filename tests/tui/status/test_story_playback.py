@@ -68,6 +68,15 @@ def test_story_plays_to_its_end_after_the_trace_has_dropped_it() -> None:
     assert refresh_stories(kept, expired, now + 2 * PLAY_US, "").playing is None
 
 
+def test_facts_that_arrive_while_the_clock_stands_still_are_found() -> None:
+    seen, now = view()
+    empty = refresh_stories(NO_STORIES, ClusterView(), now, "")
+    assert empty.playing is None
+    kept = refresh_stories(empty, seen, now, "")
+    assert kept.playing is not None
+    assert kept.detection is not None
+
+
 def test_fast_simulation_plays_a_story_in_the_same_real_time() -> None:
     seen, now = before_the_failure()
     start = replace(NO_STORIES, at=now - SECOND)
