@@ -168,7 +168,7 @@ def steps(rows: list[str], *names: str) -> list[int]:
 def test_a_failure_is_a_staircase_and_each_step_says_how_long_it_took() -> None:
     rows = failure(STARTED - SECOND)
     assert rows[0].startswith("n4 killed")
-    at = steps(rows, "silent", "suspected", "dead for all")
+    at = steps(rows, "Silent", "Suspect", "Dead")
     begins = [rows[y].index("▄▄", LARGE_NAMES) for y in at]
     assert begins == sorted({*begins}), "each begins where the one before ended"
     took = scene_at(DEAD + SECOND).view.incidents[-1].stage("suspected")
@@ -181,7 +181,7 @@ def test_a_failure_is_a_staircase_and_each_step_says_how_long_it_took() -> None:
 def test_before_anything_fails_its_first_steps_wait_where_they_will_be() -> None:
     calm, fallen_ = failure(KILLED - SECOND), failure(DEAD + SECOND)
     assert calm[0] == "nobody has failed"
-    names = ("silent", "suspected", "dead for all", "writes kept")
+    names = ("Silent", "Suspect", "Dead", "Hints")
     assert steps(calm, *names) == steps(fallen_, *names)
     assert "█" not in "".join(calm)
 
@@ -189,8 +189,8 @@ def test_before_anything_fails_its_first_steps_wait_where_they_will_be() -> None
 @pytest.mark.wording
 def test_a_hall_sees_as_many_steps_as_it_can_read() -> None:
     rows = failure(RECOVERED, 114, 17)
-    assert len(steps(rows, "silent", "suspected", "dead for all", "writes kept", "all agree")) == 5
-    assert "rebuilt" not in "".join(rows)
+    assert len(steps(rows, "Silent", "Suspect", "Dead", "Hints", "Converged")) == 5
+    assert "Re-replicate" not in "".join(rows)
 
 
 def test_a_whole_recovery_has_all_its_steps_or_is_left_to_the_dashboard() -> None:

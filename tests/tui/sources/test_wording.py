@@ -96,14 +96,14 @@ def test_verdict(scenario):
 
 
 def test_log_line_for_a_refused_connection():
-    assert refusing().view.events[-1].text == "s3 refuses our connection"
+    assert refusing().view.events[-1].text == "s3 refuses connections"
 
 
 def test_texts_for_a_split():
     parting = Parting()
-    assert agreed(parting.live(WHOLE))[1] == "3 of 3 views"
+    assert agreed(parting.live(WHOLE))[1] == "3 of 3 views agree"
     scene = parting.live(PARTED)
-    assert agreed(scene)[1] == "3 sides: 1 | 1 | 1"
+    assert agreed(scene)[1] == "split, 3 sides: 1 | 1 | 1"
     (reason,) = status(scene.view, scene.now).reasons
     assert (
         reason.text == "the sides a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1 cannot reach each other"
@@ -123,20 +123,20 @@ def test_stages_of_a_failover():
 
 def test_log_of_a_failover():
     assert failover.lines(failover.promoted())[-6:] == [
-        "m2 m1 is suspect",
-        "s1 m1 is suspect",
-        "m2 marks m1 as dead",
-        "s1 marks m1 as dead",
+        "m2 suspects m1",
+        "s1 suspects m1",
+        "m2 marked m1 as dead",
+        "s1 marked m1 as dead",
         "s1 took over the slots of m1",
-        "m2 sees that s1 took over the slots of m1",
+        "m2 saw s1 take over from m1",
     ]
 
 
 def test_master_that_returns_is_not_described_as_joining():
     story = failover.back_as_replica()
     assert {
-        "m2 m1 is back with a new process",
-        "m2 sees m1 as a replica of s1",
+        "m2 saw m1 rejoin after a restart",
+        "m2 saw m1 become a replica of s1",
         "m1 follows s1 in term 2: it copies it now",
     } <= set(failover.lines(story))
     tables = dict.fromkeys(failover.NAMES, failover.SWAPPED)

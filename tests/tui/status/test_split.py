@@ -61,8 +61,8 @@ def test_hints_for_the_other_side_are_not_on_their_way() -> None:
 @pytest.mark.wording
 def test_home_and_matrix_say_the_same_of_who_agrees() -> None:
     scene = Scene(split(), AT)
-    (claim,) = (c for c in claims(scene) if c.text == "live nodes agree who is alive")
-    assert (claim.mark, claim.figure) == ("no", "2 sides: 3 | 2")
+    (claim,) = (c for c in claims(scene) if c.text == "Nodes agree on membership")
+    assert (claim.mark, claim.figure) == ("no", "split, 2 sides: 3 | 2")
     lines = "\n".join(matrix.paint(scene, 120, 36).lines())
     assert "split: n3 n4 n5 | n1 n2" in lines
 
@@ -81,10 +81,10 @@ def test_nobody_is_late_to_hear_of_the_death_of_one_with_whom_it_is_cut_off() ->
     view = split()
     for incident in view.incidents:
         lines = recovery.paint(Scene(view, AT, selected=incident.subject), 120, 36).lines()
-        (row,) = (line for line in lines if "declared dead, others told" in line)
-        assert re.search(r"n3 n4 n5 know, n[12] is cut off too", row), row
-        assert "not heard" not in row
-        assert "bound" not in row
+        (row,) = (line for line in lines if line.startswith("│ 3 "))
+        assert re.search(r"n[12] is cut off too, the others know", row), row
+        assert "waiting" not in row
+        assert "late" not in row
 
 
 def test_a_whole_cluster_is_told_as_before() -> None:
@@ -126,4 +126,4 @@ def test_nor_is_anybody_late_once_the_split_is_over() -> None:
 def test_wording_of_a_node_that_was_cut_off_with_another() -> None:
     first, second = split().incidents
     over = replace(first.stage("dead"), ended=AT, overtaken=True)
-    assert cut_off_with(Scene(split(), AT), first, over) == f"{second.subject} was cut off with it"
+    assert cut_off_with(Scene(split(), AT), first, over) == f"{second.subject} was cut off too"

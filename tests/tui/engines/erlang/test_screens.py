@@ -107,8 +107,8 @@ def said(frame: Frame) -> list[str]:
 @pytest.mark.parametrize("size", SIZES)
 def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> None:
     frame = recovery.paint(scene(), *size)
-    assert any("times ± 0.25 s; it suspects nobody" in line for line in said(frame))
-    assert not any("2 suspect" in line for line in said(frame))
+    assert any("times ± 0.25 s" in line and "no suspect state" in line for line in said(frame))
+    assert not any("Suspect" in line for line in said(frame))
     assert_golden_body(f"foreign-erlang-recovery-{size[0]}x{size[1]}", frame)
 
 
@@ -130,9 +130,9 @@ def test_home_names_nodes_by_what_tells_them_apart(size: tuple[int, int]) -> Non
 
 
 @pytest.mark.wording
-def test_the_log_names_nodes_without_their_host() -> None:
+def test_the_log_names_the_reporter_and_the_subject() -> None:
     lines = said(events.paint(scene(), 120, 36))
-    assert any("shop1     marks shop3@10.0.0.5 as dead" in line for line in lines)
+    assert any("shop1@10.0.0.5 marked shop3@10.0.0.5 as dead" in line for line in lines)
     assert any("shop3@10.0.0.5 hung up" in line for line in lines)
 
 

@@ -106,15 +106,17 @@ async def test_recovery_screen_waits_for_the_right_event() -> None:
     stages = [stage for incident in seen.status.incidents for stage in incident.stages]
     assert "r7304 to be started again" in [stage.waiting_on for stage in stages]
     for size in ((120, 36), (80, 24)):
-        assert "to be elected" not in "".join(recovery.paint(seen.scene, *size).lines())
+        assert "the election" not in "".join(recovery.paint(seen.scene, *size).lines())
         for variant in outages.dead_shard_with_hung_process.variants:
             scene = (await outages.dead_shard_with_hung_process.last(variant)).scene
-            assert "r7002 to be started again" not in "".join(recovery.paint(scene, *size).lines())
+            assert "r7002 to be restarted" not in "".join(recovery.paint(scene, *size).lines())
 
 
 async def test_event_for_the_end_of_a_finding() -> None:
     seen = await outages.replica_rejected_by_master.last("idle")
-    assert "over: slots 5461-10922 have one copy left" in [event.text for event in seen.view.events]
+    assert "Resolved: slots 5461-10922 have one copy left" in [
+        event.text for event in seen.view.events
+    ]
 
 
 if __name__ == "__main__":
