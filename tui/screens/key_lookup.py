@@ -51,13 +51,13 @@ class _Step(NamedTuple):
 def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location | None) -> None:
     state = ring_state(scene)
     ring = state.table
-    offer = ["/ another key", "/ key"] if ring is not None and scene.takes_keys else []
+    offer = ["/ find a key", "/ key"] if ring is not None and scene.takes_keys else []
     title = first_fitting([TITLE, "Key"], box.width - 4)
-    inner = paint_panel(frame, box, title, status=offer if location else [])
+    inner = paint_panel(frame, box, title, status=offer)
     if inner.width < 20 or inner.height < 1:
         return
     if ring is None or location is None:
-        _paint_wrapped(frame, inner, [_without_key(scene, ring)], "muted")
+        _paint_wrapped(frame, inner, [_why_no_table(scene)], "muted")
         return
     steps = _steps(scene, state, ring, location, inner.width - _HEADING_WIDTH - 4)
     spare_row = inner.height >= 9
@@ -93,18 +93,11 @@ def _paint_wrapped(frame: Frame, box: Box, variants: list[str], role: str) -> No
         frame.text(box.x, y, line, role)
 
 
-def _without_key(scene: Scene, ring: RingTable | None) -> str:
-    if ring is None:
-        reported = any(
-            node.ring is not None and node.ring.owners for node in scene.view.nodes.values()
-        )
-        if missing := without(scene.view, "ring"):
-            return missing
-        return (
-            "Every member stores every key." if reported else "No node has reported its ring yet."
-        )
-    rule = f"A key's hash picks its {'slot' if ring.slots else 'partition'}, which picks its nodes."
-    return f"{rule} Press / to look up a key." if scene.takes_keys else rule
+def _why_no_table(scene: Scene) -> str:
+    if missing := without(scene.view, "ring"):
+        return missing
+    reported = any(node.ring is not None and node.ring.owners for node in scene.view.nodes.values())
+    return "Every member stores every key." if reported else "No node has reported its ring yet."
 
 
 def _steps(

@@ -31,7 +31,7 @@ ENTRIES: Final = (
     E(("elsewhere",), "The selected node has no replica of these partitions.", screens=_PICTURE),
     E(("another ring",), "These nodes have a different member list, so they compute other owners. The most common ring is drawn.",
       screens=_PICTURE, led="These nodes report a different slot table. The most common table is drawn."),
-    E(("another key",), "Press / on the Ring tab to follow another key. Grey arrows belong to a key other than the followed one.",
+    E(("another key", "find a key"), "Press / on the Ring tab to follow another key. Grey arrows belong to a key other than the followed one.",
       screens=_PICTURE),
     E(("see each other", "Links", "sees"), "Two members are linked if each reports the other as alive.", screens=_TABLE),
     E(("Roles", "as each node reports them"), "Each row shows one node's own view: the master that it follows, or the peers that it sees.",
