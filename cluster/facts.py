@@ -136,6 +136,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """Peers with which only a part of this node's traffic passes."""
     room_code: RoomCode | None = None
     """None for external systems and for nodes of earlier releases."""
+    disk_full: bool | None = None
+    """Whether `trouble` is a full disk. None for nodes of earlier releases."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -200,6 +202,8 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """Peers with which only a part of this node's traffic passes."""
     room_code: RoomCode | None = None
     """None for external systems and for nodes of earlier releases."""
+    disk_full: bool | None = None
+    """Whether `trouble` is a full disk. None for nodes of earlier releases."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):
@@ -218,6 +222,8 @@ class PersistFailed(Struct, frozen=True, array_like=True, tag="store.fail"):
     """The disk refused a write; whatever it was for was not acknowledged."""
 
     reason: str
+    disk_full: bool | None = None
+    """Whether `reason` is a full disk. None for nodes of earlier releases."""
 
 
 # --- messages ------------------------------------------------------------------------------------
@@ -864,6 +870,9 @@ class FaultInjected(Struct, frozen=True, array_like=True, tag="fault.inject"):
     subject: NodeId
     peers: tuple[NodeId, ...] = ()
     detail: str = ""
+    amounts: tuple[tuple[NodeId, int], ...] = ()
+    """The node's rules of this kind that are now in force: a peer (empty for all peers) and its loss in
+    percent or its delay in milliseconds. Empty for other kinds, and for nodes of earlier releases."""
 
 
 class FaultHealed(Struct, frozen=True, array_like=True, tag="fault.heal"):

@@ -98,6 +98,8 @@ class Persisted(Struct, frozen=True, gc=False):
     """Why it may refuse the next one all the same: it was full, and still is."""
     commits: int = 0
     """The disk's commit count after this write, or 0 if the driver doesn't count."""
+    disk_full: bool = False
+    """Whether `trouble` is a full disk."""
 
 
 CorruptionKind = Literal["record", "hint", "memory"]
@@ -119,6 +121,8 @@ class PersistRefused(Struct, frozen=True):
 
     token: int
     reason: str
+    disk_full: bool = False
+    """Whether `reason` is a full disk."""
 
 
 class JoinCommand(Struct, frozen=True):
@@ -295,6 +299,8 @@ class FaultChanged(Struct, frozen=True):
     healed: bool
     in_force: tuple[str, ...]
     """All faults now in force in this transport, in words."""
+    amounts: tuple[tuple[NodeId, int], ...] = ()
+    """As in `FaultInjected`."""
 
 
 class ProcessMeasured(Struct, frozen=True):
@@ -316,6 +322,8 @@ class ProcessMeasured(Struct, frozen=True):
     """As in `Booted`."""
     path_problems: tuple[PathProblem, ...] = ()
     """Peers with which only a part of this node's traffic passes."""
+    disk_full: bool = False
+    """Whether `trouble` is a full disk."""
 
 
 Input = (

@@ -246,7 +246,7 @@ class Node:
         }
 
     def _persisted(self, event: Persisted) -> None:
-        self._report.trouble = event.trouble
+        self._report.trouble, self._report.disk_full = event.trouble, event.disk_full
         self._count_commits(event.commits)
         self._out.persisted(event.token)
 
@@ -256,8 +256,8 @@ class Node:
             disks.commits = commits
 
     def _persist_refused(self, event: PersistRefused) -> None:
-        self._report.trouble = event.reason
-        self._out.emit(PersistFailed(event.reason))
+        self._report.trouble, self._report.disk_full = event.reason, event.disk_full
+        self._out.emit(PersistFailed(event.reason, event.disk_full))
         self.replica.distrust_actors()
         self._out.persist_refused(event.token, event.reason)
         self.trees.doubt_all()
@@ -265,6 +265,7 @@ class Node:
 
     def _measured(self, event: ProcessMeasured) -> None:
         self._report.measured, self._report.trouble = event, event.trouble
+        self._report.disk_full = event.disk_full
         self._count_commits(event.commits)
         self.members.health.measured(event.lag_us)
 
@@ -283,7 +284,8 @@ class Node:
         if event.healed:
             self._out.emit(FaultHealed(event.kind, self.name, event.peers))
         else:
-            self._out.emit(FaultInjected(event.kind, self.name, event.peers, event.detail))
+            fact = FaultInjected(event.kind, self.name, event.peers, event.detail, event.amounts)
+            self._out.emit(fact)
 
     # --- beginning and end --------------------------------------------------------------------
 

@@ -72,6 +72,8 @@ class NodeReport(Struct):
     """When each address last spoke under another secret, the latest last."""
     operations: deque[tuple[int, int, int]] = field(default_factory=deque[tuple[int, int, int]])
     """Of each recent pulse that had any: when it was, how many operations ended, and how many of them failed."""
+    disk_full: bool = False
+    """Whether `trouble` is a full disk."""
 
     def boot(self, pid: int) -> None:
         self.pid = pid
@@ -138,6 +140,7 @@ class NodeReport(Struct):
             faults=self.faults,
             faults_allowed=self.config.faults_allowed,
             trouble=self.trouble,
+            disk_full=self.disk_full,
             transfers=sources.transfers.rows(),
             trees=self._trees(),
             drain=sources.drain.row(),
@@ -206,6 +209,7 @@ class NodeReport(Struct):
                 round_trips=sources.members.take_round_trips(),
                 disk_bytes=measured.disk_bytes,
                 trouble=self.trouble,
+                disk_full=self.disk_full,
                 new_disks=sources.members.replaced.names(),
                 unproven=len(sources.transfers.unproven),
                 recent=self._recent(),

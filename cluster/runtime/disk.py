@@ -56,7 +56,7 @@ def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
 
 
 DISK_FULL: Final = "the disk is full"  # verbatim
-"""The start of `Store.trouble` on a full disk. It is sent in facts, and `status` matches it."""
+"""The start of `Store.trouble` on a full disk. The `status` command of earlier releases matches it."""
 
 
 def _damaged(path: Path) -> str:
@@ -512,6 +512,11 @@ class Store:
             self._probed_at = clock.now()
             threading.Thread(target=self._probe, name="probe", daemon=True).start()
         return self._full or self._refusal
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the latest `trouble` or rejected write was caused by a full disk."""
+        return bool(self._full) and not self._gone
 
     def _probe(self) -> None:
         """In a thread of its own: whether the disk takes what it refused, which nobody may write again."""

@@ -403,6 +403,7 @@ class Driver:
                 trouble,
                 commits,
                 path_problems=paths,
+                disk_full=self._store.is_full,
             )
         )
         self._lag_us = 0
@@ -425,10 +426,11 @@ class Driver:
             LOG.warning(sentence)
 
     def _persisted(self, token: int) -> None:
-        self.feed(Persisted(token, self._store.trouble, self._store.synced_commits))
+        store = self._store
+        self.feed(Persisted(token, store.trouble, store.synced_commits, store.is_full))
 
     def _refused(self, token: int, reason: str) -> None:
-        self.feed(PersistRefused(token, reason))
+        self.feed(PersistRefused(token, reason, self._store.is_full))
 
     def _rotted(self, kind: CorruptionKind, partition: int, count: int) -> None:
         self.feed(CorruptionFound(kind, partition, count))
@@ -545,7 +547,8 @@ class Driver:
             self._links.faults_changed()
         in_force = self._faults.in_force()
         for each, whom in changed:
-            self.feed(FaultChanged(each, whom, "; ".join(in_force), kind == "heal", in_force))
+            detail, amounts = "; ".join(in_force), self._faults.amounts(each)
+            self.feed(FaultChanged(each, whom, detail, kind == "heal", in_force, amounts))
         return in_force
 
 

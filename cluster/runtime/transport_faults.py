@@ -106,7 +106,7 @@ class TransportFaults:
     def in_force(self) -> tuple[str, ...]:
         """Describe every active fault, in a stable order.
 
-        The descriptions are sent in facts, and `status` parses those of delays.
+        The descriptions are sent in facts, and earlier releases parse those of losses and delays.
         """
         arrows = {"both": "", "in": " (incoming)", "out": " (outgoing)"}
         words = [f"cut from {_who(p)}{arrows[d]}" for p, d in sorted(self._cut.items())]
@@ -115,6 +115,14 @@ class TransportFaults:
             f"{d // 1_000} ms delay to {_who(p)}" for p, d in sorted(self._delay_us.items())
         ]  # verbatim
         return tuple(words)
+
+    def amounts(self, kind: FaultKind) -> tuple[tuple[NodeId, int], ...]:
+        """Return each peer's loss in percent or delay in milliseconds, or nothing for other kinds."""
+        if kind == "loss":
+            return tuple((NodeId(p), round(100 * f)) for p, f in sorted(self._loss.items()))
+        if kind == "delay":
+            return tuple((NodeId(p), us // 1_000) for p, us in sorted(self._delay_us.items()))
+        return ()
 
     # --- what the transport asks -----------------------------------------------------------------
 

@@ -1,7 +1,7 @@
-"""Reads findings from recordings of release 0.1, which packed their structure into two strings.
+"""Reads the findings and facts of earlier releases, which packed their structure into strings.
 
-This is the only module that parses the text of a finding. The phrases here are those of the old
-recordings, and don't follow changes to current messages.
+This is the only module that parses the text of a finding or a fact. The phrases here are those of
+older nodes and recordings, and don't follow changes to current messages.
 """
 
 from __future__ import annotations
@@ -11,7 +11,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.facts import FaultInjected
 from cluster.findings import Finding
+from cluster.membership.members import NOBODY, NodeId
+from tui.view.model import NodeView
 
 _ANSWERED: Final = "All is answered; "  # verbatim
 _ONGOING: Final = re.compile(r"\bholds? ")  # verbatim
@@ -20,6 +23,28 @@ _CAUSE_END: Final = " from "  # verbatim
 _UNNOTICED: Final = "the others have not noticed yet"  # verbatim
 _FIRST_CLAUSE: Final = re.compile(r"^(?:[\w.@-]+, )*[^,]*")
 """Matches a cause up to its first comma, except for commas in a list of names."""
+_DISK_FULL: Final = "the disk is full"  # verbatim
+_EVERYONE: Final = "everyone"  # verbatim
+_FAULT_RULES: Final = {
+    "loss": re.compile(r"(\d+)% loss with ([^;]+)"),  # verbatim
+    "delay": re.compile(r"(\d+) ms delay to ([^;]+)"),  # verbatim
+}
+
+
+def has_full_disk(node: NodeView) -> bool:
+    """Return whether a node rejects writes because its disk is full."""
+    return node.refusal.startswith(_DISK_FULL) if node.disk_full is None else node.disk_full
+
+
+def fault_amounts(fault: FaultInjected) -> tuple[tuple[NodeId, int], ...]:
+    """Return `FaultInjected.amounts`, which an older node reports only in `detail`."""
+    rule = _FAULT_RULES.get(fault.kind)
+    if fault.amounts or rule is None:
+        return fault.amounts
+    return tuple(
+        (NOBODY if peer == _EVERYONE else NodeId(peer), int(amount))
+        for amount, peer in rule.findall(fault.detail)
+    )
 
 
 def is_legacy(finding: Finding) -> bool:
