@@ -15,6 +15,7 @@ from cluster.analysis.node_clocks import wrong_by
 from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import MemberState, NodeId
 from tui.status.agreement import Agreement, agreement
+from tui.status.causes import CAUSES
 from tui.status.checks import MEMBER_STATES, run_checks, tables_apart
 from tui.status.coverage import gone, served
 from tui.status.event_log import clock_text
@@ -85,7 +86,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     case = Case(view, now, judged, served(view.nodes, judged, now), gone(view, judged), alarms)
     situation = _add_reported(case, *describe_situation(case))
     draft = _add_service(case, situation) if judged.observers else situation
-    tone, line, lead = _add_losses(case, draft)
+    tone, line, lead = _add_losses(case, _add_causes(case, draft))
     if view.lost and now - view.lost_at < LOST_US:
         many = counted(view.lost, "event")
         line = [
@@ -142,6 +143,26 @@ def _add_service(case: Case, draft: _Draft) -> _Draft:
     return draft.preceded_by(refused, draft.lead + 1)
 
 
+def _add_causes(case: Case, draft: _Draft) -> _Draft:
+    """Add the alarms that diagnose a cause. A mere risk follows the statement about a worse problem."""
+    causes = [each for each in case.alarms if each.subcode in CAUSES]
+    if any((each.code, each.subcode) == ("master-missing", "no-majority") for each in draft.line):
+        causes = [each for each in causes if each.subcode != "voters-down"]
+    if not causes:
+        return draft
+    line = draft.line
+    if any(each.code == "application-stopped" for each in causes):
+        line = [each for each in line if each.code not in ("rooms-well", "rooms-given-up")]
+    if any(each.code == "no-master" for each in causes):
+        line = [each for each in line if each.subcode != "not-elected-yet"]
+    if not all(each.clients_served for each in causes):
+        causes.sort(key=lambda each: each.clients_served)
+        return _Draft("bad", [*causes, *_without_replicas(line)], draft.lead + 1)
+    if draft.tone in ("plain", "good"):
+        return _Draft("warn", [*causes, *line], draft.lead + 1)
+    return draft._replace(line=[*line[:1], *causes, *line[1:]])
+
+
 def _add_losses(case: Case, draft: _Draft) -> _Draft:
     """Put acknowledged data that is lost, or might be, before everything else."""
     view, load, lead = case.view, case.view.load, max(draft.lead, 1)
@@ -171,6 +192,7 @@ def _extra(case: Case) -> list[Finding]:
     if not judged.observers or view.sample is not None:
         return extra
     own = [each for each in case.alarms if each not in view.troubles]
+    extra += [each for each in own if each.subcode in CAUSES and each.subcode != "voters-down"]
     if judged.all:
         extra += present(_other_tables(view, judged), case.alarm("rings-differ"))
     extra += [*_remedies(view, judged), *_draining(view, judged), *_wrong_clocks(view, judged)]
