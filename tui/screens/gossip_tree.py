@@ -31,9 +31,7 @@ from tui.view.series import Series
 
 SPREAD_HEIGHT: Final = 5
 _TIME_WIDTH: Final = 8
-_CAPTION: Final = (
-    "A node that detects a change gossips it to a few random peers, and they pass it on."
-)
+_CAPTION: Final = "Each node that learns of a change gossips it to a few random peers."
 _ORIGINS: Final = {
     "probe": ("its own probe failed", "probe failed"),
     "timer": ("suspicion timed out", "timed out"),
