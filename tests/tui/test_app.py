@@ -206,7 +206,7 @@ async def test_a_cluster_that_is_not_ours_offers_no_faults() -> None:
         await pilot.press("question_mark")
         await see(pilot, lambda: app.selection.help)
         await see_cluster(pilot)
-        assert help_sentence(BY_ACTION["help"], app.seen(), "ring") in shown(app)
+        assert help_sentence(BY_ACTION["explain"], app.seen(), "ring") in shown(app)
         assert help_sentence(BY_ACTION["kill"], app.seen(), "ring") not in shown(app)
 
 

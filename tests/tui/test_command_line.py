@@ -71,13 +71,14 @@ async def test_a_filter_shows_while_it_is_typed_and_stays_on_other_screens() -> 
         await see(pilot, lambda: app.seen().filter == "n4")
         await see_cluster(pilot)
         assert shown(app).splitlines()[4:-2] != everything
-        rows = [line for line in shown(app).splitlines()[4:-2] if line.strip()]
+        rows = [line for line in shown(app).splitlines()[4:-3] if line.strip("│ ")]
         assert rows
         assert all("n4" in row for row in rows)
         await pilot.press("enter")
-        await see_text(pilot, "events  /n4")
+        await see_text(pilot, "demo   /n4")
         await pilot.press("1")
-        await see_text(pilot, "home  /n4")
+        await see_screen(pilot, "home")
+        await see_text(pilot, "demo   /n4")
         await pilot.press("escape")
         await see(pilot, lambda: app.seen().filter == "")
         assert app.selection.filter == ""
@@ -170,5 +171,5 @@ async def test_a_line_typed_before_the_terminal_was_ours_is_entered_by_its_line_
         await see_cluster(pilot)
         await pilot.press("colon", *letters("matrix"), "ctrl+j")
         await see_screen(pilot, "matrix")
-        await pilot.press("9", *letters("room"), "ctrl+j")
+        await pilot.press("9", "slash", *letters("room"), "ctrl+j")
         await see(pilot, lambda: not app.inspector.typing and app.inspector.seen.key == "room")

@@ -13,7 +13,6 @@ from cluster.sim.watch import ManualFault, Play, Setup, WatchedWorld
 from tests.tui.headless import (
     COLOUR,
     see_screen,
-    see_text,
 )
 from tests.tui.monkey import Kept, play
 from tui.actions import FaultInjector
@@ -78,7 +77,7 @@ async def over_the_incident(path: Path, number: int, times: int) -> None:
             environ=COLOUR,
         )
         async with app.run_test(size=(120, 36)) as pilot:
-            await see_text(pilot, "fuzz / home")
+            await see_screen(pilot, "home")
             await play(pilot, Random(number), times, said)
 
 

@@ -39,7 +39,8 @@ def indicator(scene: Scene) -> Indicator:
         label, role = f"{glyphs.alive} LIVE", "good"
     else:
         label, role = f"{glyphs.silent} NOT LIVE", "warn"
-    return Indicator(label, role, clock(scene, scene.now, 0) if scene.now else "", scene.frozen)
+    time = clock(scene, scene.now, 1 if scene.frozen else 0) if scene.now else ""
+    return Indicator(label, role, time, scene.frozen)
 
 
 def paint_indicator(frame: Frame, y: int, shown: Indicator, bg: str = "") -> int:

@@ -91,7 +91,7 @@ async def test_a_recording_plays_from_its_beginning_and_every_mark_can_be_jumped
     with Recording(path) as timeline:
         app = replay(timeline)
         async with app.run_test(size=(120, 36)) as pilot:
-            await see_text(pilot, "story.rec / home")
+            await see_text(pilot, "story.rec")
             await see_text(pilot, "REPLAY 1×")
             await pilot.press("space", "right_square_bracket")
             await see(pilot, lambda: app.seen().now == KILLED)
@@ -141,9 +141,9 @@ async def test_stepping_shows_the_fact_and_marks_its_line() -> None:
             await pilot.press("comma")
         fact = app.playback.line(DEAD).fact
         assert fact is not None
-        await see(pilot, lambda: shown(app).splitlines()[-2].startswith(" ▸ "))
-        await see(pilot, lambda: any(x.startswith("▸") for x in shown(app).splitlines()[4:-2]))
-        assert f"{fact.node}  " in shown(app).splitlines()[-2]
+        await see(pilot, lambda: shown(app).splitlines()[-1].startswith(" ▸ "))
+        await see(pilot, lambda: any("▸" in x[:3] for x in shown(app).splitlines()[3:-2]))
+        assert f"{fact.node}  " in shown(app).splitlines()[-1]
         seq = app.playback.player.spot
         await pilot.press("full_stop", "comma")
         assert app.playback.player.spot == seq
@@ -239,7 +239,7 @@ async def test_what_is_typed_before_there_is_a_picture_is_seen_and_can_be_given_
         await see(pilot, lambda: shown(app).splitlines()[-1].startswith(" :help"))
         await pilot.press("escape")
         await see(pilot, lambda: shown(app).splitlines()[-1].startswith(" q "))
-        await pilot.press("9", *"room")
+        await pilot.press("9", "slash", *"room")
         await see(pilot, lambda: " room" in shown(app).splitlines()[-1])
         await pilot.press("escape")
         await see(pilot, lambda: shown(app).splitlines()[-1].startswith(" q "))
