@@ -19,8 +19,7 @@ _LOGS: Final[tuple[ScreenName, ...]] = ("home", "events", "node", "recovery", "r
 
 ENTRIES: Final = (
     E(("Recovery", "stage", "stages", "Stages", "on one time axis", "idle", "Outcome", "How recovery works"),
-      "A failure passes through stages, from the first missed probe until all nodes agree again. Stages can "
-      "overlap and finish in any order. All times are measured.",
+      "A failure passes through stages, from the first missed probe until all nodes agree. Stages can overlap.",
       incidents_now, screens=_RECOVERY),
     E(("Silent", "went silent"), "The node has stopped responding, but no node suspects it yet.",
       incidents_now, screens=_RECOVERY),
@@ -35,8 +34,7 @@ ENTRIES: Final = (
       "Fallback nodes store the writes for an unreachable replica as hints, and deliver them when it returns.",
       hints_now, screens=_RECOVERY, figure="hints"),
     E(("Re-replicate", "rebuilt", "new replicas", "leaves the ring"),
-      "A node that stays dead is removed from the ring. Other nodes then copy its partitions, which restores "
-      "the replication factor.",
+      "A node that stays dead is removed from the ring. Other nodes then rebuild its replicas.",
       replicas_now),
     E(("Rejoin", "rejoin", "is back", "back", "returns", "returned"),
       "The node is reachable again, and gossip informs the other nodes.", incidents_now, screens=_LOGS,
@@ -58,12 +56,10 @@ ENTRIES: Final = (
       "The node that observed the end of the stage, or the event that the stage is waiting for.",
       screens=_RECOVERY),
     E(("Next", "Now", "Once", "Nothing is scheduled", "Nothing has failed"),
-      "The events that will happen unless something changes. A countdown comes from a deadline that a node "
-      "reported, or from the nodes' settings.",
+      "The events that will happen unless something changes. Countdowns follow from the nodes' deadlines and settings.",
       screens=_RECOVERY),
     E(("Other incidents", "incident", "earlier"),
-      "An incident is one failure of one node. The column \"earlier\" shows the median, the range and the number "
-      "of previous incidents with the same fault.",
+      "An incident is one failure. \"Earlier\" shows the median, range and number of previous incidents with the same fault.",
       incidents_now, screens=_RECOVERY),
     E(("cut off too",), "The same split cut off these nodes, so gossip from the other side can't reach them.",
       screens=_RECOVERY),
@@ -72,11 +68,9 @@ ENTRIES: Final = (
     E(("No acknowledged write lost", "writes lost", "writes unreadable", "read back", "audit", "not audited yet"),
       "An audit reads back the writes that the cluster acknowledged, and counts those that are missing."),
     E(("after retries", "writes acknowledged"),
-      "The client retries a write through other nodes. This figure counts only the writes that no node "
-      "acknowledged, whereas the event log shows single attempts."),
+      "Clients retry a write through other nodes. Only writes that no node acknowledged count. The log shows single attempts."),
     E(("attempt", "attempts", "no quorum", "outcome unknown", "not applied"),
-      "One attempt of a client reached too few replicas in time, and the client can retry it through another "
-      "node. If the outcome is unknown, the write might still be applied.",
+      "One attempt reached too few replicas, and the client can retry. If the outcome is unknown, the write might still be applied.",
       screens=_LOGS),
     E(("served", "longest wait", "max wait", "outage"),
       "The share of operations that succeeded, and the longest time in which clients waited and none was served.",
@@ -84,8 +78,7 @@ ENTRIES: Final = (
     E(("Load within", "largest share"), "The node with the most replicas stays within this factor of the average.",
       partitions_now),
     E(("Events", "Summary", "since the", "All events", "newest last", "facts received"),
-      "The event log. The summary merges the reports of several nodes and shows the time of the first one. "
-      "During an incident, times are offsets from its start.",
+      "The event log. A merged row shows the time of its first report. During an incident, times are offsets from its start.",
       screens=_LOGS),
     E(("probe timeouts",),
       "A node whose probes keep failing might be slow itself, so it waits longer before it suspects other nodes."),
