@@ -109,13 +109,6 @@ def paint_rows(
             frame.hit(x, y, len(text), 1, node)
 
 
-def paint_log(frame: Frame, scene: Scene, at: tuple[int, int], width: int, rows: int) -> int:
-    """Draw the last rows of the merged log without a border, and return their number."""
-    shown = merged_rows(scene)[-rows:] if rows > 0 else []
-    paint_rows(frame, scene, Box(*at, width, rows), shown)
-    return len(shown)
-
-
 def whole_clauses(text: str, room: int) -> str:
     """Shorten a sentence at the end of a clause, or with an ellipsis if too little would remain."""
     if len(text) <= room:

@@ -36,6 +36,7 @@ from tui.screens.stages import (
 from tui.status.agreement import DEAD, REMOVED, agreement
 from tui.status.foreign import reports
 from tui.status.incident_text import Before, before, last_runs
+from tui.status.masters import architecture_of
 from tui.status.metrics import gossip_limit_us
 from tui.view.format import counted, duration, joined
 from tui.view.model import MOMENT_US, ClusterSample
@@ -377,16 +378,17 @@ def exposure(scene: Scene, axis: TimeAxis) -> list[Cost]:
             figure = first_fitting([figure, f"max {worst:,}"], FIGURE_COLUMNS - 1)
             series = _series(axis, samples, partitions, max)
             rows.append(Cost(f"{up} of {replicas} replicas", series, figure, role))
-    if reports(scene.view, "hints"):
+    if reports(scene.view, "hints") and architecture_of(scene.view) == "masterless":
         live = agreement(scene.view, scene.now).observers if end == scene.now else ()
         stored = sum(depth.count for name in live for depth in scene.view.nodes[name].hints)
         most = max(stored, *(sample.hints for sample in samples))
         series = _series(axis, samples, lambda sample: float(sample.hints), max)
         rows.append(Cost("hints", series, f"max {most:,}", ""))
     if measured := [sample for sample in samples if sample.answers_per_s >= 0]:
-        failed = sum(s.failed for s in measured) // 2 or max(s.failed for s in measured)
+        # Consecutive samples can repeat one report, so their failures can't be added up.
+        failed = any(sample.failed for sample in measured)
         lowest = min(sample.answers_per_s for sample in measured)
-        figure = f"{failed:,} failed" if failed else f"min {lowest:.0f}"
+        figure = f"min {lowest:.0f}{', failures' if failed else ''}"
         series = _series(axis, measured, lambda sample: sample.answers_per_s, min)
         rows.append(Cost("writes/s", series, figure, "warn" if failed else ""))
     return rows
