@@ -224,9 +224,9 @@ def secondary_charts(scene: Scene, columns: int, place: int = 0) -> Iterator[Plo
         ("Network", "bytes/s sent, all nodes", metrics.NETWORK, size),
         ("Disk", "bytes/s written, all nodes", metrics.DISK, size),
         ("Event loop lag", "slowest node", metrics.LAG, microseconds),
-        ("Hints", "waiting for handoff", metrics.HINTS, short_number),
+        ("Hints", "waiting for handoff", metrics.HINTS, "{:,.0f}".format),
     ):
         if curves := metrics.gauge_curves(view, scene.now, window.slots, gauge, place):
             yield _linear_chart(title, subtitle, curves, label, window)
     if curves := metrics.node_counts(view, scene.now, window.slots, place):
-        yield _linear_chart("Nodes", "", curves, short_number, window)
+        yield _linear_chart("Nodes", "", curves, "{:,g}".format, window)
