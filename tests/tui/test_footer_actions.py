@@ -8,13 +8,16 @@ import pytest
 from msgspec.structs import replace
 
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster
-from tests.tui.story import DEAD, KILLED, QUIET, scene_at
+from tests.tui.story import DEAD, KILLED, QUIET, scene_at, story
 from tui.dashboard import DashboardOptions
+from tui.fold.fold import fold
 from tui.footer import fit_actions, footer_actions
 from tui.keys import KEYS
 from tui.names import ScreenName
+from tui.recording.timeline import LiveBuffer, TimelineView
 from tui.scene import Scene
-from tui.slow_replay import LEAD_US, NO_FAILURE
+from tui.slow_replay import LEAD_US, NO_FAILURE, SlowReplay
+from tui.view.model import ClusterView
 
 
 def demo(at: int) -> Scene:
@@ -73,3 +76,21 @@ async def test_r_without_a_failure_stays_live() -> None:
         await see_cluster(pilot)
         await pilot.press("r")
         assert (app.seen().notice, app.playback.following) == (NO_FAILURE, True)
+
+
+def test_replay_in_a_recording_returns_to_where_it_started() -> None:
+    timeline, view = LiveBuffer(), ClusterView()
+    for fact in story():
+        view = fold(view, [fact])
+        timeline.add([fact], view, fact.at)
+    timeline.growing = False
+    playback, replay, end = TimelineView(timeline), SlowReplay(), timeline.end_us
+    for start in (QUIET, DEAD):
+        playback.seek(start, end)
+        origin = playback.player
+        for _ in range(2):
+            replay.start(playback, ClusterView(), end)
+            assert playback.moment(view, end)[1] == KILLED - LEAD_US
+        assert replay.leave(playback)
+        assert playback.player == origin
+    assert not replay.leave(playback)

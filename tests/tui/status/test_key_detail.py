@@ -119,6 +119,8 @@ def test_copies_are_compared_by_what_they_know() -> None:
     assert relation(newest, (newest, behind)) == "newest"
     assert relation(behind, (newest, behind)) == "behind"
     assert relation(apart, (newest, apart)) == "apart"
+    sides = (newest, copy(second, B, BLUE), apart, copy(N4, {**A, "n5.1f.1": 1}, RED))
+    assert {relation(each, sides) for each in sides} == {"apart"}
     assert relation(copy(first, {}), (newest, behind)) == "nothing"
     assert relation(KeyCopy(first, 0), (newest,)) == "unknown"
 
