@@ -71,7 +71,9 @@ async def test_a_filter_shows_while_it_is_typed_and_stays_on_other_screens() -> 
         await see(pilot, lambda: app.seen().filter == "n4")
         await see_cluster(pilot)
         assert shown(app).splitlines()[4:-2] != everything
-        rows = [line for line in shown(app).splitlines()[4:-3] if line.strip("│ ")]
+        rows = [
+            line for line in shown(app).splitlines()[2:-2] if line[0] == "│" and line.strip("│ ")
+        ]
         assert rows
         assert all("n4" in row for row in rows)
         await pilot.press("enter")
