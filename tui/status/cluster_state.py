@@ -22,6 +22,7 @@ _GRAVE: Final[dict[ClusterState, tuple[str, ...]]] = {
     "UNAVAILABLE": (
         "queries-refused", "writes-refused", "too-few-owners", "master-missing/irreplaceable",
         "master-missing/no-majority", "master-missing/electing",
+        "no-master/founders-not-started", "no-master/voters-down", "no-master/voters-lost-data",
     ),
 }  # fmt: skip
 """The codes, or codes with a subcode, that imply each state. The first state that applies wins."""
