@@ -23,7 +23,7 @@ ENTRIES: Final = (
       incidents_now, screens=_RECOVERY),
     E(("Silent", "went silent"), "The node has stopped responding, but no node suspects it yet.",
       incidents_now, screens=_RECOVERY),
-    E(("Suspect", "others try"), "The node missed a probe. It has until a timeout to respond before it is declared dead.",
+    E(("Suspect", "others try", "a timeout"), "The node missed a probe. It has until a timeout to respond before it is declared dead.",
       incidents_now, screens=_RECOVERY),
     E(("Dead",), "One node has declared the node dead. The stage ends when every live node knows.",
       incidents_now, screens=_RECOVERY),
