@@ -186,26 +186,28 @@ async def test_a_page_plays_every_screen_and_says_what_its_words_mean(tmp_path: 
     async with chromium(tmp_path) as browser:
         page = await browser.open(file.as_uri())
         await page.until("document.querySelectorAll('nav button').length >= 7")
-        assert "agrees" in await page.evaluate(shown)
-        assert "n3 was killed" not in await page.evaluate(shown)
+        buttons = "[...document.querySelectorAll('nav button')].map((it) => it.textContent)"
+        assert (await page.evaluate(buttons))[:3] == ["1 Overview", "2 Ring", "3 Members"]
+        assert "--for" in await page.evaluate("document.getElementById('note').textContent")
+        assert "HEALTHY" in await page.evaluate(shown)
         await page.press("]")
-        await page.until(f"{shown}.includes('n3 was killed')")
+        await page.until(f"!{shown}.includes('HEALTHY')")
         await page.evaluate("document.getElementById('speed').value = 4")
         await page.press("5", "Space")
         await page.until(
             "document.getElementById('at').value === document.getElementById('at').max"
         )
         await page.until("document.getElementById('play').textContent === '▶'")
-        assert "declared dead" in await page.evaluate(shown)
+        assert "Suspect" in await page.evaluate(shown)
         await page.evaluate(
-            "document.querySelector('[data-word=stage]')"
+            "document.querySelector('[data-word=Suspect]')"
             ".dispatchEvent(new MouseEvent('click', {bubbles: true}))"
         )
         said = await page.evaluate("document.getElementById('meaning').textContent")
-        assert said.startswith("stage – ")
+        assert said.startswith("Suspect – ")
         address = await page.evaluate("location.href")
         phone = await browser.open(address, size=(390, 760), phone=True)
-        await phone.until(f"{shown}.includes('dead for all')")
+        await phone.until(f"{shown}.includes('Suspect')")
         assert await phone.evaluate("document.documentElement.scrollWidth") <= 390
         assert (page.errors, phone.errors) == ([], [])
         assert {*page.requests, *phone.requests} <= {file.as_uri(), address}
@@ -219,8 +221,8 @@ def test_a_moving_picture_begins_before_the_first_mark(
     words = ["--for", "3", "--size", "120x36"]
     assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
     _head, first, *rest = map(json.loads, file.read_text().splitlines())
-    assert "✕ " not in first[2]
-    assert "✕" in "".join(said for _at, _o, said in rest)
+    assert "HEALTHY" in first[2]
+    assert "DEGRADED" in "".join(said for _at, _o, said in rest)
     assert "home, 3 s" in capsys.readouterr().out
 
 
