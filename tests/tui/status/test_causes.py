@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.api.routes_monitoring import unready
 from cluster.config import SECOND
 from cluster.facts import Fact, SnapshotTaken
-from cluster.inputs import SnapshotQuery
+from cluster.inputs import LeaveCommand, SnapshotQuery
 from cluster.membership.members import NodeId
 from cluster.snapshot import PathProblem, PathProblemKind, RecentOperations, RoomCode
 from tests.masters.three_voters import FIVE, THREE, ThreeVoters
@@ -20,6 +20,7 @@ from tests.world import World
 from tui.cli.status_text import status, status_text
 from tui.fold.fold import fold
 from tui.status.alarms import alarms
+from tui.status.causes import CAUSES
 from tui.status.cluster_state import cluster_state
 from tui.status.restarts import waits_for
 from tui.status.verdict import SHORT_MAX, TEXT_MAX, verdict
@@ -59,6 +60,15 @@ def inspected(cluster: ThreeVoters, *names: str) -> tuple[ClusterView, int]:
     """Return the view of a one-shot command, which has only the snapshots of the nodes."""
     facts = [snapshot_of(cluster, name) for name in names]
     return fold(ClusterView(), facts), max(fact.at for fact in facts)
+
+
+def replay_without_diagnosis(facts: list[Fact]) -> ClusterView:
+    """Fold the facts in small batches, as the dashboard does, and assert that no cause is diagnosed."""
+    view = ClusterView()
+    for start in range(0, len(facts), 25):
+        view = fold(view, facts[start : start + 25])
+        assert not [alarm for alarm in alarms(view, view.at) if alarm.subcode in CAUSES]
+    return view
 
 
 def is_ready(fact: object, **changes: Any) -> bool:
@@ -128,10 +138,7 @@ def test_wait_continues_a_rolling_update_unless_rooms_cannot_run() -> None:
 def test_pulses_carry_the_evidence_and_a_normal_start_raises_no_diagnosis() -> None:
     cluster = ThreeVoters(*THREE)
     cluster.wait(4)
-    view = ClusterView()
-    for fact in cluster.facts:
-        view = fold(view, [fact])
-        assert not any(alarm.next_step for alarm in alarms(view, view.at))
+    view = replay_without_diagnosis(cluster.facts)
     assert all(node.voting and node.room_code for node in view.nodes.values())
     assert not waits_for(view, view.at)
 
@@ -141,6 +148,7 @@ def test_new_cluster_names_the_founder_that_it_waits_for() -> None:
     cluster.wait(3)
     assert reasons(*inspected(cluster, "n2", "n3")) == ["no-master/founders-not-started n1"]
     assert shown(verdict(*inspected(cluster, "n2", "n3")))[0] == "no-master/founders-not-started"
+    assert cluster_state(*inspected(cluster, "n2", "n3")) == "UNAVAILABLE"
     assert not is_ready(snapshot_of(cluster, "n2"))
     cluster.start("n1")
     cluster.wait(3)
@@ -231,3 +239,19 @@ def test_masterless_node_is_ready_while_it_can_reach_a_quorum() -> None:
         world.kill(name)
         world.run(4)
         assert is_ready(world.call("n1", SnapshotQuery())) is ready
+
+
+def test_rolling_restart_of_founders_raises_no_diagnosis_and_keeps_other_nodes_ready() -> None:
+    cluster = ThreeVoters(*THREE)
+    cluster.wait(4)
+    for name in THREE:
+        others = [other for other in THREE if other != name]
+        cluster.ask(name, LeaveCommand())
+        cluster.wait(3)
+        assert reasons(*inspected(cluster, *others)) == []
+        assert waits_for(*inspected(cluster, *others))
+        assert all(is_ready(snapshot_of(cluster, other)) for other in others)
+        cluster.start(name)
+        cluster.wait(3)
+        assert not waits_for(*inspected(cluster, *THREE))
+    replay_without_diagnosis(cluster.facts)
