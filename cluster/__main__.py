@@ -192,7 +192,9 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
     from cluster.runtime.addresses import BindError
     from cluster.runtime.datadir import StoreError
     from cluster.runtime.node_log import LOG, node_log
+    from cluster.runtime.system import raise_open_file_limit
 
+    raise_open_file_limit()
     if options.stdin_guard:
         die_with_parent()
     try:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final, Literal
 
 from cluster.errors import ClassifiedError
+from cluster.input_limits import SECRET_FILE_BYTES_MAX, read_file
 
 MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),
@@ -103,7 +104,7 @@ class SecretFile:
 
     def lines(self) -> list[bytes]:
         try:
-            data = self.path.read_bytes()
+            data = read_file(self.path, SECRET_FILE_BYTES_MAX)
             if is_marked(data):  # else a secret may be any bytes
                 data = decoded(data).encode()
         except OSError as error:

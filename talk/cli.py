@@ -363,9 +363,9 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
         )
 
     def on_slide(slide: SlideReport) -> None:
-        show(reporting.slide_line(slide))
+        show([reporting.slide_line(slide)])
 
-    show(f"{deck.title}, on {where}, seed {args.seed}")
+    show([f"{deck.title}, on {where}, seed {args.seed}"])
     with ExitStack() as ending:
         listeners: list[PerformanceListener] = []
         rehearsal = None
@@ -382,10 +382,10 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
         finally:
             await export.stop()
     for line in reporting.troubles(report, _again(args)):
-        show(line)
+        show([line])
     for complaint in cli_files.complaints(deck):
-        show(str(complaint))
-    show(reporting.total(report))
+        show([str(complaint)])
+    show([reporting.total(report)])
     # The notes of our own deck are no secret, and who was not there needs them.
     export.save(report, seed=args.seed, notes=args.with_notes or args.deck is None)
     if args.junit is not None:

@@ -26,6 +26,7 @@ from msgspec import Struct, field
 
 from cluster.experiments.pair_record import PairRecord
 from cluster.facts import Fact
+from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
 from talk.deck.model import Deck, Slide
 from tui.recording.writer import Recorder
@@ -96,11 +97,7 @@ def known(deck: Deck) -> TalkTimings:
     """Times of earlier rehearsals; none without a file. Raises TimingError."""
     path = file_of(deck)
     try:
-        with path.open("rb") as file:
-            data = file.read(BYTES_MAX + 1)
-        if len(data) > BYTES_MAX:
-            raise TimingError(f"{path} is larger than any rehearsals' times: delete it")
-        return msgspec.json.decode(data, type=TalkTimings)
+        return msgspec.json.decode(read_file(path, BYTES_MAX), type=TalkTimings)
     except FileNotFoundError:
         return UNKNOWN
     except OSError as error:

@@ -14,6 +14,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
+from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file, read_file
 from cluster.text_files import SecretError, SecretFile
 
 LOG: Final = logging.getLogger("masterless.http")
@@ -51,15 +52,18 @@ class Certificate:
         self.context = _RenewableContext(ssl.PROTOCOL_TLS_SERVER)
         self._load()
 
-    def _load(self) -> None:
-        """For connections from now on."""
+    def _load(self, password: str | None = None) -> None:
+        """Use the files for new connections. Without `password`, OpenSSL prompts for an encrypted key."""
         from cryptography import x509
 
         chain, key = (file.path for file in self._files)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         try:
-            context.load_cert_chain(chain, key)
-            self.ends = x509.load_pem_x509_certificate(chain.read_bytes()).not_valid_after_utc
+            for file in (chain, key):
+                check_regular_file(file, PEM_FILE_BYTES_MAX)
+            context.load_cert_chain(chain, key, password)
+            pem = read_file(chain, PEM_FILE_BYTES_MAX)
+            self.ends = x509.load_pem_x509_certificate(pem).not_valid_after_utc
         except (OSError, ValueError) as error:
             why = (isinstance(error, OSError) and error.strerror) or "not PEM"
             raise SecretError(
@@ -72,7 +76,7 @@ class Certificate:
         changed = [file.changed() for file in self._files]
         if any(changed) or self._failed:
             try:
-                self._load()
+                self._load(password="")  # A prompt would block the running node.
             except SecretError as error:
                 self._failed += 1
                 return f"{error} The old ones stay in force." if self._failed == PATIENCE else ""

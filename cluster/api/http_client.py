@@ -209,12 +209,13 @@ class HttpApiClient(NodeRequests):
     async def facts(self, since: tuple[int, int] | None = None) -> AsyncGenerator[list[Fact]]:
         """Facts as they happen, after a snapshot, or after fact `since` (epoch, seq)."""
         from cluster.client.async_transport import FAILURES
+        from cluster.client.transport import ANSWER_BYTES_MAX
         from cluster.facts import read_facts
 
         query = "" if since is None else f"?since={since[0]}.{since[1]}"
         try:
             async with self._transport.session.ws_connect(
-                self._transport.url(self._window, f"/facts{query}"), max_msg_size=0
+                self._transport.url(self._window, f"/facts{query}"), max_msg_size=ANSWER_BYTES_MAX
             ) as socket:
                 async for message in socket:
                     if isinstance(message.data, bytes):

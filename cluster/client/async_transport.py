@@ -11,6 +11,8 @@ from yarl import URL
 
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
+from cluster.client.tls import client_context
+from cluster.client.transport import ANSWER_BYTES_MAX, EndlessAnswerError
 
 FAILURES: Final = (aiohttp.ClientError, TimeoutError, OSError)
 LINE_BYTES_MAX: Final = 1_048_576
@@ -58,7 +60,7 @@ class AsyncTransport:
         self._scheme = "https" if tls else "http"
         headers = {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
         self.session = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(ssl=tls or True),
+            connector=aiohttp.TCPConnector(ssl=client_context() if tls is True else tls or True),
             timeout=aiohttp.ClientTimeout(total=timeout_s, connect=timeout_s * CONNECT_SHARE),
             headers=headers,
             auto_decompress=False,  # A value is returned as it was stored.
@@ -86,7 +88,9 @@ class AsyncTransport:
                 allow_redirects=False,
                 middlewares=(_prevent_retry,) if once else None,
             ) as response:
-                return HttpReply(response.status, dict(response.headers), await response.read())
+                return HttpReply(
+                    response.status, dict(response.headers), await _read_body(response)
+                )
         except _NoRetryError as wrapper:
             raise await _classify(address, wrapper.error) from wrapper.error
         except FAILURES as error:
@@ -106,13 +110,24 @@ class AsyncTransport:
                 if response.status == 200:
                     return HttpReply(200, dict(response.headers), b""), AsyncLineStream(response)
                 async with response:
-                    body = await response.read()
+                    body = await _read_body(response)
                 return HttpReply(response.status, dict(response.headers), body), None
         except FAILURES as error:
             raise await _classify(address, error) from error
 
     async def close(self) -> None:
         await self.session.close()
+
+
+async def _read_body(response: aiohttp.ClientResponse) -> bytes:
+    chunks: list[bytes] = []
+    size = 0
+    while chunk := await response.content.readany():
+        size += len(chunk)
+        if size > ANSWER_BYTES_MAX:
+            raise EndlessAnswerError(f"the response is larger than {ANSWER_BYTES_MAX:,} bytes")
+        chunks.append(chunk)
+    return b"".join(chunks)
 
 
 class _NoRetryError(Exception):

@@ -20,6 +20,7 @@ from cluster.client.results import (
     RoomResult,
     WriteResult,
 )
+from cluster.input_limits import parse_json
 
 Key = str | bytes
 Element = str | int
@@ -168,7 +169,7 @@ class TopicReader:
     def decode(self, line: bytes) -> Message | None:
         """Return the message in a line, or None for a notice or a duplicate."""
         try:
-            frame = json.loads(line)
+            frame = parse_json(line)
             if "error" in frame:
                 code, detail = frame["error"], frame["detail"]
                 raise RequestError(f"{code}: {detail}", "unavailable", code, detail)

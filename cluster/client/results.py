@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from cluster.client.errors import ConflictError
 from cluster.client.protocol import HttpReply
+from cluster.input_limits import parse_json
 
 CONTEXT_HEADER: Final = "X-Masterless-Context"
 PROOF_HEADER: Final = "X-Masterless-Proof"
@@ -29,7 +30,7 @@ class KeyResult:
     @property
     def replicas(self) -> tuple[str, ...]:
         """The nodes that answered the read or stored the write."""
-        return tuple(json.loads(self.response.header(PROOF_HEADER))["replicas"])
+        return tuple(parse_json(self.response.header(PROOF_HEADER))["replicas"])
 
 
 class ReadResult(KeyResult):
@@ -47,10 +48,10 @@ class ReadResult(KeyResult):
         if status == 404:
             return ()
         if status == 300:
-            siblings = json.loads(body)["siblings"]
+            siblings = parse_json(body)["siblings"]
             return tuple(a2b_base64(each["value"]) for each in siblings if not each["deleted"])
         if self.type is not None:
-            return (json.dumps(json.loads(body)["value"], ensure_ascii=False).encode(),)
+            return (json.dumps(parse_json(body)["value"], ensure_ascii=False).encode(),)
         return (body,)
 
     @property
@@ -73,7 +74,7 @@ class ReadResult(KeyResult):
     def json(self, default: Any = None) -> Any:
         """Return `value` decoded as JSON, or `default` if the key is absent."""
         value = self.value
-        return default if value is None else json.loads(value)
+        return default if value is None else parse_json(value)
 
     def __bool__(self) -> bool:
         return self.response.status != 404
@@ -88,7 +89,7 @@ class WriteResult(KeyResult):
     @property
     def siblings(self) -> int:
         """The number of values that the coordinating replica now has, including this one."""
-        return int(json.loads(self.response.body)["siblings"])
+        return int(parse_json(self.response.body)["siblings"])
 
     def __repr__(self) -> str:
         return f"WriteResult(key={self.key!r}, replicas={self.replicas}, siblings={self.siblings})"
@@ -106,12 +107,12 @@ class RoomResult:
     @property
     def value(self) -> Any:
         """The reply to a call, decoded as JSON."""
-        return json.loads(self.response.body)
+        return parse_json(self.response.body)
 
     @property
     def token(self) -> tuple[int, str, int]:
         """The fencing token of the room's process. A later process has a greater token."""
-        token = json.loads(self.response.header(ROOM_TOKEN_HEADER))
+        token = parse_json(self.response.header(ROOM_TOKEN_HEADER))
         return token["number"], token["node"], token["epoch"]
 
     def __repr__(self) -> str:
@@ -135,4 +136,4 @@ class Message(NamedTuple):
 
     def json(self) -> Any:
         """Return `payload` decoded as JSON."""
-        return json.loads(self.payload)
+        return parse_json(self.payload)

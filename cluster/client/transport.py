@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
+from cluster.client.tls import client_context
 
 SLOWEST_BYTES_PER_S: Final = 10_000
 """A response that arrives more slowly than this times out."""
@@ -110,6 +111,13 @@ class LineStream:
         self._connection.close()
 
 
+def _read_body(response: HTTPResponse) -> bytes:
+    """Read a whole body. `http.client` would allocate whatever length the server announces."""
+    if (response.length or 0) > ANSWER_BYTES_MAX:
+        raise EndlessAnswerError("no end")
+    return response.read(ANSWER_BYTES_MAX) if response.chunked else response.read()
+
+
 class Transport:
     """Sends requests over connections that it reuses. Several threads can share one transport."""
 
@@ -121,7 +129,7 @@ class Transport:
         self._closed = False
         self._timeout_s = timeout_s
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
-        self._tls = ssl.create_default_context() if tls is True else tls or None
+        self._tls = client_context() if tls is True else tls or None
 
         class TimedResponse(HTTPResponse):
             def __init__(self, sock: socket.socket, *args: Any, **kwargs: Any) -> None:
@@ -150,7 +158,9 @@ class Transport:
             if self._closed:  # Another thread closed the transport while this one connected.
                 raise TransportError(address, "closed", ConnectionAbortedError(), sent=False)
             with self._exchange(connection, request) as response:
-                reply = HttpReply(response.status, dict(response.getheaders()), response.read())
+                reply = HttpReply(
+                    response.status, dict(response.getheaders()), _read_body(response)
+                )
             reusable = connection.sock is not None
         except (OSError, HTTPException) as error:
             raise _classify(address, error, sent=True) from error

@@ -30,6 +30,7 @@ from cluster.config import (
     RingConfig,
 )
 from cluster.facts import FaultHealed, FaultInjected, ProcessObserved, SnapshotTaken
+from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
 from cluster.lab.directory import fresh_directory, tell_windows
 from cluster.lab.fork_server import ForkServer
 from cluster.lab.lab_facts import LabError, LabFacts
@@ -80,7 +81,7 @@ def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> Archite
                 return _same(root, ArchitectureConfig(), wanted)
             file.write_bytes(msgspec.json.encode(wanted))
             return wanted
-        return _same(root, _decoder.decode(file.read_bytes()), wanted)
+        return _same(root, _decoder.decode(read_file(file, METADATA_FILE_BYTES_MAX)), wanted)
     except OSError as error:
         raise LabError(
             f"{file} cannot be used ({error.strerror}).", kind="directory-unusable"

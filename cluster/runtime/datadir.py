@@ -18,6 +18,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.errors import ClassifiedError
+from cluster.input_limits import METADATA_FILE_BYTES_MAX, InputLimitError, read_file
+from cluster.runtime.system import sync_to_disk
 from cluster.undecodable import UNDECODABLE
 
 LOCK_FILE: Final = "lock"
@@ -105,7 +107,7 @@ def may_grow(path: Path, size: int) -> bool:
             file.seek(path.stat().st_size)
             file.write(bytes(size))
             file.flush()
-            os.fsync(file.fileno())
+            sync_to_disk(file.fileno())
     except OSError:
         return False
     finally:
@@ -184,9 +186,13 @@ def unmark_older_copy(path: Path) -> None:
 
 def _read(path: Path) -> Identity | None:
     try:
-        return msgspec.json.decode((path / IDENTITY_FILE).read_bytes(), type=Identity)
+        data = read_file(path / IDENTITY_FILE, METADATA_FILE_BYTES_MAX)
+        return msgspec.json.decode(data, type=Identity)
     except FileNotFoundError:
         return None
+    except InputLimitError as error:
+        message = f"{error}; restore it or choose an empty --data."
+        raise StoreError(message, kind="identity-damaged") from None
     except OSError as error:
         raise classify_os_error(path, error) from None
     except UNDECODABLE:
@@ -229,12 +235,12 @@ def _write(path: Path, identity: Identity) -> None:
     descriptor = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
     try:
         os.write(descriptor, msgspec.json.encode(identity) + b"\n")
-        os.fsync(descriptor)
+        sync_to_disk(descriptor)
     finally:
         os.close(descriptor)
     fresh.rename(target)
     directory = os.open(path, os.O_RDONLY)
     try:
-        os.fsync(directory)
+        sync_to_disk(directory)
     finally:
         os.close(directory)

@@ -27,6 +27,7 @@ from zlib import crc32
 
 import lmdb
 import msgspec
+from lmdb.verify import VerifyError, verify
 from msgspec import Struct
 
 from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, PutMeta, PutRecord
@@ -48,11 +49,27 @@ from cluster.undecodable import UNDECODABLE
 
 
 def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
-    """Make a file as long as the pages it says it has: a look past the end of a truncated one
-    would end the process without a word, a look at an empty page is an error like any other."""
-    whole = (env.info()["last_pgno"] + 1) * env.stat()["psize"]
-    if (path / "data.mdb").stat().st_size < whole:
-        os.truncate(path / "data.mdb", whole)
+    """Extend a file that lacks only free pages. Raise `lmdb.CorruptedError` if it lacks used pages.
+
+    LMDB doesn't write free pages at the end of its file, so a short file can be intact. But LMDB
+    aborts the process when it follows a reference to a page that is missing or filled with zeros.
+    A file with such an end is therefore verified in Python first, which reads the whole file.
+    """
+    file, page_bytes = path / "data.mdb", env.stat()["psize"]
+    last_page_at = env.info()["last_pgno"] * page_bytes
+    with file.open("rb") as opened:
+        last_page = os.pread(opened.fileno(), page_bytes, last_page_at)
+    if len(last_page) == page_bytes and any(last_page):
+        return
+    try:
+        problems = verify(str(path))
+    except VerifyError as error:
+        problems = [str(error)]
+    if problems:
+        env.close()
+        raise lmdb.CorruptedError(problems[0])
+    if len(last_page) < page_bytes:
+        os.truncate(file, last_page_at + page_bytes)
 
 
 DISK_FULL: Final = "the disk is full"  # verbatim

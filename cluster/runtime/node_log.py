@@ -50,6 +50,22 @@ NO_FILE_LEFT: Final = (errno.EMFILE, errno.ENFILE)
 FILES_EVERY_S: Final = 1.0
 """Seconds between two tries whether another file can be opened."""
 
+_ESCAPES: Final = {
+    **{code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))},
+    ord("\t"): "\t",
+    ord("\n"): "\n    ",
+}
+
+
+def escape_entry(text: str) -> str:
+    """Escape control characters, and indent further lines so that they can't pass for entries."""
+    return text.translate(_ESCAPES)
+
+
+class _EscapingFormatter(logging.Formatter):
+    def format(self, record: logging.LogRecord) -> str:
+        return escape_entry(super().format(record))
+
 
 class LineFile:
     """Lines at the end of a file of bounded size: a full one becomes FILE.1, in the place of the one before.
@@ -68,7 +84,7 @@ class LineFile:
 
     def write(self, line: str) -> None:
         """A full disk costs the line, not the program."""
-        data = f"{line}\n".encode("utf-8", "replace")
+        data = f"{escape_entry(line)}\n".encode("utf-8", "replace")
         try:
             while not self._append(data):
                 pass
@@ -118,7 +134,7 @@ def node_log(name: str, file: LineFile | None) -> Generator[None]:
     """Print what `LOG` is warned of, and write all that it is told to the file."""
     printed = logging.StreamHandler(sys.stderr)
     printed.setLevel(logging.WARNING)
-    printed.setFormatter(logging.Formatter(f"masterless: {name}: %(message)s"))  # verbatim
+    printed.setFormatter(_EscapingFormatter(f"masterless: {name}: %(message)s"))  # verbatim
     level, propagate = LOG.level, LOG.propagate
     LOG.setLevel(logging.INFO if file is not None else logging.WARNING)
     LOG.propagate = False

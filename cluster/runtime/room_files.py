@@ -14,6 +14,7 @@ from traceback import extract_tb
 from typing import Any, Final, Literal
 
 from cluster.errors import ClassifiedError
+from cluster.input_limits import InputLimitError, read_file
 from cluster.rooms.json_room import JsonBehaviour, JsonRoom, Run, TookTooLongError, error_message
 from cluster.rooms.quiz import BEHAVIOURS
 
@@ -81,16 +82,13 @@ def read_source(path: Path) -> bytes:
     if path.suffix != ".py":
         raise RoomFileError("it is no Python file; call it NAME.py", kind="not-python")
     try:
-        with path.open("rb") as file:
-            source = file.read(SOURCE_BYTES_MAX + 1)
+        source = read_file(path, SOURCE_BYTES_MAX)
     except OSError as error:
+        too_large = isinstance(error, InputLimitError) and error.kind == "too-large"
         raise RoomFileError(
-            error.strerror or "it cannot be read", kind="rooms-unreadable"
+            error.strerror or "it cannot be read",
+            kind="rooms-too-large" if too_large else "rooms-unreadable",
         ) from None
-    if len(source) > SOURCE_BYTES_MAX:
-        raise RoomFileError(
-            f"the file is larger than {SOURCE_BYTES_MAX:,} bytes", kind="rooms-too-large"
-        )
     if not _is_text(source):
         raise RoomFileError("it is not saved as UTF-8; save it so", kind="not-utf-8")
     return source

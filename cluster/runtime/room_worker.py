@@ -33,6 +33,7 @@ from cluster.runtime.room_files import (
     load_kinds,
     read_source,
 )
+from cluster.runtime.system import limit_resource
 
 FRAME_HEADER: Final = struct.Struct("!I")
 MEMORY_BYTES_MAX: Final = 1 << 30
@@ -80,9 +81,8 @@ def main() -> None:
 
 def _limit_resources() -> None:
     """Limit memory and disable core dumps, as far as the system allows."""
-    for limit, value in ((resource.RLIMIT_DATA, MEMORY_BYTES_MAX), (resource.RLIMIT_CORE, 0)):
-        with suppress(OSError, ValueError):
-            resource.setrlimit(limit, (value, resource.getrlimit(limit)[1]))
+    limit_resource(resource.RLIMIT_DATA, MEMORY_BYTES_MAX)
+    limit_resource(resource.RLIMIT_CORE, 0)
     with suppress(OSError):  # If the machine runs out of memory, Linux kills the worker first.
         Path("/proc/self/oom_score_adj").write_text("1000")
 

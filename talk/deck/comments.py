@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from typing import Final, TypeGuard
+from typing import Any, Final, TypeGuard
 
 import yaml
 from msgspec import Struct
 
 from talk.deck.grammar import DeckSource, instead, shown
+from talk.deck.limits import ALIAS_GROWTH_MAX, CONTROL_CHARACTER, DEPTH_MAX
 
 COMMANDS: Final = (
     "pause",
@@ -194,17 +195,64 @@ def _offset(text: str, key: str) -> int:
     return next((n for n, said in enumerate(text.split("\n")) if f"{key}:" in said), 0)
 
 
+class _RejectedYamlError(Exception):
+    """The YAML is valid, but a deck can't contain it."""
+
+
+class _BoundedLoader(yaml.BaseLoader):
+    """Rejects deep nesting, aliases that multiply the content, and escaped control characters."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text)
+        self._depth = 0
+        self._size_left = ALIAS_GROWTH_MAX * (len(text) + 1)
+
+    def compose_node(self, parent: Any, index: Any) -> Any:
+        self._depth += 1
+        self._check_depth(self._depth)
+        node = super().compose_node(parent, index)
+        self._depth -= 1
+        if parent is None and node is not None:
+            self._check_expanded(node, 1)
+        return node
+
+    def _check_depth(self, depth: int) -> None:
+        if depth > DEPTH_MAX:
+            raise _RejectedYamlError(f"is nested more than {DEPTH_MAX} levels deep")
+
+    def _check_expanded(self, node: yaml.Node, depth: int) -> None:
+        """Visit each node as often as aliases repeat it."""
+        self._check_depth(depth)
+        self._size_left -= 1 + (len(node.value) if isinstance(node, yaml.ScalarNode) else 0)
+        if self._size_left < 0:
+            raise _RejectedYamlError(
+                f"has aliases that make it more than {ALIAS_GROWTH_MAX} times as large"
+            )
+        if not isinstance(node, yaml.ScalarNode):
+            for item in node.value:
+                for child in item if isinstance(node, yaml.MappingNode) else (item,):
+                    self._check_expanded(child, depth + 1)
+        elif control := CONTROL_CHARACTER.search(node.value):
+            raise _RejectedYamlError(f"has a control character (U+{ord(control[0]):04X})")
+
+
 def _load(source: DeckSource, text: str, line: int) -> object:
     """YAML whose scalars stay text: no dates, no sexagesimal numbers, nothing is built."""
     try:
-        return yaml.load(text, Loader=yaml.BaseLoader)
+        return yaml.load(text, Loader=_BoundedLoader)
+    except _RejectedYamlError as error:
+        raise source.error(line, f"this YAML {error}, which a deck doesn't allow") from None
     except yaml.MarkedYAMLError as error:
         at = error.problem_mark.line if error.problem_mark else 0
         why = error.problem or "it cannot be read"
         raise source.error(
             line + at, f"this is not YAML ({why}); put a text with a colon in it in quotes"
         ) from None
-    except (yaml.YAMLError, RecursionError):
+    except (
+        yaml.YAMLError,
+        ValueError,
+        OverflowError,
+    ):  # `chr` rejects an escape that is too large.
         raise source.error(line, f"this is not YAML: {shown(text)}") from None
 
 

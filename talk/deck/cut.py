@@ -18,6 +18,8 @@ _GOES_ON: Final = re.compile(
 _BELONGS: Final = ("@", "#[")
 """A line that begins so belongs to the one beneath: a decorator, an attribute."""
 SAID_MAX: Final = 60
+_HINT_LINES_MAX: Final = 2_000
+"""Lines that are searched for a similar beginning."""
 
 
 class CutError(Exception):
@@ -89,8 +91,10 @@ def _why(lines: Sequence[str], begins: str, found: Sequence[int]) -> str:
     if found:
         places = ", ".join(str(place + 1) for place in found[:5])
         return f"has {len(found)} lines that begin with “{_short(begins)}” ({places}): write more of it"
-    begun = {line.strip()[: max(len(begins), 8)]: line.strip() for line in lines if line.strip()}
-    near = get_close_matches(begins, begun, n=1, cutoff=0.6)
+    start = begins[:SAID_MAX]
+    texts = (line.strip() for line in lines[:_HINT_LINES_MAX])
+    begun = {text[: max(len(start), 8)]: text for text in texts if text}
+    near = get_close_matches(start, begun, n=1, cutoff=0.6)
     hint = f"; did you mean “{_short(begun[near[0]])}”?" if near else ""
     return f"has no line that begins with “{_short(begins)}”{hint}"
 

@@ -2,13 +2,24 @@
 
 from __future__ import annotations
 
+import re
+from itertools import accumulate
 from typing import Final
 
 from markdown_it import MarkdownIt
+from markdown_it.rules_core import StateCore
+from markdown_it.token import Token
 from markdown_it.tree import SyntaxTreeNode
 from mdit_py_plugins.front_matter import front_matter_plugin
 
 from talk.deck.grammar import DeckSource, shown
+from talk.deck.limits import (
+    DEPTH_MAX,
+    PARAGRAPH_CHARS_MAX,
+    DeckBudget,
+    DeckLimitError,
+    replace_controls,
+)
 from talk.deck.model import Block, BlockKind, Run, Style
 
 OURS: Final = ("live", "cue", "claim")
@@ -80,7 +91,7 @@ def _inline(
     at = line + len(lines) - 1
     match node.type:
         case "text" | "code_inline":
-            lines[-1].append((node.content, _STYLES.get(node.type, style)))
+            lines[-1].append((replace_controls(node.content), _STYLES.get(node.type, style)))
         case "softbreak" | "hardbreak":
             lines.append([])
         case "html_inline":
@@ -154,6 +165,54 @@ def _start(node: SyntaxTreeNode) -> str:
     return shown(node.content or node.type.replace("_", " "))
 
 
-def parse(text: str) -> SyntaxTreeNode:
+class _CountedTokens(list[Token]):
+    """Stops the block parser when the budget is used up. A short table can have very many cells."""
+
+    def __init__(self, budget: DeckBudget) -> None:
+        super().__init__()
+        self._budget = budget
+
+    def append(self, token: Token) -> None:
+        self._budget.spend("elements", 1)
+        super().append(token)
+
+
+def _check_paragraphs(tokens: list[Token], budget: DeckBudget) -> None:
+    """Reject the text that the inline parser would take too long for."""
+    for token in tokens:
+        if token.type != "inline":
+            continue
+        line = token.map[0] + 1 if token.map else 1
+        if len(token.content) > PARAGRAPH_CHARS_MAX:
+            raise DeckLimitError(
+                f"a paragraph has at most {PARAGRAPH_CHARS_MAX:,} characters; split it", line
+            )
+        budget.spend("markup", len(re.findall(r"[][*_`<&!\\]", token.content)), line)
+
+
+def _check_nesting(tokens: list[Token], line: int = 1) -> None:
+    if any(depth > DEPTH_MAX for depth in accumulate(token.nesting for token in tokens)):
+        raise DeckLimitError(f"Markdown is nested more than {DEPTH_MAX} levels deep", line)
+    for token in tokens:
+        if token.children:
+            _check_nesting(token.children, token.map[0] + 1 if token.map else line)
+
+
+def parse(text: str, budget: DeckBudget | None = None) -> SyntaxTreeNode:
+    """Parse one file of a deck. Raises `DeckLimitError`."""
+    used = budget or DeckBudget()
+    used.spend("characters", len(text))
+    used.spend("lines", text.count("\n"))
+
+    def count_tokens(state: StateCore) -> None:
+        state.tokens = _CountedTokens(used)
+
+    def check_paragraphs(state: StateCore) -> None:
+        _check_paragraphs(state.tokens, used)
+
     markdown = MarkdownIt("commonmark").enable("table").use(front_matter_plugin)
-    return SyntaxTreeNode(markdown.parse(text))
+    markdown.core.ruler.before("block", "count_tokens", count_tokens)
+    markdown.core.ruler.before("inline", "check_paragraphs", check_paragraphs)
+    tokens = markdown.parse(text)
+    _check_nesting(tokens)
+    return SyntaxTreeNode(tokens)

@@ -11,6 +11,7 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
+from talk.deck.limits import replace_controls
 
 Relation = Literal[">", ">=", "<=", "<", "="]
 ALL: Final = -1.0
@@ -312,5 +313,6 @@ class DeckError(Exception):
     """A mistake in a deck: where, and what to write instead. `str()` is `path:line: sentence`."""
 
     def __init__(self, path: str, line: int, sentence: str) -> None:
-        super().__init__(f"{path}:{line}: {sentence}")
+        sentence = replace_controls(sentence)
+        super().__init__(f"{replace_controls(path)}:{line}: {sentence}")
         self.path, self.line, self.sentence = path, line, sentence

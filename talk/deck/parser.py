@@ -16,10 +16,12 @@ from typing import Final
 from markdown_it.tree import SyntaxTreeNode
 from msgspec.structs import replace
 
+from cluster.input_limits import read_file
 from cluster.text_files import UnknownTextError, decoded, plain_blanks
 from talk.deck.comments import DECKS, DeckCommand, DeckSetting, comment, front_matter, settings_in
 from talk.deck.cut import CutError, between, cut, joined
 from talk.deck.grammar import US, BlockContext, DeckSource, Measures, shown
+from talk.deck.limits import DeckBudget, DeckLimitError, replace_controls
 from talk.deck.markdown import FILE, OURS, blocks, language, line_of, parse, plain, styled
 from talk.deck.model import Block, Deck, DeckError, Slide
 from talk.deck.slide_draft import DeckState, SlideDraft
@@ -28,11 +30,13 @@ FILE_KEYS: Final = ("path", "language", "cut", "start_line", "end_line")
 CHARS_MAX: Final = 250_000
 """Of one file. More takes seconds to read, and no talk has it."""
 BYTES_MAX: Final = 4 * CHARS_MAX + 4
-"""A letter has up to four; of a longer file so much shows that it is too long."""
+"""A character takes up to four bytes, and so does a byte order mark."""
 SLIDES_MAX: Final = 500
 CONTROL: Final = re.compile(r"[\x01-\x08\x0b-\x0c\x0e-\x1f\x7f-\x9f]")
 INCLUDES_MAX: Final = 64
 """Files that a deck may be made of."""
+_SOURCE_CHARS_MIN: Final = 16_000
+"""The least that a search in a source file counts for, which limits the number of searches."""
 Load = Callable[[str], str]
 """The text of an included file, by its path; raises OSError or UnicodeError."""
 
@@ -85,14 +89,12 @@ def mistakes(
 
 
 def from_disk(path: str) -> str:
-    """A file's text, or a little more than a deck may have. Raises OSError or UnicodeError."""
+    """Return the text of a file. Raises OSError or UnicodeError."""
     if os.path.isdir(path):
         raise IsADirectoryError(21, "it is a directory, and a deck is a Markdown file", path)
     if os.path.exists(path) and not os.path.isfile(path):
         raise OSError(22, "it is a pipe or a device, and a deck is a Markdown file", path)
-    with open(path, "rb") as file:
-        data = file.read(BYTES_MAX)
-    text = plain_blanks(decoded(data))
+    text = plain_blanks(decoded(read_file(path, BYTES_MAX)))
     if "\0" in text:
         raise ValueError("a zero byte")
     return text
@@ -121,12 +123,20 @@ class _Reader:
         self._standing = DeckState()
         self._open: list[str] = []
         self._included = 0
+        self._budget = DeckBudget()
         self._full = False
         """There were too many slides: that is said once."""
 
     # --- files -------------------------------------------------------------------------------------
 
     def read(self, text: str, path: str) -> None:
+        """Read the main file. Raises `DeckError`."""
+        try:
+            self._read_file(text, path)
+        except DeckLimitError as error:
+            raise self._context.source.error(error.line, str(error)) from None
+
+    def _read_file(self, text: str, path: str) -> None:
         source, text = self._context.source, plain_blanks(text)
         if len(text) > CHARS_MAX:
             raise source.error(1, f"this file is longer than {CHARS_MAX:,} characters")
@@ -137,7 +147,7 @@ class _Reader:
                 line, f"a control character ({name}) is an order, not text: take it out"
             )
         self._open.append(os.path.normpath(path))
-        for node in parse(text).children:
+        for node in parse(text, self._budget).children:
             with self._context.going_on():
                 self._node(node)
         self._open.pop()
@@ -153,7 +163,7 @@ class _Reader:
         text = self._text(path, value, line)
         self._context = replace(outer, source=DeckSource(path))
         self._draft.context = self._context
-        self.read(text, path)
+        self._read_file(text, path)
         self._context = self._draft.context = outer
 
     def _text(self, path: str, value: str, line: int) -> str:
@@ -170,6 +180,9 @@ class _Reader:
 
     def _node(self, node: SyntaxTreeNode) -> None:
         source, line = self._context.source, line_of(node)
+        is_file_block = node.type == "fence" and language(node) == FILE
+        if is_file_block or node.type in ("front_matter", "html_block"):
+            self._budget.spend("yaml", len(re.findall(r"[][{},:?]|-\s", node.content)), line)
         match node.type:
             case "front_matter":
                 self._front_matter(node, line)
@@ -190,7 +203,7 @@ class _Reader:
             case "fence" if language(node) in OURS:
                 self._draft.begin(line)
                 self._ours(node, line)
-            case "fence" if language(node) == FILE and "path:" in node.content:
+            case "fence" if is_file_block and "path:" in node.content:
                 self._draft.begin(line)
                 self._draft.words([self._cut(node, line)], line)
             case _:
@@ -210,14 +223,21 @@ class _Reader:
         value = named.text
         path = os.path.normpath(os.path.join(os.path.dirname(source.path), value))
         at = said.get("cut", named).line
+        names = said["cut"].value if "cut" in said else ""
+        searches = 1 if isinstance(names, str) else max(1, len(names))
+        self._budget.spend("source", searches * _SOURCE_CHARS_MIN, line)
+        text = self._text(path, value, named.line)
+        self._budget.spend("source", searches * max(0, len(text) - _SOURCE_CHARS_MIN), line)
         try:
-            parts = _parts(self._text(path, value, named.line), said)
+            parts = _parts(text, said)
         except CutError as error:
             raise source.error(at, f"{value} {error}") from None
+        self._budget.spend("lines", len(parts), line)
+        self._budget.spend("characters", sum(map(len, parts)), line)
         ending = os.path.splitext(path)[1].removeprefix(".")
         return Block(
             "code",
-            tuple(((row, "code"),) for row in parts),
+            tuple(((replace_controls(row), "code"),) for row in parts),
             language=said["language"].text if "language" in said else ending,
             line=line,
             file=path,

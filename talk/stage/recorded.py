@@ -20,6 +20,7 @@ from msgspec import Struct
 
 from cluster.experiments.pair_record import PairRecord
 from cluster.facts import Fact
+from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
 from talk.deck.model import Act, Deck, Need
 from talk.deck.vocabulary import BEAM
@@ -369,8 +370,7 @@ def open_recording(path: Path, deck: Deck, *, real: bool = True) -> RecordedBack
 def records(path: Path) -> dict[str, PairRecord]:
     """Records of pairs; none without a file. Raises TalkBackendError."""
     try:
-        with path.open("rb") as file:
-            data = file.read(PAIRS_BYTES_MAX)
+        data = read_file(path, PAIRS_BYTES_MAX)
         return msgspec.json.decode(data, type=dict[str, PairRecord])
     except FileNotFoundError:
         return {}

@@ -654,3 +654,35 @@ async def test_the_leaves_of_a_partition_are_pages_of_its_scan(disk: Disk) -> No
     first = leaves[5][0]
     assert [key for key, _ in disk.store.leaf(3, 5, 8, first, 1)] == [leaves[5][1]]
     assert disk.store.leaf(3, 5, 8, leaves[5][-1], 1) == []
+
+
+@pytest.mark.parametrize("zero_filled", [False, True])
+def test_store_that_lacks_used_pages_is_rejected_and_left_unchanged(
+    tmp_path: Path, zero_filled: bool
+) -> None:
+    Store(tmp_path, "n1", "test", 64).close()
+    rng = Random(1)
+    with lmdb.Environment(str(tmp_path), max_dbs=3, sync=False) as env:
+        records = env.open_db(b"records")
+        for _ in range(400):  # Small commits reuse pages, so the root is not at the end.
+            with env.begin(write=True) as txn:
+                txn.put(rng.randbytes(18), b"v" * 200, db=records)
+    file = tmp_path / "data.mdb"
+    whole = file.read_bytes()
+    for tenths in range(1, 8):
+        damaged = whole[: len(whole) * tenths // 10].ljust(len(whole) * zero_filled, b"\0")
+        file.write_bytes(damaged)
+        with raises_kind(StoreError, "store-damaged"):
+            Store(tmp_path, "n1", "test", 64)
+        assert file.read_bytes() == damaged
+
+
+def test_intact_store_whose_last_page_is_zeros_opens(tmp_path: Path) -> None:
+    Store(tmp_path, "n1", "test", 64).close()
+    with lmdb.Environment(str(tmp_path), max_dbs=3, sync=False) as env:
+        meta = env.open_db(b"meta")
+        for size in (*[10] * 10, 500_000):
+            with env.begin(write=True) as txn:
+                txn.put(b"blob", bytes(size), db=meta)
+    assert not any((tmp_path / "data.mdb").read_bytes()[-16_384:])
+    Store(tmp_path, "n1", "test", 64).close()

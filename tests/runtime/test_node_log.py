@@ -78,3 +78,12 @@ async def test_a_process_that_may_open_no_more_files_says_so_once_in_a_while(
     (warning,) = capsys.readouterr().err.splitlines()
     assert str(resource.getrlimit(resource.RLIMIT_NOFILE)[0]) in warning
     assert path.read_text().count(warning.removeprefix("masterless: n1: ")) == 1
+
+
+def test_control_characters_reach_neither_the_file_nor_standard_error(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with node_log.node_log("n1", LineFile(str(tmp_path / "log"))):
+        LOG.warning("%s", "a\x1b[2J\x9b\r\nb")
+    for text in ((tmp_path / "log").read_text(), capsys.readouterr().err):
+        assert text.endswith("a\\x1b[2J\\x9b\\x0d\n    b\n")

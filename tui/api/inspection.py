@@ -6,12 +6,13 @@ import asyncio
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from ssl import SSLContext, create_default_context
+from ssl import SSLContext
 from typing import Final
 
 from cluster.client.errors import ErrorKind, RequestError
 from cluster.client.failover import parse_addresses
 from cluster.client.sync_client import Client
+from cluster.client.tls import client_context
 from tui.api.status import Status
 from tui.cli.asking import AGAIN_PATIENCE_S, MOMENT_S, PATIENCE_S, command_error
 from tui.cli.errors import CommandError
@@ -50,7 +51,7 @@ def inspect(
             )
         return _inspect_external(text)
     seeds, tls = parse_addresses(text, tls)
-    context = create_default_context() if tls is True else tls
+    context = client_context() if tls is True else tls
     errors: list[RequestError] = []
     for seed in seeds:
         try:

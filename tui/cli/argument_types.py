@@ -8,6 +8,7 @@ import re
 import sys
 from typing import Final
 
+from cluster.input_limits import STANDARD_INPUT_BYTES_MAX, InputLimitError, read_stream
 from tui.cli.errors import WRONG_CALL, CommandError
 from tui.engines.registry import ENGINES, examples
 
@@ -132,7 +133,10 @@ def standard_input() -> bytes:
     """All that can be read there, for a value given as `-`."""
     if sys.stdin.name == os.devnull:  # see `masterless.main`
         raise CommandError("standard input is closed: nothing can be read there", WRONG_CALL)
-    return sys.stdin.buffer.read()
+    try:
+        return read_stream(sys.stdin.buffer, "standard input", STANDARD_INPUT_BYTES_MAX)
+    except InputLimitError as error:
+        raise CommandError(str(error), WRONG_CALL) from None
 
 
 def new_file(text: str) -> str:

@@ -9,9 +9,10 @@ import re
 import sys
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from cluster.input_limits import parse_json
 from tui.cli.argument_types import address, header_text, standard_input
 from tui.cli.asking import connect
-from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError, NotANodeError
 from tui.cli.output import even_unread, show, warn
 from tui.cli.parser import Commands, Parser
 from tui.terminal import harmless_bytes
@@ -80,7 +81,7 @@ def plain(text: str) -> int | str:
         return int(text)
     if len(text) > 1 and text[0] == text[-1] == '"':
         try:
-            return str(json.loads(text))
+            return str(parse_json(text))
         except ValueError:
             return text
     return text
@@ -138,14 +139,21 @@ def _send(args: argparse.Namespace) -> KeyResult:
         if args.verb == "delete":
             return client.delete(key, context=args.context)
         if args.verb == "update":
-            return client.update(key, args.type, json.loads(body))
+            return client.update(key, args.type, parse_json(body))
         return client.get(key)
 
 
 def kv(args: argparse.Namespace) -> int:
+    result = _send(args)
+    try:
+        return _print_result(args, result)
+    except (ValueError, KeyError, TypeError, AttributeError):  # The JSON is not that of a node.
+        raise NotANodeError(args.at) from None
+
+
+def _print_result(args: argparse.Namespace, result: KeyResult) -> int:
     from cluster.client.results import PROOF_HEADER
 
-    result = _send(args)
     status, _, answer = result.response
     said = KvAnswer(args.verb, status, result.response.header(PROOF_HEADER), result.context, answer)
     if args.json:
@@ -156,7 +164,7 @@ def kv(args: argparse.Namespace) -> int:
             sys.stdout.flush()
         warn("\n".join(kv_notes(said, args.prog, args.key, args.at)))
     if status == 404:
-        warn(f"{args.prog}: {args.key!r} is absent: {json.loads(answer)['detail']}")
+        warn(f"{args.prog}: {args.key!r} is absent: {parse_json(answer)['detail']}")
     return NOT_FINE if status == 404 else FINE
 
 
@@ -171,14 +179,14 @@ class KvAnswer(NamedTuple):
 
 
 def kv_json(said: KvAnswer) -> str:
-    proof = json.loads(said.proof or "{}")
+    proof = parse_json(said.proof or "{}")
     document: dict[str, Any] = {"status": said.status, "proof": proof, "context": said.context}
     if said.verb == "get" and said.status == 200:
         from base64 import b64encode
 
         document["value"] = b64encode(said.body).decode()
     elif said.body:
-        document["answer"] = json.loads(said.body)
+        document["answer"] = parse_json(said.body)
     return json.dumps(document)
 
 
@@ -187,7 +195,7 @@ def kv_value(said: KvAnswer, *, for_eyes: bool) -> bytes:
     if said.verb != "get" or said.status not in (200, 300):
         return b""
     if for_eyes and said.status == 300:
-        return "".join(map(_sibling_line, json.loads(said.body)["siblings"])).encode()
+        return "".join(map(_sibling_line, parse_json(said.body)["siblings"])).encode()
     body = harmless_bytes(said.body) if for_eyes else said.body
     ends = said.status == 200 and (not for_eyes or body.endswith(b"\n"))
     return body if ends else body + b"\n"
@@ -227,7 +235,7 @@ def kv_notes(
     if said.context and said.status != 300:
         notes.append(f"context: {said.context}")
     if said.verb in ("put", "delete") and said.body:
-        kept = json.loads(said.body).get("siblings", 0) - (said.verb == "put")
+        kept = parse_json(said.body).get("siblings", 0) - (said.verb == "put")
         if kept > 0:
             stays = (
                 "it now stands beside the older value" if said.verb == "put" else "the value stays"

@@ -26,6 +26,7 @@ from aiohttp import WSMsgType, web
 from textual_serve.app_service import AppService
 from textual_serve.download_manager import DownloadManager
 
+from cluster.input_limits import parse_json
 from cluster.runtime.process import end_child
 from tui.keys import BY_ACTION
 from tui.names import SCREEN_TITLES, TAB_DIGITS
@@ -229,7 +230,7 @@ def _size(width: object, height: object) -> tuple[int, int]:
 async def _pass_on(viewer: ViewerProcess, page: web.WebSocketResponse, text: str) -> bool:
     """Pass a page's message on: keys, its size, a sign of life. False: it makes no sense."""
     try:
-        match json.loads(text):
+        match parse_json(text):
             case ["stdin", str(keys)]:
                 await viewer.send_bytes(keys.encode())
             case ["resize", {"width": int(width), "height": int(height)}]:

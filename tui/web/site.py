@@ -32,6 +32,7 @@ import msgspec
 from aiohttp import WSCloseCode, web
 from aiohttp.typedefs import Middleware
 
+from cluster.runtime.system import raise_open_file_limit
 from tui.web.options import LOOPBACK, SiteOptions
 
 OWN: Final = "'self'"
@@ -273,6 +274,7 @@ def sent(request: web.Request, text: str, kind: str, *, styles: str = OWN) -> we
 
 async def run(make: Callable[[SiteOptions, socket.socket], Site]) -> int:
     """Be the process of a site: serve until the input ends."""
+    raise_open_file_limit()
     reader = asyncio.StreamReader()
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin.buffer)

@@ -220,7 +220,7 @@ def cookie(file: str) -> str:
 
 
 def _found() -> str:
-    home = Path.home()
+    home = Path(os.path.expanduser("~"))  # `Path.home` raises for a user without a home.
     config = Path(os.environ.get("XDG_CONFIG_HOME") or home / ".config")
     if sys.platform == "darwin":
         config = home / "Library" / "Application Support"
@@ -231,6 +231,8 @@ def _found() -> str:
 
 
 def _kept(path: Path) -> str:
+    if "\0" in str(path):
+        raise ErlangError(f"the name of the cookie file contains a null byte; {HOW}")
     try:
         if path.exists() and not path.is_file():  # a pipe's other end may never come
             raise ErlangError(f"the cookie's file {path} is no regular file; {HOW}")
@@ -245,7 +247,11 @@ def _kept(path: Path) -> str:
 def _typed() -> str:
     if sys.stdin is not None and sys.stdin.isatty():
         return _checked(getpass("cookie: "), "what was typed")
-    return _checked(sys.stdin.readline() if sys.stdin is not None else "", "standard input")
+    try:
+        line = sys.stdin.readline(2 * SIZE_MAX) if sys.stdin is not None else ""
+    except UnicodeError:
+        line = ""
+    return _checked(line, "standard input")
 
 
 def _checked(text: str, where: str) -> str:

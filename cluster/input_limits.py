@@ -1,0 +1,122 @@
+"""Reads files, streams and JSON within limits, so that bad input can't exhaust memory or hang a command.
+
+docs/limits.md lists the limit of every kind of input.
+"""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+import re
+import select
+import stat
+from itertools import accumulate
+from time import monotonic
+from typing import IO, Any, Final, Literal
+
+MIB: Final = 1_048_576
+SECRET_FILE_BYTES_MAX: Final = MIB
+"""Size of a file with cluster secrets or tokens."""
+PASSWORD_FILE_BYTES_MAX: Final = 65_536
+PEM_FILE_BYTES_MAX: Final = 4 * MIB
+"""Size of a file with certificates or a private key."""
+METADATA_FILE_BYTES_MAX: Final = 65_536
+"""Size of a file that describes a data directory."""
+STANDARD_INPUT_BYTES_MAX: Final = 4 * MIB
+PIPE_TIMEOUT_S: Final = 5
+"""Seconds within which a pipe or a device that is specified as a file must reach its end."""
+JSON_DEPTH_MAX: Final = 512
+
+InputLimitKind = Literal["too-large", "timeout", "not-regular", "bad-path"]
+
+
+class InputLimitError(OSError, ValueError):
+    """An input exceeds a limit. As in any `OSError`, `strerror` is the reason without the file name."""
+
+    def __init__(self, name: str, reason: str, kind: InputLimitKind) -> None:
+        super().__init__(errno.EINVAL, reason, name)
+        self.kind: InputLimitKind = kind
+
+    def __str__(self) -> str:
+        return f"{self.filename}: {self.strerror}"
+
+
+def read_file(path: str | os.PathLike[str], bytes_max: int) -> bytes:
+    """Return the content of a file, a pipe or a device. Raises `InputLimitError` or another `OSError`."""
+    name = _file_name(path)
+    # Without O_NONBLOCK, opening a named pipe waits for a writer.
+    descriptor = os.open(name, os.O_RDONLY | os.O_NONBLOCK)
+    try:
+        mode = os.fstat(descriptor).st_mode
+        waits = not stat.S_ISREG(mode) and not stat.S_ISDIR(mode)
+        deadline = monotonic() + PIPE_TIMEOUT_S
+        if os.isatty(descriptor):  # A person may type for as long as necessary.
+            os.set_blocking(descriptor, True)
+            waits = False
+        data = bytearray()
+        while len(data) <= bytes_max:
+            if waits:
+                _wait_for_data(descriptor, name, deadline)
+            chunk = os.read(descriptor, min(MIB, bytes_max + 1 - len(data)))
+            if not chunk:
+                return bytes(data)
+            data += chunk
+    finally:
+        os.close(descriptor)
+    raise _too_large(name, bytes_max)
+
+
+def read_stream(stream: IO[bytes], name: str, bytes_max: int) -> bytes:
+    """Return the rest of a blocking stream, however long its writer takes. Raises `InputLimitError`."""
+    data = stream.read(bytes_max + 1)
+    if len(data) > bytes_max:
+        raise _too_large(name, bytes_max)
+    return data
+
+
+def check_regular_file(path: str | os.PathLike[str], bytes_max: int) -> None:
+    """Check a file that a library will open by name. Raises `InputLimitError` or another `OSError`."""
+    name = _file_name(path)
+    status = os.stat(name)
+    if not stat.S_ISREG(status.st_mode):
+        raise InputLimitError(name, "it is not a regular file", "not-regular")
+    if status.st_size > bytes_max:
+        raise _too_large(name, bytes_max)
+
+
+def _file_name(path: str | os.PathLike[str]) -> str:
+    name = os.fspath(path)
+    if "\0" in name:
+        raise InputLimitError(repr(name), "a file name can't contain a null byte", "bad-path")
+    return name
+
+
+def _wait_for_data(descriptor: int, name: str, deadline: float) -> None:
+    poller = select.poll()
+    poller.register(descriptor, select.POLLIN)
+    left_s = deadline - monotonic()
+    if left_s <= 0 or not poller.poll(left_s * 1_000):
+        reason = f"the pipe or device didn't reach its end within {PIPE_TIMEOUT_S} seconds"
+        raise InputLimitError(name, reason, "timeout")
+
+
+def _too_large(name: str, bytes_max: int) -> InputLimitError:
+    return InputLimitError(name, f"it is larger than the limit of {bytes_max:,} bytes", "too-large")
+
+
+def parse_json(document: bytes | str) -> Any:
+    """Like `json.loads`, but raise `ValueError` for nesting deeper than `JSON_DEPTH_MAX`."""
+    if not isinstance(document, str):
+        document = document.decode(json.detect_encoding(document), "surrogatepass")
+    if document.count("[") + document.count("{") > JSON_DEPTH_MAX:
+        structure = re.sub(r'"(?:[^"\\]++|\\.)*+"?', "", document)
+        if nests_deeper(structure, JSON_DEPTH_MAX):
+            raise ValueError(f"the JSON is nested more than {JSON_DEPTH_MAX} levels deep")
+    return json.loads(document)
+
+
+def nests_deeper(structure: str, depth_max: int) -> bool:
+    """Return whether brackets and braces nest deeper than `depth_max` in a text without strings."""
+    steps = (1 if match[0] in "[{" else -1 for match in re.finditer(r"[][{}]", structure))
+    return any(depth > depth_max for depth in accumulate(steps))

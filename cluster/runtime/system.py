@@ -1,0 +1,50 @@
+"""Resource limits and durable writes, which differ between Linux and macOS."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import resource
+from contextlib import suppress
+from typing import Final
+
+OPEN_FILES_WANTED: Final = 4_096
+"""Enough for all connections that a node or a web page accepts. The default on macOS is 256."""
+_UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
+
+
+def limit_resource(limit: int, value: int) -> None:
+    """Lower a soft limit to `value` if the system allows it. macOS rejects limits on memory."""
+    with suppress(OSError, ValueError):
+        soft, hard = resource.getrlimit(limit)
+        if soft == resource.RLIM_INFINITY or soft > value:
+            resource.setrlimit(limit, (value, hard))
+
+
+def raise_open_file_limit() -> None:
+    """Raise the soft limit on open files to `OPEN_FILES_WANTED`, as far as the hard limit allows."""
+    with suppress(OSError, ValueError):
+        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+        unlimited = hard == resource.RLIM_INFINITY
+        wanted = OPEN_FILES_WANTED if unlimited else min(OPEN_FILES_WANTED, hard)
+        if soft != resource.RLIM_INFINITY and soft < wanted:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def sync_to_disk(descriptor: int) -> None:
+    """Make a file or a directory durable. Raises `OSError`.
+
+    On macOS, `fsync` leaves the data in the drive's cache, and only `F_FULLFSYNC` flushes that cache.
+    Some file systems don't support it. LMDB uses `F_FULLFSYNC` for its own file.
+    """
+    full_sync: int | None = getattr(fcntl, "F_FULLFSYNC", None)
+    if full_sync is not None:
+        try:
+            fcntl.fcntl(descriptor, full_sync)
+        except OSError as error:
+            if error.errno not in _UNSUPPORTED:
+                raise
+        else:
+            return
+    os.fsync(descriptor)

@@ -1,0 +1,51 @@
+"""Limits on the complexity of a deck, which bound the time and the memory for reading it."""
+
+from __future__ import annotations
+
+import re
+from typing import Final, Literal
+
+Resource = Literal["characters", "lines", "elements", "markup", "yaml", "source"]
+DECK_LIMITS: Final[dict[Resource, tuple[int, str]]] = {
+    "characters": (1_000_000, "characters"),
+    "lines": (20_000, "lines"),
+    "elements": (50_000, "Markdown tokens"),
+    "markup": (20_000, "inline markup characters, such as [ and *"),
+    "yaml": (20_000, "YAML separators, such as commas and colons, in comments and settings"),
+    "source": (8_000_000, "characters in the files of its `file` blocks"),
+}
+"""The maximum and the unit of each resource, for a deck together with the files that it includes."""
+PARAGRAPH_CHARS_MAX: Final = 10_000
+DEPTH_MAX: Final = 32
+"""Levels of nesting in YAML and in inline Markdown."""
+ALIAS_GROWTH_MAX: Final = 10
+"""The factor by which aliases may enlarge a piece of YAML."""
+CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff]")
+"""A character that a terminal would interpret, or a surrogate, which can't be encoded."""
+
+
+class DeckLimitError(Exception):
+    """A deck exceeds a limit. Reading stops, even if the caller collects all mistakes."""
+
+    def __init__(self, message: str, line: int = 1) -> None:
+        super().__init__(message)
+        self.line = line
+
+
+class DeckBudget:
+    """Counts the resources that one deck has used."""
+
+    def __init__(self) -> None:
+        self._used = dict.fromkeys(DECK_LIMITS, 0)
+
+    def spend(self, resource: Resource, amount: int, line: int = 1) -> None:
+        """Add to the use of a resource. Raises `DeckLimitError`."""
+        self._used[resource] += amount
+        maximum, unit = DECK_LIMITS[resource]
+        if self._used[resource] > maximum:
+            raise DeckLimitError(f"a deck has at most {maximum:,} {unit}; shorten it", line)
+
+
+def replace_controls(text: str) -> str:
+    """Replace each control character with a visible dot."""
+    return CONTROL_CHARACTER.sub("·", text)

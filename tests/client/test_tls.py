@@ -1,0 +1,72 @@
+"""Client TLS contexts accept a CA without a key usage extension, and still verify the server."""
+
+from __future__ import annotations
+
+import ssl
+from contextlib import suppress
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from cluster.client.tls import client_context
+
+
+def issue(folder: Path) -> tuple[str, ssl.SSLContext]:
+    """Return the file of a minimal CA, and a server context with its certificate for `node`."""
+    folder.mkdir()
+    ca_key, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
+
+    def sign(name: str, owner: ec.EllipticCurvePrivateKey, extension: x509.ExtensionType) -> bytes:
+        builder = x509.CertificateBuilder(
+            x509.Name.from_rfc4514_string("CN=ca"),
+            x509.Name.from_rfc4514_string(f"CN={name}"),
+            owner.public_key(),
+            x509.random_serial_number(),
+        )
+        builder = builder.not_valid_before(datetime(2020, 1, 1, tzinfo=UTC))
+        builder = builder.not_valid_after(datetime(2100, 1, 1, tzinfo=UTC))
+        signed = builder.add_extension(extension, critical=False).sign(ca_key, hashes.SHA256())
+        return signed.public_bytes(serialization.Encoding.PEM)
+
+    (folder / "ca.pem").write_bytes(sign("ca", ca_key, x509.BasicConstraints(True, None)))
+    (folder / "node.pem").write_bytes(
+        sign("node", key, x509.SubjectAlternativeName([x509.DNSName("node")]))
+        + key.private_bytes(
+            serialization.Encoding.PEM,
+            serialization.PrivateFormat.PKCS8,
+            serialization.NoEncryption(),
+        )
+    )
+    server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    server.load_cert_chain(folder / "node.pem")
+    return str(folder / "ca.pem"), server
+
+
+def handshake(client: ssl.SSLContext, server: ssl.SSLContext, host: str) -> str | None:
+    """Connect the contexts in memory, and return the negotiated version."""
+    to_client, to_server = ssl.MemoryBIO(), ssl.MemoryBIO()
+    client_end = client.wrap_bio(to_client, to_server, server_hostname=host)
+    server_end = server.wrap_bio(to_server, to_client, server_side=True)
+    for end in (client_end, server_end) * 3:
+        with suppress(ssl.SSLWantReadError):
+            end.do_handshake()
+    return client_end.version()
+
+
+def test_minimal_ca_is_accepted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    ca_file, server = issue(tmp_path / "a")
+    assert handshake(client_context(ca_file), server, "node")
+    monkeypatch.setenv("SSL_CERT_FILE", ca_file)
+    assert handshake(client_context(), server, "node")
+
+
+def test_other_host_name_and_other_ca_are_rejected(tmp_path: Path) -> None:
+    ca_file, server = issue(tmp_path / "a")
+    with pytest.raises(ssl.SSLCertVerificationError):
+        handshake(client_context(ca_file), server, "other")
+    with pytest.raises(ssl.SSLCertVerificationError):
+        handshake(client_context(issue(tmp_path / "b")[0]), server, "node")
