@@ -9,7 +9,7 @@ from cluster.findings import ANSWERED, Finding
 from tui.status.legacy_findings import is_legacy, legacy_details, upgrade
 from tui.view.format import NAME, short_names
 
-ANSWERED_BRIEF: Final = "All answered; "
+ANSWERED_BRIEF: Final = "Serving; "
 """The short form of `ANSWERED`."""
 
 

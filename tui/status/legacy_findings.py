@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.facts import FaultInjected
-from cluster.findings import Finding
+from cluster.findings import ANSWERED, Finding
 from cluster.membership.members import NOBODY, NodeId
 from tui.view.model import NodeView
 
@@ -56,7 +56,8 @@ def upgrade(finding: Finding) -> Finding:
     """Return the finding with the flags that release 0.1 expressed in its impact."""
     if not is_legacy(finding):
         return finding
-    impact = finding.impact.removeprefix(_ANSWERED)
+    # An adapter written for release 0.1 starts the impact with the current value of `ANSWERED`.
+    impact = finding.impact.removeprefix(_ANSWERED).removeprefix(ANSWERED)
     return replace(
         finding,
         impact=impact,

@@ -425,10 +425,10 @@ def test_a_finding_from_an_old_recording_is_shortened_and_classified() -> None:
 @pytest.mark.wording
 def test_wording_of_a_headline() -> None:
     finding = Finding("no-spare", "Slots hold keys", subcode="s", clients_served=True)
-    assert headline(finding, "5 s") == "All is answered; slots hold keys (5 s)"
+    assert headline(finding, "5 s") == "Still serving; slots hold keys (5 s)"
     assert (
         headline(replace(finding, ongoing=True), "5 s", brief=True)
-        == "All answered; slots hold keys for 5 s"
+        == "Serving; slots hold keys for 5 s"
     )
     assert (
         headline(Finding("no-spare", "Refused (DOWN)", subcode="s"), "5 s") == "Refused (DOWN, 5 s)"
