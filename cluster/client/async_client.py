@@ -8,6 +8,7 @@ from time import monotonic
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from cluster.client import operations
+from cluster.client.arguments import check_client_options, check_seconds
 from cluster.client.async_transport import AsyncLineStream, AsyncTransport
 from cluster.client.failover import (
     FIRST_PAUSE_S,
@@ -31,7 +32,8 @@ T = TypeVar("T")
 class AsyncClient:
     """The asyncio counterpart of `Client`, with the same arguments, methods and errors.
 
-    If you cancel a write, its outcome is unknown.
+    If you cancel a write, its outcome is unknown. A client belongs to the event loop of its first
+    request.
     """
 
     def __init__(
@@ -43,10 +45,12 @@ class AsyncClient:
         timeout: float = TIMEOUT_S,
         retry_for: float = RETRY_FOR_S,
     ) -> None:
+        check_client_options(token, timeout, retry_for)
         self.addresses, self._tls = parse_addresses(addresses, tls)
         self._token = token
         self._timeout_s = timeout
         self._transport: AsyncTransport | None = None
+        self._loop: asyncio.AbstractEventLoop | None = None
         self._closed = False
         self._nodes = Failover(self.addresses, retry_for, monotonic)
 
@@ -186,13 +190,20 @@ class AsyncClient:
         )
 
     async def _run(self, operation: Operation[T]) -> T:
-        return await _drive(operation, self._get_transport().send)
+        return await _drive(operation, lambda *attempt: self._get_transport().send(*attempt))
 
     def _get_transport(self) -> AsyncTransport:
         """Create the transport on first use, because it needs a running event loop."""
         if self._closed:
             raise RuntimeError("the client is closed")
+        loop = asyncio.get_running_loop()
+        if self._loop not in (None, loop):
+            raise RuntimeError(
+                "the client belongs to another event loop. "
+                "Create an AsyncClient inside each call of asyncio.run."
+            )
         if self._transport is None:
+            self._loop = loop
             self._transport = AsyncTransport(self._timeout_s, token=self._token, tls=self._tls)
         return self._transport
 
@@ -206,6 +217,8 @@ class AsyncSubscription:
         reader: TopicReader,
         timeout_s: float | None,
     ) -> None:
+        if timeout_s is not None:
+            check_seconds("timeout", timeout_s)
         self._get_transport = get_transport
         self._reader = reader
         self._timeout_s = timeout_s

@@ -19,6 +19,7 @@ import re
 from collections.abc import Callable, Collection, Generator, Iterable
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeVar
 
+from cluster.client.arguments import check_type
 from cluster.client.errors import ClientError, ErrorKind, OutcomeUnknownError, RequestError
 from cluster.client.protocol import GOSSIP_PORT, HttpReply, Request, TransportError
 
@@ -60,21 +61,32 @@ Operation = Generator[Attempt | float, HttpReply | TransportError | None, T]
 """Yields an attempt and receives its result, or yields a pause in seconds and receives None."""
 
 
+def join_addresses(addresses: str | Iterable[str]) -> str:
+    """Return one or several addresses as a comma-separated list."""
+    if isinstance(addresses, str):
+        return addresses
+    check_type("addresses", addresses, Iterable, "a HOST:PORT string or a list of them")
+    listed = list(addresses)
+    if not listed:
+        raise ValueError("at least one address is required")
+    for address in listed:
+        check_type("an address", address, str, "a HOST:PORT string")
+    return ",".join(listed)
+
+
 def parse_addresses(
     addresses: str | Iterable[str], tls: bool | SSLContext
 ) -> tuple[tuple[str, ...], bool | SSLContext]:
     """Return the addresses as HOST:PORT, and the TLS setting that applies to all of them."""
     parsed: list[str] = []
     schemes: set[str | None] = set()
-    for address in addresses.split(",") if isinstance(addresses, str) else addresses:
+    for address in join_addresses(addresses).split(","):
         match = re.fullmatch(_ADDRESS, address.strip())
         if match is None or not 0 < int(match[3]) < 65_536:
             without_password = address.rpartition("@")[2]
             raise ValueError(f"invalid address {without_password!r}: use HOST:PORT")
         schemes.add(match[1])
         parsed.append(match[2])
-    if not parsed:
-        raise ValueError("at least one address is required")
     tls = tls or "https" in schemes
     if tls and "http" in schemes:
         raise ValueError("an http:// address can't be combined with TLS")

@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping
 from typing import Any, Final, Literal
 from urllib.parse import quote, urlencode
 
+from cluster.client.arguments import check_header, check_type
 from cluster.client.errors import RequestError
 from cluster.client.failover import Effect, Failover, Operation
 from cluster.client.protocol import HttpReply, Request
@@ -29,9 +30,11 @@ Keep = Literal["memory", "heir", "checkpoint"]
 
 SEEN_MAX: Final = 20_000
 """Message identifiers that a subscription remembers to drop duplicates after a failover."""
+_NAME_IN: Final = {"kv": "a key", "rooms": "a room name", "topics": "a topic"}
 
 
 def _path(collection: str, name: Key, **query: object) -> str:
+    check_type(_NAME_IN[collection], name, str | bytes, "str or bytes")
     given = {parameter: value for parameter, value in query.items() if value is not None}
     path = f"/{collection}/{quote(name, safe='')}"
     return f"{path}?{urlencode(given)}" if given else path
@@ -66,6 +69,8 @@ def put(
     w: int | None,
 ) -> Operation[WriteResult]:
     body = _to_bytes(value)
+    if content_type is not None:
+        check_header("content_type", content_type)
     if if_absent and (if_unchanged or context is not None):
         raise ValueError("if_absent can't be combined with context or if_unchanged")
     if context is None and not (if_absent or if_unchanged):
@@ -96,6 +101,7 @@ def delete(
 def _conditions(context: str | None, conditional: bool) -> dict[str, str]:
     if context is None:
         raise ValueError("if_unchanged requires the context of an earlier read")
+    check_header("context", context)
     if conditional:
         return {"If-Match": f'"{context}"'} if context else {"If-None-Match": "*"}
     return {CONTEXT_HEADER: context} if context else {}
@@ -104,6 +110,7 @@ def _conditions(context: str | None, conditional: bool) -> dict[str, str]:
 def update(
     nodes: Failover, key: Key, value_type: ValueType, change: Mapping[str, Any], w: int | None
 ) -> Operation[WriteResult]:
+    check_type("change", change, Mapping, "a dict")
     request = Request("POST", _path("kv", key, type=value_type, w=w), _to_json(dict(change)))
     return _write(nodes, key, request, idempotent=value_type == "set")
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from cluster.client import operations
+from cluster.client.arguments import check_client_options, check_seconds
 from cluster.client.failover import (
     FIRST_PAUSE_S,
     RETRY_FOR_S,
@@ -50,6 +51,7 @@ class Client:
         report that they are unavailable, the client retries for `retry_for` seconds. `transport` is
         internal.
         """
+        check_client_options(token, timeout, retry_for)
         self.addresses, tls = parse_addresses(addresses, tls)
         self._transport = transport or Transport(timeout, token=token, tls=tls)
         self._nodes = Failover(self.addresses, retry_for, self._transport.now)
@@ -178,6 +180,7 @@ class Client:
         catches up in the same way after a failover. Waiting for a message raises TimeoutError after
         `timeout` seconds, and the subscription then remains usable.
         """
+        self._transport.check_open()
         return Subscription(self._transport, TopicReader(self._nodes, topic, history), timeout)
 
     # --- other endpoints -------------------------------------------------------------------------
@@ -207,6 +210,8 @@ class Subscription:
     """An iterator over the messages of a topic. It reconnects to another node if its node stops."""
 
     def __init__(self, transport: Transport, reader: TopicReader, timeout_s: float | None) -> None:
+        if timeout_s is not None:
+            check_seconds("timeout", timeout_s)
         self._transport = transport
         self._reader = reader
         self._timeout_s = timeout_s
@@ -225,7 +230,9 @@ class Subscription:
 
     def __next__(self) -> Message:
         while not self._closed:
-            line = (self._stream or self._connect()).read_line(self._timeout_s)
+            stream = self._stream or self._connect()
+            # Another thread might have closed the subscription while this one connected.
+            line = b"" if self._closed else stream.read_line(self._timeout_s)
             if not line:
                 self._disconnect()
                 self._transport.sleep(FIRST_PAUSE_S)
@@ -234,18 +241,22 @@ class Subscription:
         raise StopIteration
 
     def close(self) -> None:
-        """End the subscription."""
+        """End the subscription. An iteration that waits in another thread ends too."""
         self._closed = True
         self._disconnect()
 
     def _connect(self) -> LineStream:
+        stream: LineStream | None = None
+
         def open_stream(address: str, request: Request) -> HttpReply:
-            reply, self._stream = self._transport.open_stream(address, request)
+            nonlocal stream
+            reply, stream = self._transport.open_stream(address, request)
             return reply
 
         _drive(self._reader.connect(), open_stream, self._transport.sleep)
-        assert self._stream is not None
-        return self._stream
+        assert stream is not None
+        self._stream = stream
+        return stream
 
     def _disconnect(self) -> None:
         stream, self._stream = self._stream, None

@@ -12,6 +12,7 @@ import ssl
 from contextlib import suppress
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from io import BufferedReader, RawIOBase
+from threading import RLock
 from time import monotonic, sleep
 from typing import Any, Final
 
@@ -78,6 +79,7 @@ class LineStream:
         self._connection = connection
         self._socket = sock
         self._response = response
+        self._reading = RLock()
 
     def read_line(self, timeout_s: float | None) -> bytes:
         """Return the next line, or b"" if the connection has ended.
@@ -85,12 +87,13 @@ class LineStream:
         Raises TimeoutError if no line begins in time. The stream then remains usable, which it would
         not be if the timeout occurred inside `http.client`.
         """
-        if not self._has_buffered_data() and not _is_readable(self._socket, timeout_s):
-            raise TimeoutError(f"no message arrived within {timeout_s} seconds")
-        try:
-            line = self._response.readline(ANSWER_BYTES_MAX)
-        except (OSError, HTTPException):
-            return b""
+        with self._reading:
+            if not self._has_buffered_data() and not _is_readable(self._socket, timeout_s):
+                raise TimeoutError(f"no message arrived within {timeout_s} seconds")
+            try:
+                line = self._response.readline(ANSWER_BYTES_MAX)
+            except (OSError, HTTPException):
+                return b""
         return line if line.endswith(b"\n") else b""
 
     def _has_buffered_data(self) -> bool:
@@ -107,8 +110,13 @@ class LineStream:
             self._socket.settimeout(self._connection.timeout)
 
     def close(self) -> None:
-        self._response.close()
-        self._connection.close()
+        """End the stream. A `read_line` call that waits in another thread returns."""
+        with suppress(OSError):
+            # SSLSocket.shutdown would discard the TLS state that the reading thread still uses.
+            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+        with self._reading:
+            self._response.close()
+            self._connection.close()
 
 
 def _read_body(response: HTTPResponse) -> bytes:
@@ -146,10 +154,13 @@ class Transport:
     def sleep(self, seconds: float) -> None:
         sleep(seconds)
 
-    def send(self, address: str, request: Request) -> HttpReply:
-        """Send a request and read the whole response. Raises TransportError."""
+    def check_open(self) -> None:
         if self._closed:
             raise RuntimeError("the client is closed")
+
+    def send(self, address: str, request: Request) -> HttpReply:
+        """Send a request and read the whole response. Raises TransportError."""
+        self.check_open()
         connection = self._take_idle(address) or self._connect(address)
         connection.response_class = self._response_class
         self._busy.add(connection)

@@ -13,8 +13,9 @@ import os
 from collections.abc import Awaitable, Callable
 from itertools import count
 from threading import Thread
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, get_args
 
+from cluster.client.arguments import check_choice, check_type
 from cluster.client.errors import ClusterError
 from cluster.client.failover import RETRY_FOR_S, TIMEOUT_S
 from cluster.client.sync_client import Client
@@ -28,6 +29,11 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 _cluster_numbers: Final = count(1)
+
+
+def _node_id(node: str) -> NodeId:
+    check_type("a node", node, str, 'a name such as "n1"')
+    return NodeId(node)
 
 
 class LocalCluster:
@@ -51,6 +57,11 @@ class LocalCluster:
         `rooms` is a Python file that defines `JsonRoom` classes. `data` is a directory that outlives
         the cluster (default: a temporary directory). `log` is a file to which all nodes log.
         """
+        check_type("nodes", nodes, int, "an integer")
+        check_choice("architecture", architecture, get_args(ArchitectureName))
+        for name, path in (("rooms", rooms), ("data", data), ("log", log)):
+            if path is not None:
+                check_type(name, path, str | os.PathLike, "a path")
         options = LabOptions(
             nodes=nodes,
             architecture=architecture,
@@ -112,7 +123,7 @@ class LocalCluster:
     def address(self, node: str) -> str:
         """Return the HTTP address of a node."""
         try:
-            return self._lab.nodes.get(NodeId(node)).window
+            return self._lab.nodes.get(_node_id(node)).window
         except LabError as error:
             raise ClusterError(str(error), error.kind) from None
 
@@ -138,31 +149,35 @@ class LocalCluster:
 
     def kill(self, node: str) -> None:
         """Kill a node with SIGKILL. Its data directory remains."""
-        self._call(lambda: self._lab.kill(NodeId(node)))
+        self._call(lambda: self._lab.kill(_node_id(node)))
 
     def wipe(self, node: str) -> None:
         """Kill a node and delete its data directory."""
-        self._call(lambda: self._lab.wipe(NodeId(node)))
+        self._call(lambda: self._lab.wipe(_node_id(node)))
 
     def start(self, node: str) -> None:
         """Restart a node that was killed or has left."""
-        self._call(lambda: self._lab.restart(NodeId(node)))
+        self._call(lambda: self._lab.restart(_node_id(node)))
 
     def pause(self, node: str) -> None:
         """Suspend a node with SIGSTOP. It accepts connections but doesn't respond."""
-        self._call(lambda: self._lab.pause(NodeId(node)))
+        self._call(lambda: self._lab.pause(_node_id(node)))
 
     def resume(self, node: str) -> None:
         """Resume a paused node."""
-        self._call(lambda: self._lab.resume(NodeId(node)))
+        self._call(lambda: self._lab.resume(_node_id(node)))
 
     def split(self, *nodes: str) -> None:
         """Partition the network between the given nodes and the rest. Clients reach both sides."""
-        self._call(lambda: self._lab.links.partition(tuple(map(NodeId, nodes))))
+        self._call(lambda: self._lab.links.partition(tuple(map(_node_id, nodes))))
 
     def heal(self) -> None:
-        """End all network partitions."""
-        self._call(self._lab.links.heal)
+        """End all network partitions, if there are any."""
+        try:
+            self._call(self._lab.links.heal)
+        except ClusterError as error:
+            if error.kind != "not-cut":
+                raise
 
     def add(self) -> str:
         """Start an additional node, and return its name."""
@@ -171,7 +186,7 @@ class LocalCluster:
 
     def leave(self, node: str) -> None:
         """Move a node's partitions to other nodes, and stop the node."""
-        self._call(lambda: self._lab.leave(NodeId(node)))
+        self._call(lambda: self._lab.leave(_node_id(node)))
 
     def wait_until_ready(self) -> None:
         """Wait until the nodes agree on the ring, and have transferred all partitions and hints."""

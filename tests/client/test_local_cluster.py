@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from typing import cast
 
 import pytest
 
@@ -74,6 +75,9 @@ def test_faults_can_be_injected_and_healed() -> None:
         with pytest.raises(masterless.RequestError):
             client.get("k")
         cluster.heal()
+        cluster.heal()
+        with pytest.raises(TypeError):
+            cluster.kill(cast("str", ["n1"]))
         assert cluster.add() == "n4"
         cluster.wait_until_ready()
         with pytest.raises(masterless.ClusterError) as raised:

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import signal
+import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -62,6 +66,40 @@ def test_conditional_write_fails_after_another_write() -> None:
     with pytest.raises(RequestError) as raised:
         client.delete("k", context=context, if_unchanged=True)
     assert (raised.value.kind, client.get("k").value) == ("condition-failed", b"1")
+
+
+def test_response_has_the_content_type_of_the_value(client: masterless.Client) -> None:
+    client.put("page", "<p>", content_type="text/html")
+    assert client.get("page").response.header("Content-Type") == "text/html"
+    assert client.increment("views").response.header("Content-Type") == "application/json"
+
+
+def test_threads_lose_no_acknowledged_increment() -> None:
+    client = Simulation(3).client()
+    interval = sys.getswitchinterval()
+    sys.setswitchinterval(1e-5)
+    try:
+        with ThreadPoolExecutor(3) as threads:
+            list(threads.map(client.increment, ["k"] * 90))
+    finally:
+        sys.setswitchinterval(interval)
+    assert client.get("k").json() == 90
+
+
+def test_ctrl_c_in_room_code_reaches_the_caller() -> None:
+    class Echo(masterless.JsonRoom):
+        name = "echo"
+
+        def handle_call(self, state: Any, message: Any, room: masterless.RoomContext) -> Any:
+            if message == "interrupt":
+                signal.default_int_handler(signal.SIGINT, None)
+            return message
+
+    client = Simulation(3, rooms=[Echo]).client()
+    client.open_room("a", "echo")
+    with pytest.raises(KeyboardInterrupt):
+        client.call_room("a", "interrupt")
+    assert client.call_room("a", 1).value == 1
 
 
 def test_same_seed_gives_the_same_run() -> None:

@@ -41,15 +41,32 @@ def publish(node: FakeNode, number: int) -> None:
     node.listeners.hand(BroadcastItem("t", N1, 1, number, b"%d" % number, 0), 0)
 
 
+def tls_settings(secure: bool, directory: Path) -> tuple[ssl.SSLContext | None, Any]:
+    """Return the server's context and the client's `tls` argument."""
+    if not secure:
+        return None, False
+    chain, key = certificate(directory)
+    server_context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    server_context.load_cert_chain(chain, key)
+    return server_context, ssl.create_default_context(cafile=chain)
+
+
+@pytest.mark.parametrize("secure", [False, True])
+async def test_close_ends_the_iteration_of_another_thread(secure: bool, tmp_path: Path) -> None:
+    server_context, tls = tls_settings(secure, tmp_path)
+    async with window(FakeNode(), tls=server_context) as address:
+        with Client(address, tls=tls) as client:
+            messages = await asyncio.to_thread(client.subscribe, "t", timeout=20)
+            reading = asyncio.create_task(asyncio.to_thread(lambda: list(messages)))
+            assert not (await asyncio.wait([reading], timeout=0.1))[0]
+            messages.close()
+            assert await asyncio.wait_for(reading, 10) == []
+
+
 @pytest.mark.parametrize("secure", [False, True])
 @pytest.mark.parametrize("client_class", [Client, AsyncClient])
 async def test_subscription_continues(client_class: type, secure: bool, tmp_path: Path) -> None:
-    server_context, tls = None, False
-    if secure:
-        chain, key = certificate(tmp_path)
-        server_context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-        server_context.load_cert_chain(chain, key)
-        tls = ssl.create_default_context(cafile=chain)
+    server_context, tls = tls_settings(secure, tmp_path)
     first, second = FakeNode(), FakeNode()
     async with AsyncExitStack() as first_server, window(second, tls=server_context) as b:
         a = await first_server.enter_async_context(window(first, tls=server_context))

@@ -10,7 +10,7 @@ from ssl import SSLContext
 from typing import Final
 
 from cluster.client.errors import ErrorKind, RequestError
-from cluster.client.failover import parse_addresses
+from cluster.client.failover import join_addresses, parse_addresses
 from cluster.client.sync_client import Client
 from cluster.client.tls import client_context
 from tui.api.status import Status
@@ -42,7 +42,7 @@ def inspect(
 
     Raises RequestError if no node can be read, and ValueError if an address is invalid.
     """
-    text = addresses if isinstance(addresses, str) else ",".join(addresses)
+    text = join_addresses(addresses)
     scheme, separator, _ = text.partition("://")
     if separator and scheme.rpartition(",")[2] not in ("http", "https"):
         if token or tls:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
+from cluster.client.arguments import check_type
 from cluster.facts import Fact
 from tui.api.status import Status
 from tui.recording import reader
@@ -17,6 +18,7 @@ class Recording:
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
         """Open the file. Raises OSError, or ValueError if the file is not a recording."""
+        check_type("path", path, str | os.PathLike, "a path")
         self.path = Path(path)
         try:
             self._file = reader.Recording(self.path)
@@ -54,6 +56,7 @@ class Recording:
         """Return the health of the cluster at a time (default: the end)."""
         at_us = self._file.end_us
         if at is not None:
+            check_type("at", at, int | float, "a number of seconds")
             if not 0 <= at <= self.duration:
                 raise ValueError(f"{at} is outside the recording, which lasts {self.duration} s")
             at_us = self._file.begin_us + round(at * 1e6)

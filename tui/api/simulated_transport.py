@@ -7,6 +7,7 @@ response, and the simulated node produces it by advancing virtual time, so no ev
 from __future__ import annotations
 
 from collections.abc import Callable
+from threading import RLock
 from typing import Final, cast
 
 from cluster.api import routes_kv, routes_rooms
@@ -23,6 +24,9 @@ ROUTES: Final = tuple(
     for route in (*routes_kv.ROUTES, *routes_rooms.ROUTES)
     if route.path in ("/kv/KEY", "/rooms/NAME", "/rooms")
 )
+
+SIMULATION_LOCK: Final = RLock()
+"""Admits one thread to simulated nodes. It covers all simulations, which share the table of room classes."""
 
 RunUntil = Callable[[Callable[[], bool], float], bool]
 """Advances virtual time until a condition holds, for at most so many seconds."""
@@ -43,6 +47,13 @@ class SimulatedTransport(Transport):
         self._run_until(lambda: False, seconds)
 
     def send(self, address: str, request: Request) -> HttpReply:
+        self.check_open()
+        with SIMULATION_LOCK:
+            response = self._respond(address, request)
+        headers = {"Content-Type": response.content_type, **response.headers}
+        return HttpReply(response.status, headers, response.body)
+
+    def _respond(self, address: str, request: Request) -> HttpResponse:
         name = address.rpartition(":")[0]
         if not self._world.takes(name):
             raise TransportError(name, "refused", ConnectionRefusedError(), sent=False)
@@ -56,8 +67,7 @@ class SimulatedTransport(Transport):
         try:
             handling.send(None)
         except StopIteration as end:
-            response: HttpResponse = end.value
-            return HttpReply(response.status, response.headers, response.body)
+            return end.value
         raise AssertionError("a handler awaited something other than its node")
 
     def open_stream(self, address: str, request: Request) -> tuple[HttpReply, None]:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import ClassVar, Self
+from functools import wraps
+from typing import ClassVar, ParamSpec, Self, TypeVar, get_args
 
 from msgspec.structs import replace
 
+from cluster.client.arguments import check_choice, check_seconds, check_type
 from cluster.client.errors import ClusterError
 from cluster.client.failover import RETRY_FOR_S, TIMEOUT_S
 from cluster.client.sync_client import Client
@@ -19,14 +21,27 @@ from cluster.rooms.json_room import JsonBehaviour, JsonRoom
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.world import START, Host, World
-from tui.api.simulated_transport import SimulatedTransport
+from tui.api.simulated_transport import SIMULATION_LOCK, SimulatedTransport
 from tui.api.status import Status
 from tui.fold.fold import fold
 from tui.view.model import ClusterView
 
 READY_WITHIN_S = 120.0
 READY_CHECK_S = 0.05
+RUN_MAX_S = 1_000_000_000
 SNAPSHOT_WITHIN_S = 1.0
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _locked(method: Callable[P, T]) -> Callable[P, T]:
+    @wraps(method)
+    def call(*args: P.args, **kwargs: P.kwargs) -> T:
+        with SIMULATION_LOCK:
+            return method(*args, **kwargs)
+
+    return call
 
 
 class Simulation:
@@ -34,6 +49,7 @@ class Simulation:
 
     The nodes run the same code as real nodes, in the caller's thread. Time passes only inside `run`,
     `wait_until_ready` and client requests. The same arguments and calls always give the same results.
+    Calls from several threads run one at a time, in an order that can differ between runs.
     """
 
     DEFAULT_CONFIG: ClassVar[Config] = DEMO
@@ -53,6 +69,12 @@ class Simulation:
         `architecture` overrides the one in `config`. `rooms` are the room classes that the nodes can
         run. `on_fact` receives every fact that a node reports.
         """
+        check_type("nodes", nodes, int, "an integer")
+        check_type("config", config, Config, "a Config")
+        if architecture is not None:
+            check_choice("architecture", architecture, get_args(ArchitectureName))
+        if on_fact is not None and not callable(on_fact):
+            raise TypeError(f"on_fact must be a function, not {type(on_fact).__name__}")
         if nodes < 1:
             raise ClusterError(f"a cluster needs at least one node, not {nodes}", "bad-node-count")
         kind = architecture or config.architecture.kind
@@ -63,12 +85,14 @@ class Simulation:
             data = replace(config.data, read_quorum=nodes, write_quorum=nodes)
             config = replace(config, ring=replace(config.ring, replicas=nodes), data=data)
         self.config = config
-        self._behaviours = {room.name: JsonBehaviour(room()) for room in rooms}
+        self._behaviours = self._load_rooms(rooms)
+        self._interrupt: KeyboardInterrupt | None = None
         self._world = World(seed, config)
         if on_fact is not None:
             self._world.watchers.append(on_fact)
         self._cluster = SimulatedCluster(self._world)
-        self._cluster.found(nodes)
+        with SIMULATION_LOCK:
+            self._cluster.found(nodes)
         self.wait_until_ready()
 
     def __enter__(self) -> Self:
@@ -96,8 +120,9 @@ class Simulation:
         """Return a client of the given nodes (default: all). It supports keys and rooms, not topics."""
         addresses = [f"{self._host(node).name}:1" for node in nodes or self.nodes]
         transport = SimulatedTransport(self._world, self._run_until, timeout)
-        return Client(addresses, retry_for=retry_for, transport=transport)
+        return Client(addresses, timeout=timeout, retry_for=retry_for, transport=transport)
 
+    @_locked
     def status(self) -> Status:
         """Query every running node, and return the cluster's health."""
         running = [node for node in self.nodes if self._host(node).running]
@@ -108,6 +133,7 @@ class Simulation:
         snapshots = [response for response in responses if isinstance(response, Fact)]
         return Status(fold(ClusterView(), snapshots), self._world.now)
 
+    @_locked
     def digest(self) -> str:
         """Return a hash of all events so far and of all disks. Equal runs have equal digests."""
         return self._world.digest()
@@ -116,8 +142,10 @@ class Simulation:
 
     def run(self, seconds: float) -> None:
         """Advance virtual time."""
+        check_seconds("the duration", seconds, maximum=RUN_MAX_S)
         self._run_until(lambda: False, seconds)
 
+    @_locked
     def wait_until_ready(self) -> None:
         """Run until the nodes agree on the ring, and have transferred all partitions and hints."""
         cluster, deadline = self._cluster, self.now + READY_WITHIN_S
@@ -130,39 +158,73 @@ class Simulation:
                 )
             self.run(READY_CHECK_S)
 
+    @_locked
     def _run_until(self, condition: Callable[[], bool], seconds: float) -> bool:
         # Nodes find room classes in a process-wide table, which simulations must not share.
         before = dict(BEHAVIOURS)
         BEHAVIOURS.update(self._behaviours)
         try:
-            return condition() or self._world.until(condition, round(seconds * SECOND))
+            reached = condition() or self._world.until(
+                lambda: self._interrupt is not None or condition(), round(seconds * SECOND)
+            )
         finally:
             BEHAVIOURS.clear()
             BEHAVIOURS.update(before)
+        interrupt, self._interrupt = self._interrupt, None
+        if interrupt is not None:
+            raise interrupt
+        return reached
+
+    # --- rooms -----------------------------------------------------------------------------------
+
+    def _load_rooms(self, rooms: Iterable[type[JsonRoom]]) -> dict[str, JsonBehaviour]:
+        if isinstance(rooms, str) or not isinstance(rooms, Iterable):
+            raise TypeError(f"rooms must be a list of JsonRoom classes, not {rooms!r}")
+        behaviours: dict[str, JsonBehaviour] = {}
+        for room in dict.fromkeys(rooms):
+            if not (isinstance(room, type) and issubclass(room, JsonRoom)):
+                raise TypeError(f"rooms must contain JsonRoom classes, not {room!r}")
+            behaviour = JsonBehaviour(room(), self._run_callback)
+            if behaviours.setdefault(room.name, behaviour) is not behaviour:
+                raise ValueError(f"two room classes have the name {room.name!r}")
+        return behaviours
+
+    def _run_callback(self, callback: Callable[[], T]) -> T:
+        """Run a room's code. The node treats Ctrl-C as a crash, so `_run_until` raises it again."""
+        try:
+            return callback()
+        except KeyboardInterrupt as interrupt:
+            self._interrupt = interrupt
+            raise
 
     # --- faults and membership -------------------------------------------------------------------
 
+    @_locked
     def kill(self, node: str) -> None:
         """Kill a node. Its disk remains."""
         self._world.kill(self._live_host(node).name)
 
+    @_locked
     def wipe(self, node: str) -> None:
         """Kill a node and erase its disk."""
         self.kill(node)
         self._world.wipe(node)
 
+    @_locked
     def start(self, node: str) -> None:
         """Restart a node that was killed."""
         if self._host(node).node is not None:
             raise ClusterError(f"{node} is already running", "already-running")
         self._world.start(node, self._seeds())
 
+    @_locked
     def pause(self, node: str) -> None:
         """Suspend a node. It accepts requests but doesn't respond."""
         if self._live_host(node).paused:
             raise ClusterError(f"{node} is already paused", "already-paused")
         self._world.pause(node)
 
+    @_locked
     def resume(self, node: str) -> None:
         """Resume a paused node."""
         if not self._live_host(node).paused:
@@ -170,6 +232,7 @@ class Simulation:
         self._world.after(0, lambda: self._world.resume(node))
         self._run_until(lambda: not self._host(node).paused, READY_CHECK_S)
 
+    @_locked
     def split(self, *nodes: str) -> None:
         """Partition the network between the given nodes and the rest. Clients reach both sides."""
         side = tuple(self._host(node).name for node in nodes)
@@ -178,10 +241,12 @@ class Simulation:
             raise ClusterError("a partition needs nodes on both sides", "one-sided-partition")
         self._world.network.partition(side, rest)
 
+    @_locked
     def heal(self) -> None:
         """End all network partitions."""
         self._world.network.heal()
 
+    @_locked
     def add(self) -> str:
         """Start an additional node, and return its name."""
         name = f"n{len(self.nodes) + 1}"
@@ -192,6 +257,7 @@ class Simulation:
         return tuple(node for node in self.nodes if self._host(node).running)[:3]
 
     def _host(self, node: str) -> Host:
+        check_type("a node", node, str, 'a name such as "n1"')
         if node not in self._cluster.expected:
             raise ClusterError(
                 f"there is no node {node}; the nodes are {', '.join(self.nodes)}", "unknown-node"
