@@ -6,6 +6,7 @@ as the length of a key.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Collection
 from types import UnionType
 from typing import Final
@@ -17,6 +18,11 @@ SECONDS_MAX: Final = 2_000_000
 def check_type(name: str, value: object, expected: type | UnionType, description: str) -> None:
     if not isinstance(value, expected) or isinstance(value, bool):
         raise TypeError(f"{name} must be {description}, not {type(value).__name__}")
+
+
+def check_path(name: str, value: object) -> None:
+    if not isinstance(value, (str, os.PathLike)):
+        raise TypeError(f"{name} must be a path, not {type(value).__name__}")
 
 
 def check_choice(name: str, value: object, choices: Collection[str]) -> None:

@@ -190,7 +190,10 @@ class AsyncClient:
         )
 
     async def _run(self, operation: Operation[T]) -> T:
-        return await _drive(operation, lambda *attempt: self._get_transport().send(*attempt))
+        return await _drive(operation, self._send)
+
+    async def _send(self, address: str, request: Request) -> HttpReply:
+        return await self._get_transport().send(address, request)
 
     def _get_transport(self) -> AsyncTransport:
         """Create the transport on first use, because it needs a running event loop."""

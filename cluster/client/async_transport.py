@@ -58,6 +58,8 @@ class AsyncTransport:
     ) -> None:
         self._timeout_s = timeout_s
         self._scheme = "https" if tls else "http"
+        self._tls = tls
+        self._stream_session: aiohttp.ClientSession | None = None
         headers = {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
         self.session = aiohttp.ClientSession(
             connector=aiohttp.TCPConnector(ssl=client_context() if tls is True else tls or True),
@@ -102,7 +104,7 @@ class AsyncTransport:
         """Send a request for a stream, which exists if the status is 200. Raises TransportError."""
         try:
             async with asyncio.timeout(self._timeout_s):
-                response = await self.session.get(
+                response = await self._get_stream_session().get(
                     self.url(address, request.path),
                     timeout=aiohttp.ClientTimeout(),
                     allow_redirects=False,
@@ -117,6 +119,20 @@ class AsyncTransport:
 
     async def close(self) -> None:
         await self.session.close()
+        if self._stream_session is not None:
+            await self._stream_session.close()
+
+    def _get_stream_session(self) -> aiohttp.ClientSession:
+        """Return a session without a connection limit, because streams would exhaust the pool."""
+        if self.session.closed:
+            raise RuntimeError("the client is closed")
+        if self._stream_session is None:
+            self._stream_session = aiohttp.ClientSession(
+                connector=aiohttp.TCPConnector(ssl=self._tls or True, limit=0),
+                headers=self.session.headers,
+                auto_decompress=False,
+            )
+        return self._stream_session
 
 
 async def _read_body(response: aiohttp.ClientResponse) -> bytes:

@@ -11,11 +11,12 @@ import asyncio
 import atexit
 import os
 from collections.abc import Awaitable, Callable
+from concurrent.futures import CancelledError
 from itertools import count
-from threading import Thread
+from threading import RLock, Thread
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, get_args
 
-from cluster.client.arguments import check_choice, check_type
+from cluster.client.arguments import check_choice, check_path, check_type
 from cluster.client.errors import ClusterError
 from cluster.client.failover import RETRY_FOR_S, TIMEOUT_S
 from cluster.client.sync_client import Client
@@ -61,7 +62,7 @@ class LocalCluster:
         check_choice("architecture", architecture, get_args(ArchitectureName))
         for name, path in (("rooms", rooms), ("data", data), ("log", log)):
             if path is not None:
-                check_type(name, path, str | os.PathLike, "a path")
+                check_path(name, path)
         options = LabOptions(
             nodes=nodes,
             architecture=architecture,
@@ -77,6 +78,7 @@ class LocalCluster:
         self._clients: list[Client] = []
         self._actions: set[asyncio.Task[Any]] = set()
         self._closed = False
+        self._close_lock = RLock()
         self._closing = asyncio.Event()
         self._loop = asyncio.new_event_loop()
         self._thread = Thread(target=self._run_loop, name="masterless-local-cluster", daemon=True)
@@ -100,9 +102,10 @@ class LocalCluster:
 
     def close(self) -> None:
         """Kill all nodes, close the clients from `client` and remove temporary data. Idempotent."""
-        if not self._closed:
-            self._closed = True
-            self._loop.call_soon_threadsafe(self._closing.set)
+        with self._close_lock:
+            if not self._closed:
+                self._closed = True
+                self._loop.call_soon_threadsafe(self._closing.set)
         for client in self._clients:
             client.close()
         self._thread.join()
@@ -211,10 +214,14 @@ class LocalCluster:
             finally:
                 self._actions.discard(task)
 
-        if self._closed:
-            raise ClusterError("the cluster is closed", "lab-stopped")
+        with self._close_lock:  # An action that is scheduled after `close` would never finish.
+            if self._closed:
+                raise ClusterError("the cluster is closed", "lab-stopped")
+            future = asyncio.run_coroutine_threadsafe(run_tracked(), self._loop)
         try:
-            return asyncio.run_coroutine_threadsafe(run_tracked(), self._loop).result()
+            return future.result()
+        except CancelledError:
+            raise ClusterError("the cluster was closed during the action", "lab-stopped") from None
         except LabError as error:
             raise ClusterError(str(error), error.kind) from None
 

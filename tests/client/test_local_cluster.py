@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 from pathlib import Path
 from typing import cast
@@ -83,6 +84,17 @@ def test_faults_can_be_injected_and_healed() -> None:
         with pytest.raises(masterless.ClusterError) as raised:
             cluster.kill("n9")
         assert raised.value.kind == "unknown-node"
+
+
+def test_close_interrupts_the_action_of_another_thread() -> None:
+    with masterless.LocalCluster(2) as cluster:
+        cluster.pause("n2")
+        closer = threading.Timer(0.2, cluster.close)
+        closer.start()
+        with pytest.raises(masterless.ClusterError) as raised:
+            cluster.wait_until_ready()
+        closer.join()
+    assert raised.value.kind == "lab-stopped"
 
 
 def processes_using(directory: Path) -> list[str]:

@@ -13,7 +13,7 @@ import pytest
 
 from cluster.client.results import Message
 from cluster.messages import BroadcastItem
-from masterless import AsyncClient, Client
+from masterless import AsyncClient, Client, RequestError
 from tests.api.certificates import certificate
 from tests.api.fake_node import N1, FakeNode, window
 
@@ -93,3 +93,13 @@ async def test_subscription_continues(client_class: type, secure: bool, tmp_path
                 await receive()
             publish(second, 5)
             assert await receive_eventually() == (b"5", True)
+
+
+async def test_subscriptions_do_not_exhaust_the_connections_of_an_async_client() -> None:
+    async with window(FakeNode()) as address, AsyncClient(address) as client:
+        async with AsyncExitStack() as subscriptions:
+            for number in range(101):  # aiohttp allows 100 connections by default.
+                await subscriptions.enter_async_context(client.subscribe(f"t{number}"))
+            with pytest.raises(RequestError) as raised:
+                await client.request("GET", "/no-such-path")
+        assert raised.value.status == 404

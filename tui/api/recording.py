@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
-from cluster.client.arguments import check_type
+from cluster.client.arguments import check_path, check_type
 from cluster.facts import Fact
 from tui.api.status import Status
 from tui.recording import reader
@@ -18,8 +18,9 @@ class Recording:
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
         """Open the file. Raises OSError, or ValueError if the file is not a recording."""
-        check_type("path", path, str | os.PathLike, "a path")
+        check_path("path", path)
         self.path = Path(path)
+        self._closed = False
         try:
             self._file = reader.Recording(self.path)
         except reader.NotARecordingError as error:
@@ -35,7 +36,12 @@ class Recording:
         return f"Recording({str(self.path)!r})"
 
     def close(self) -> None:
+        self._closed = True
         self._file.close()
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise ValueError("the recording is closed")
 
     @property
     def duration(self) -> float:
@@ -50,10 +56,12 @@ class Recording:
     def facts(self) -> Iterator[Fact]:
         """Yield the facts in the order in which they were recorded."""
         for position in range(self._file.first + 1, self._file.count + 1):
+            self._check_open()
             yield self._file.fact(position)[0]
 
     def status(self, at: float | None = None) -> Status:
         """Return the health of the cluster at a time (default: the end)."""
+        self._check_open()
         at_us = self._file.end_us
         if at is not None:
             check_type("at", at, int | float, "a number of seconds")
