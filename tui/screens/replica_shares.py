@@ -80,9 +80,9 @@ def _paint_bars(
     state, owned = ring_state(scene), partitions_by_node(ring)
     names = rows_to_show(scene, members, box.height, ())
     labels = node_labels(ring.members, 10)
-    left = box.x + max(map(len, labels.values())) + 1
+    left = box.x + max(map(len, labels.values()), default=0) + 1
     room = box.right - left - _FIGURES_WIDTH - 1
-    most = max(1, *map(len, owned.values()), *after.values())
+    most = max([1, *map(len, owned.values()), *after.values()])
     block = "#" if scene.glyphs == "ascii" else "▇" if scene.glyphs == "braille" else "█"
     for y, name in enumerate(names, start=box.y):
         count, node = len(owned[name]), scene.view.nodes.get(name)
