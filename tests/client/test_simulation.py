@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -76,14 +77,21 @@ def test_response_has_the_content_type_of_the_value(client: masterless.Client) -
 
 def test_threads_lose_no_acknowledged_increment() -> None:
     client = Simulation(3).client()
+    start = threading.Barrier(3)
+
+    def increment_often(key: str) -> None:
+        start.wait()
+        for _ in range(100):
+            client.increment(key)
+
     interval = sys.getswitchinterval()
     sys.setswitchinterval(1e-5)
     try:
         with ThreadPoolExecutor(3) as threads:
-            list(threads.map(client.increment, ["k"] * 90))
+            list(threads.map(increment_often, ["k"] * 3))
     finally:
         sys.setswitchinterval(interval)
-    assert client.get("k").json() == 90
+    assert client.get("k").json() == 300
 
 
 def test_ctrl_c_in_room_code_reaches_the_caller() -> None:
