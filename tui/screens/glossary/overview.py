@@ -15,8 +15,7 @@ ENTRIES: Final = (
       "The nodes of the cluster and their states. Every node probes the others, and no node is in charge.",
       alive_now, foreign="The nodes of the {} cluster, and the state that each reports for the others."),
     E(("as seen by each node", "seen alive by"),
-      "Each node keeps its own view of the others. Column 2 shows the state that the second node holds for the"
-      " row's node. A dash means that the observer isn't reporting.",
+      "Each numbered column shows how one node sees the row's node. A dash means that the observer isn't reporting.",
       agreement_now, screens=_OVERVIEW),
     E(("agree", "agrees", "views", "agreement"),
       "Each node has its own view of which nodes are alive. A change takes time to spread, so views can differ.",
