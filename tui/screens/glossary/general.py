@@ -62,7 +62,7 @@ ENTRIES: Final = (
     E(("removed",),
       "The node was dead for so long that its partitions were re-replicated on other nodes.",
       in_state("removed")),
-    E(("killed", "process gone", "gone"),
+    E(("killed", "process gone", "process exited", "gone"),
       "The process has exited without warning (SIGKILL), as in a crash.",
       in_state("gone", "dead", "removed")),
     E(("paused", "process paused"),

@@ -123,6 +123,10 @@ ENTRIES: Final = (
     E(("dropped a message", "rejected a message"),
       "The node ignored a message that was corrupt or came from an unknown node."),
     E(("put", "get"), "A client's write or read of one key.", screens=_LOGS),
+    E(("read repair",), "A read found a replica that lacked a write, and sent it the newer value."),
+    E(("checkpointed", "is moving"),
+      "A room stores its state on the replicas of its name. It hands that state over when it moves to another node.",
+      screens=_LOGS),
     E(("this version",), "Another node runs a newer release, and reported a kind of fact that this one doesn't know."),
     E(("take over from", "slot table"), "The slots changed owner, for example because a replica replaced its master."),
 )  # fmt: skip
