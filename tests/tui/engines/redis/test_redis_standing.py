@@ -100,7 +100,7 @@ def test_wording_of_lag_and_backlog() -> None:
     loading = ReplicationOffset("loading", 0)
     assert waiting_words({B: 4_096}, NAMES) == [("waits on its bus", "4.1 kB, most to s1")]
     assert words(S1, a=online(900), b=online(400)) == [("behind its master", "500 B")]
-    assert words(S1, b=online(900)) == [("behind its master", "not told")]
+    assert words(S1, b=online(900)) == [("behind its master", "not reported")]
     assert words(MASTER, a=online(9 * MB), c=online(5 * MB)) == [
         ("next master", "s2, 4.0 MB behind")
     ]
