@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import errno
-from typing import Literal
+from typing import Final, Literal
 
 PollErrorKind = Literal[
     "refused", "timeout", "closed", "unreachable", "auth", "tls", "wrong-protocol", "other-cluster",
@@ -23,6 +23,10 @@ PollErrorKind = Literal[
 - would-harm: the adapter disconnected because its connection affects the application.
 - other: any other failure.
 """
+
+
+UNRESPONSIVE: Final = "accepts connections but does not respond"
+"""Describes a node whose failure has the kind `timeout`. It follows the node's name or address."""
 
 
 class PollError(Exception):

@@ -13,11 +13,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Literal
 
-from cluster.api.http_client import HANGS
 from cluster.membership.members import Address
 from cluster.runtime import clock
 from cluster.snapshot import RingTable
-from tui.engines.errors import PollError, PollErrorKind, kind_of_errno
+from tui.engines.errors import UNRESPONSIVE, PollError, PollErrorKind, kind_of_errno
 from tui.engines.etcd.replies import (
     CALLS_FIGURE,
     COMPACTED_FIGURE,
@@ -148,7 +147,9 @@ class Access:
             async for part in answer.content.iter_chunked(65_536):
                 said += part
                 if len(said) > ANSWER_MAX:
-                    raise EtcdError(f"{at} says more than an etcd member does", "wrong-protocol")
+                    raise EtcdError(
+                        f"the response from {at} is too large for an etcd member", "wrong-protocol"
+                    )
             return answer.status, bytes(said)
 
     def _refusal(self, at: Address, code: int, answer: bytes) -> EtcdError:
@@ -160,30 +161,40 @@ class Access:
         said = (refusal.error or refusal.message).removeprefix("etcdserver: ")
         if b"CommonName" in answer:
             detail = (
-                f"{at} takes no certificate with a common name here: give one without, and a user"
+                f"{at} rejects client certificates with a common name on this API; use a "
+                "certificate without one, and specify a user"
             )
             return EtcdError(detail, "auth", "common-name")
         if not said or code == 404:
-            detail = f"{at} speaks, but not as an etcd member does (HTTP {code})"
+            detail = f"{at} responded, but not as an etcd member (HTTP {code})"
             if said == NO_PATH:
-                detail += "; for a node of ours leave etcd:// out"
+                detail += "; for a masterless node, omit etcd://"
                 return EtcdError(detail, "wrong-protocol", "masterless-node")
             return EtcdError(detail, "wrong-protocol")
         if "invalid user ID or password" in said:
-            return EtcdError(f"{at} refused the user or the password", "auth", "wrong-password")
+            return EtcdError(f"{at} rejected the user name or password", "auth", "wrong-password")
         if "authentication is not enabled" in said:
-            detail = f"{at} has no users, and one was given: leave it out (also $ETCDCTL_USER)"
+            detail = (
+                f"{at} has authentication disabled, but a user was given; omit the user (check "
+                "$ETCDCTL_USER too)"
+            )
             return EtcdError(detail, "auth", "needless-user")
         if _wants_login(answer):
-            detail = f"{at} wants a user: write {self.scheme.replace('http', 'etcd')}://USER@HOST:PORT, and give --password-file FILE"
+            detail = (
+                f"{at} requires a user; use "
+                f"{self.scheme.replace('http', 'etcd')}://USER@HOST:PORT with --password-file FILE"
+            )
             return EtcdError(detail, "auth", "user-required")
         if "permission denied" in said:
-            detail = f"the user at {at} may not ask; it needs the role root"
+            detail = f"the user lacks permission on {at}; it needs the root role"
             return EtcdError(detail, "auth", "no-permission")
         if "no leader" in said or "timed out" in said:
-            detail = f"{at} checks no password now: it has no leader, and refuses every write"
+            detail = (
+                f"{at} cannot verify passwords now because it has no leader, and it rejects all "
+                "writes"
+            )
             return EtcdError(detail, "not-ready")
-        return EtcdError(f"{at} refused: {said}")
+        return EtcdError(f"{at} rejected the request: {said}")
 
     async def close(self) -> None:
         session, self._session = self._session, None
@@ -205,24 +216,27 @@ def classify_error(at: Address, error: Exception, *, tls: bool) -> EtcdError:
     )
 
     if isinstance(error, ConnectionTimeoutError):
-        return EtcdError(f"no etcd member answers at {at} (it takes no connection)", "unreachable")
+        return EtcdError(f"no etcd member responds at {at} (connection timed out)", "unreachable")
     if isinstance(error, TimeoutError):
-        return EtcdError(f"{at} {HANGS}", "timeout")
+        return EtcdError(f"{at} {UNRESPONSIVE}", "timeout")
     if isinstance(error, ClientConnectorCertificateError):
         why = str(error.certificate_error).rpartition("verify failed:")[2].partition(" (_")[0]
-        detail = f"{at}'s certificate is not taken ({why.strip()}); give its CA as ?cacert=FILE"
+        detail = (
+            f"the TLS certificate of {at} is not trusted ({why.strip()}); specify its CA with "
+            "?cacert=FILE"
+        )
         return EtcdError(detail, "tls", "certificate")
     if isinstance(error, ClientSSLError) or "SSL" in (getattr(error, "strerror", None) or ""):
-        detail = f"{at} does not speak TLS as asked: write etcd://, or give ?cert=FILE&key=FILE"
+        detail = f"the TLS handshake with {at} failed; use etcd://, or specify ?cert=FILE&key=FILE"
         return EtcdError(detail, "tls")
     if isinstance(error, InvalidURL | UnicodeError):
-        detail = f"no etcd member answers at {at} (that can be no host's name)"
+        detail = f"no etcd member responds at {at} (invalid host name)"
         return EtcdError(detail, "unreachable")
     if isinstance(error, OSError) and error.errno:
         why = os.strerror(error.errno) if error.errno > 0 else error.strerror
-        return EtcdError(f"no etcd member answers at {at} ({why})", kind_of_errno(error.errno))
-    hint = "" if tls else "; if it speaks TLS, write etcds://"
-    return EtcdError(f"{at} speaks, but not as an etcd member does{hint}", "wrong-protocol")
+        return EtcdError(f"no etcd member responds at {at} ({why})", kind_of_errno(error.errno))
+    hint = "" if tls else "; if it requires TLS, use etcds://"
+    return EtcdError(f"{at} responded, but not as an etcd member{hint}", "wrong-protocol")
 
 
 def connection_trouble(at: Address, error: Exception, *, tls: bool) -> str:
@@ -281,7 +295,9 @@ class EtcdMember:
         """Return the failure for which the member counts as silent, including an overdue reply."""
         patience = LATE_S if now - self._late_at < LATELY_S else WAITED_S
         waits = self.pending and not self.told and now - self.pending_since > patience
-        return self.error or (EtcdError(f"{self.address} {HANGS}", "timeout") if waits else None)
+        return self.error or (
+            EtcdError(f"{self.address} {UNRESPONSIVE}", "timeout") if waits else None
+        )
 
     def try_elsewhere(self) -> None:
         """Ask at the next of its addresses, if it never answered."""
@@ -300,7 +316,7 @@ class EtcdMember:
             async with asyncio.timeout((LATE_S if late else WITHIN_S) if self.met else FIRST_S):
                 status = read(await ask(at, STATUS, b"{}"), Status)
             if not status.header.member_id:
-                raise EtcdError(f"{at} speaks, but not as an etcd member does", "wrong-protocol")
+                raise EtcdError(f"{at} responded, but not as an etcd member", "wrong-protocol")
             self.status, self.id, self.met = status, status.header.member_id, True
             self.answered_at, self.told, self.starts = clock.now(), True, False
             took = asyncio.get_running_loop().time() - now

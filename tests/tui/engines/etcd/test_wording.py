@@ -36,15 +36,15 @@ async def test_home_screen() -> None:
     seen = await scenarios.no_inbound_links.last()
     assert "cannot connect to e2" in "".join(seen.home(120))
     seen = await scenarios.forced_new_cluster.last()
-    assert "✕ No etcd member answers at" in "".join(seen.home(120))
+    assert "✕ No etcd member responds at" in "".join(seen.home(120))
 
 
 def test_invalid_addresses() -> None:
     messages = (
-        "a password does not belong into an address",
+        "don't put a password in the address",
         "is no address",
         "a file given for TLS cannot be used",
-        "the password's file /nowhere",
+        "cannot read the password file /nowhere",
     )
     for address, message in zip(scenarios.INVALID_ADDRESSES, messages, strict=True):
         with pytest.raises(ForeignError, match=message):
@@ -55,7 +55,7 @@ def test_hint_for_a_masterless_node() -> None:
     error = Access("", "", None)._refusal(Address("h:1"), 404, b'{"error": "no such path"}')
     assert (
         error.detail
-        == "h:1 speaks, but not as an etcd member does (HTTP 404); for a node of ours leave etcd:// out"
+        == "h:1 responded, but not as an etcd member (HTTP 404); for a masterless node, omit etcd://"
     )
 
 
