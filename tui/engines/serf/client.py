@@ -15,10 +15,9 @@ from typing import Final
 from msgspec.msgpack import encode
 from msgspec.structs import replace
 
-from cluster.api.http_client import HANGS
 from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
-from tui.engines.errors import PollError, PollErrorKind
+from tui.engines.errors import UNRESPONSIVE, PollError, PollErrorKind
 from tui.engines.poll import LoggedFact, PolledNode
 from tui.engines.serf.replies import (
     WAITING_MAX,
@@ -127,7 +126,7 @@ class SerfAgent:
                 stats = read(await self._ask("stats"), SerfStats)
                 row = row_of(members.members, stats, self.address)
                 if row is None:
-                    raise SerfRefusedError(f"the agent at {self.address} does not say who it is")
+                    raise SerfRefusedError(f"the agent at {self.address} does not report its name")
                 self.name = row.name
                 own = row.opinions.get(row.name)
                 self.gossips_at = own.address if own else Address("")
@@ -186,9 +185,9 @@ class SerfAgent:
                 self.hosts = frozenset((host, *(str(each[4][0]) for each in found)))
                 reader, writer = await asyncio.open_connection(host, port)
         except (OSError, UnicodeError) as error:
-            why = "no answer" if isinstance(error, TimeoutError) else _reason(error)
+            why = "timed out" if isinstance(error, TimeoutError) else _reason(error)
             kind = "refused" if isinstance(error, ConnectionRefusedError) else "unreachable"
-            raise SerfError(f"no serf agent answers at {self.address} ({why})", kind) from None
+            raise SerfError(f"no Serf agent responds at {self.address} ({why})", kind) from None
         self._writer = writer
         self._talk = SerfProtocol()
         self._reading = asyncio.create_task(self._read(reader), name=f"serf {self.address}")
@@ -228,9 +227,9 @@ class SerfAgent:
             await self.close()
             if not isinstance(error, TimeoutError):
                 raise self._closed_error() from None
-            why = f"{self.address} {HANGS}: its agent is paused or stuck"
+            why = f"{self.address} {UNRESPONSIVE}: its agent is paused or hung"
             if not self.name:  # The server has not identified itself as a Serf agent yet.
-                why += ", or this is not the port of its RPC (7373)"
+                why += ", or this is not its RPC port (7373)"
             raise SerfError(why, "timeout") from None
 
     async def _read(self, reader: asyncio.StreamReader) -> None:
@@ -248,12 +247,12 @@ class SerfAgent:
     def _answered(self, answer: SerfAnswer) -> None:
         waiting = self._waiting.pop(answer.seq, None)
         if answer.error:
-            sentence = f"the agent at {self.address} refused: {answer.error}"
+            sentence = f"the agent at {self.address} rejected the request: {answer.error}"
             kind: PollErrorKind = "other"
             if "auth" in answer.error.lower():
                 kind = "auth"
-                wants = "takes another key than this" if self._key else "wants a key"
-                sentence = f"the agent at {self.address} {wants}: write serf://HOST:PORT?auth=KEY"
+                wants = "rejected the auth key" if self._key else "requires an auth key"
+                sentence = f"the agent at {self.address} {wants}; use serf://HOST:PORT?auth=KEY"
             if waiting is not None:
                 _fail(waiting, SerfRefusedError(sentence, kind))
         elif waiting is not None:
@@ -266,11 +265,11 @@ class SerfAgent:
                 self._hear(word)
 
     def _speaks_otherwise(self) -> SerfError:
-        short = f"no serf agent speaks at {self.address}"
-        return SerfError(f"{short}; give the port of its RPC (7373)", "wrong-protocol", short)
+        short = f"the server at {self.address} is not a Serf agent"
+        return SerfError(f"{short}; specify the agent's RPC port (7373)", "wrong-protocol", short)
 
     def _closed_error(self) -> SerfError:
-        return SerfError(f"the agent at {self.address} hung up", "closed")
+        return SerfError(f"the agent at {self.address} closed the connection", "closed")
 
     def _hung_up(self, why: SerfError) -> None:
         waiting, self._waiting = list(self._waiting.values()), {}
@@ -282,7 +281,9 @@ class SerfAgent:
 
     async def close(self) -> None:
         reading, self._reading = self._reading, None
-        self._hung_up(SerfError(f"the agent at {self.address} was let go", "closed"))
+        self._hung_up(
+            SerfError(f"masterless disconnected from the agent at {self.address}", "closed")
+        )
         if reading is not None and reading is not asyncio.current_task():
             reading.cancel()
             await asyncio.wait([reading])
@@ -299,7 +300,7 @@ def port_of(address: str) -> int:
 def _reason(error: OSError | UnicodeError) -> str:
     """In the system's words, without asyncio's."""
     if isinstance(error, UnicodeError):  # an empty part of it, or one over 63 letters
-        return "that can be no host's name"
+        return "invalid host name"
     return os.strerror(error.errno) if error.errno else error.strerror or str(error)
 
 

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from cluster.api.http_client import HANGS
 from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import NOBODY, Address, MemberState, NodeId
+from tui.engines.errors import UNRESPONSIVE
 from tui.engines.findings import parts_of
 from tui.engines.poll import PolledNode, PolledState
 from tui.engines.serf.client import SerfAgent, host_of, port_of
@@ -40,12 +40,12 @@ def diagnose_silent_agents(
         elif name not in up or agent.may_be_slow:
             continue
         elif agent.failure_kind == "timeout":
-            short = "its agent is paused or stuck"
-            cause = f"{short}; the others hold it alive"
+            short = "its agent is paused or hung"
+            cause = f"{short}; peers report it as alive"
             told.append(
                 Finding(
                     "member-away",
-                    f"{name} {HANGS}",
+                    f"{name} {UNRESPONSIVE}",
                     cause,
                     (name,),
                     short_cause=short,
@@ -56,7 +56,7 @@ def diagnose_silent_agents(
             told.append(
                 Finding(
                     "member-away",
-                    f"{name} is away",
+                    f"{name} is unreachable",
                     agent.why,
                     (name,),
                     short_cause=agent.short_why,
@@ -72,7 +72,7 @@ def _unidentified(agent: SerfAgent, candidates: frozenset[NodeId]) -> Finding:
     """Return the finding for an unreadable agent that is one of `candidates`, or no known member."""
     impact = f"{agent.why[0].upper()}{agent.why[1:]}"
     if candidates:
-        cause = f"{' or '.join(sorted(candidates))} may be there"
+        cause = f"it might be {' or '.join(sorted(candidates))}"
         return Finding("member-away", impact, cause, subcode="agent-ambiguous")
     start = "start it"
     return Finding(
@@ -92,13 +92,13 @@ def find_duplicate_names(agents: Iterable[SerfAgent]) -> Iterator[Finding]:
             places.setdefault(agent.name, set()).add(agent.gossips_at)
     for name, found in sorted(places.items()):
         if len(found) > 1:
-            what = f"{len(found)} agents are called {name}, at {' and '.join(sorted(found))}"
-            rename = "start one again with another -node"
+            what = f"{len(found)} agents are named {name}, at {' and '.join(sorted(found))}"
+            rename = "restart one with a different -node"
             yield Finding(
                 "member-away",
                 what,
                 nodes=(name,),
-                next_step=f"{rename}, as the others know only one of them",
+                next_step=f"{rename}, because their peers know only one of them",
                 short_step=rename,
                 subcode="duplicate-name",
             )
@@ -129,19 +129,19 @@ def find_unjoined_agents(
         known = any(name in rows[other].opinions for other in most for name in part)
         if len(most) == 1 and not known:
             continue
-        runs, them = ("runs", "it") if len(part) == 1 else ("run", "them")
-        holds = "holds" if len(most) == 1 else "hold"
-        unaware = f"still {holds} {them} dead" if known else f"do not know {them}"
+        runs, them = ("is running", "it") if len(part) == 1 else ("are running", "them")
+        holds = "reports" if len(most) == 1 else "report"
+        unaware = f"still {holds} {them} as dead" if known else f"do not know {them}"
         what = f"{joined(part)} {runs}, but {joined(most)} {unaware}"
         cause, step = "", f"serf join -rpc-addr={rows[part[0]].window} {where}"
         subcode = "not-rejoined" if known else "never-joined"
         if (part[0] in encrypted) != (most[0] in encrypted):  # neither reads what the other sends
             with_ = most if most[0] in encrypted else part
             uses = "uses" if len(with_) == 1 else "use"
-            key = "with the same key" if with_ is most else "without it"
+            key = "with the same key" if with_ is most else "without encryption"
             cause, step = (
                 f"only {joined(with_)} {uses} -encrypt",
-                f"start {joined(part)} again {key}",
+                f"restart {joined(part)} {key}",
             )
             subcode = "encryption-missing" if with_ is most else "encryption-unexpected"
         yield Finding(

@@ -22,64 +22,66 @@ FINDINGS = {
     "stopped or left": [],
     "stopped, two candidates": [
         {
-            "impact": "No serf agent answers at 127.0.0.1:PORT (Connection refused)",
-            "cause": "s2 or s3 may be there",
+            "impact": "No Serf agent responds at 127.0.0.1:PORT (Connection refused)",
+            "cause": "it might be s2 or s3",
         }
     ],
     "address of no member": [
         {
-            "impact": "No serf agent answers at 127.0.0.1:PORT (Connection refused)",
+            "impact": "No Serf agent responds at 127.0.0.1:PORT (Connection refused)",
             "next_step": "start it, or correct the address",
             "short_step": "start it",
         }
     ],
     "paused": [
         {
-            "impact": "s2 takes connections and does not answer",
-            "cause": "its agent is paused or stuck; the others hold it alive",
-            "short_cause": "its agent is paused or stuck",
+            "impact": "s2 accepts connections but does not respond",
+            "cause": "its agent is paused or hung; peers report it as alive",
+            "short_cause": "its agent is paused or hung",
         }
     ],
     "member needs a key": [
-        {"impact": "the agent at 127.0.0.1:PORT wants a key: write serf://HOST:PORT?auth=KEY"}
+        {
+            "impact": "the agent at 127.0.0.1:PORT requires an auth key; use serf://HOST:PORT?auth=KEY"
+        }
     ],
     "never joined": [
         {
-            "impact": "s3 runs, but s1 and s2 do not know it",
+            "impact": "s3 is running, but s1 and s2 do not know it",
             "next_step": "serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
         }
     ],
     "restarted alone": [
         {
-            "impact": "s3 runs, but s1 and s2 still hold it dead",
+            "impact": "s3 is running, but s1 and s2 still report it as dead",
             "next_step": "serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
         }
     ],
     "only one encrypts": [
         {
-            "impact": "s3 runs, but s1 and s2 do not know it",
+            "impact": "s3 is running, but s1 and s2 do not know it",
             "cause": "only s3 uses -encrypt",
-            "next_step": "start s3 again without it",
+            "next_step": "restart s3 without encryption",
         }
     ],
     "duplicate name": [
         {
-            "impact": "2 agents are called s2, at 127.0.0.1:7946 and 127.0.0.1:7947",
-            "next_step": "start one again with another -node, as the others know only one of them",
-            "short_step": "start one again with another -node",
+            "impact": "2 agents are named s2, at 127.0.0.1:7946 and 127.0.0.1:7947",
+            "next_step": "restart one with a different -node, because their peers know only one of them",
+            "short_step": "restart one with a different -node",
         }
     ],
 }
 """The text fields of each scenario's findings, without the empty fields."""
 ERRORS = {
-    "port closed": "no serf agent answers at 127.0.0.1:PORT (Connection refused)",
-    "invalid host": "no serf agent answers at a..b:7 (that can be no host's name)",
-    "HTTP server": "no serf agent speaks at 127.0.0.1:PORT; give the port of its RPC (7373)",
-    "no response": "127.0.0.1:PORT takes connections and does not answer: its agent is paused or stuck, or this is not the port of its RPC (7373); try another member's address",
-    "no name": "the agent at 127.0.0.1:PORT does not say who it is",
-    "key missing": "the agent at 127.0.0.1:PORT wants a key: write serf://HOST:PORT?auth=KEY",
-    "key wrong": "the agent at 127.0.0.1:PORT takes another key than this: write serf://HOST:PORT?auth=KEY",
-    "other error": "the agent at 127.0.0.1:PORT refused: BOO",
+    "port closed": "no Serf agent responds at 127.0.0.1:PORT (Connection refused)",
+    "invalid host": "no Serf agent responds at a..b:7 (invalid host name)",
+    "HTTP server": "the server at 127.0.0.1:PORT is not a Serf agent; specify the agent's RPC port (7373)",
+    "no response": "127.0.0.1:PORT accepts connections but does not respond: its agent is paused or hung, or this is not its RPC port (7373); try another member's address",
+    "no name": "the agent at 127.0.0.1:PORT does not report its name",
+    "key missing": "the agent at 127.0.0.1:PORT requires an auth key; use serf://HOST:PORT?auth=KEY",
+    "key wrong": "the agent at 127.0.0.1:PORT rejected the auth key; use serf://HOST:PORT?auth=KEY",
+    "other error": "the agent at 127.0.0.1:PORT rejected the request: BOO",
 }
 
 
