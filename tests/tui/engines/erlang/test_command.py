@@ -82,7 +82,7 @@ async def test_another_cookie_is_a_sentence_without_it() -> None:
     ("words", "sentence"),
     [
         (("status", "127.0.0.1:1", "--cookie", "x"), "--cookie is for erlang://NAME@HOST only"),
-        (("status", f"erlang://{NAME}?cookie=x"), "name its file with --cookie FILE"),
+        (("status", f"erlang://{NAME}?cookie=x"), "use --cookie FILE"),
         (("incidents", f"erlang://{NAME}"), "inspect, status, members and record read them"),
         (("rooms", f"erlang://{NAME}"), "inspect, status, members and record read them"),
         (("status", "erlang://n1"), "write erlang://NAME@HOST"),

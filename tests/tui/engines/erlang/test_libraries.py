@@ -299,7 +299,7 @@ def test_what_runs_and_was_not_read_is_said() -> None:
     )
     assert dict(extras(said)) == {
         "Swarm": "0 names, 0 here",
-        "also runs": "horde 0.10.0, swarm 3.4.0 (not read: horde)",
+        "also runs": "horde 0.10.0, swarm 3.4.0 (not inspected: horde)",
     }
     assert libraries_read(said.held) == {"swarm"}
 
@@ -328,16 +328,16 @@ def test_lines_for_each_state_of_a_library() -> None:
         "Horde My.Rooms": "2 members (a, c); 4 children here",
         "Swarm": "2 names, 1 here: worker:c:2",
         "Phoenix My.Tracker": "8 presences, 2 here; 2 shards",
-        "libcluster": "pubs by Epmd",
+        "libcluster": "pubs using Epmd",
     }
     assert dict(library_lines(NOT_UNDERSTOOD)) == {
-        "Horde My.Names": "members not understood; names not understood",
-        "Horde My.Rooms": "members not understood; children not understood",
-        "Swarm": "names not understood",
-        "Phoenix My.Tracker": "presences not understood",
+        "Horde My.Names": "members unreadable; names unreadable",
+        "Horde My.Rooms": "members unreadable; children unreadable",
+        "Swarm": "names unreadable",
+        "Phoenix My.Tracker": "presences unreadable",
     }
     partial = LibraryState((Horde("rooms", answers=False),), ClusterNames(1_000_000))
     assert dict(library_lines(partial)) == {
-        "Horde rooms": "does not answer",
+        "Horde rooms": "not responding",
         "Swarm": "1,000,000 names",
     }

@@ -45,7 +45,7 @@ def test_each_thing_that_was_said_is_a_line() -> None:
         "processes": "1,204",
         "longest queue": "1,700 at my_server",
         "of its memory": "MB: ets 1.5",
-        "schedulers": "2; 262,144 processes at most",
+        "schedulers": "2; limit of 262,144 processes",
         "ETS tables": "31: sessions 1.2 MB",
         "ports": "12 of 65,536",
         "gives up the silent": "after 45 to 75 s (net_ticktime 60)",
@@ -54,7 +54,7 @@ def test_each_thing_that_was_said_is_a_line() -> None:
         "pg groups": "30, 1 of the first 1 here: chat 2/5",
         "Mnesia": "runs on a@h, b@h; 4 tables",
         "Elixir": "1.14.0",
-        "also runs": "horde 0.9.0 (what they hold is not read)",
+        "also runs": "horde 0.9.0 (state not inspected)",
     }
 
 
@@ -62,7 +62,7 @@ def test_each_thing_that_was_said_is_a_line() -> None:
 def test_lines_for_what_was_only_counted_or_not_understood() -> None:
     answers = ErlangAnswers(groups=(), groups_all=100_001, unread={"global:registered_names"})
     assert dict(extras(answers)) == {
-        "pg groups": "100,001: so many are only counted",
+        "pg groups": "100,001 (too many to list)",
         "not understood": "global:registered_names",
     }
 

@@ -14,269 +14,263 @@ TEXT_FIELDS = ("impact", "cause", "next_step", "short_cause", "short_step", "fir
 FINDINGS = {
     "mnesia split": [
         {
-            "impact": "Mnesia is split, a@h b@h | c@h d@h, and each side keeps its own data",
-            "next_step": "stop Mnesia on all nodes but those of the side to keep, then start it",
-            "short_step": "stop Mnesia on all nodes but those of the side to keep",
+            "impact": "Mnesia is partitioned into a@h b@h | c@h d@h, and each side has its own data",
+            "next_step": "stop Mnesia on all nodes except those on the side to keep, then start it",
+            "short_step": "stop Mnesia on all nodes except those on the side to keep",
         }
     ],
     "mnesia split, disconnected": [
         {
-            "impact": "Mnesia is split, a@h b@h | c@h d@h, and each side keeps its own data",
-            "next_step": "when they are connected stop Mnesia on all nodes but those of the side to keep, then start it",
-            "short_step": "when they are connected stop Mnesia on all nodes but those of the side to keep",
+            "impact": "Mnesia is partitioned into a@h b@h | c@h d@h, and each side has its own data",
+            "next_step": "once they are connected, stop Mnesia on all nodes except those on the side to keep, then start it",
+            "short_step": "once they are connected, stop Mnesia on all nodes except those on the side to keep",
         }
     ],
     "mnesia split, one side has a RAM table": [
         {
-            "impact": "Mnesia is split, a@h b@h | c@h, and each side keeps its own data",
+            "impact": "Mnesia is partitioned into a@h b@h | c@h, and each side has its own data",
             "next_step": "stop Mnesia on all sides that lack sess, then start it",
             "short_step": "stop Mnesia on all sides that lack sess",
         },
-        {
-            "impact": "Reads and writes of sess are refused at a@h and b@h",
-            "cause": "only c@h has it",
-        },
+        {"impact": "Reads and writes of sess fail on a@h and b@h", "cause": "only c@h has it"},
     ],
     "mnesia split, both sides have RAM tables": [
         {
-            "impact": "Mnesia is split, a@h b@h | c@h, and each side keeps its own data",
+            "impact": "Mnesia is partitioned into a@h b@h | c@h, and each side has its own data",
             "next_step": "first dump cart and sess (mnesia:dump_tables/1), stop Mnesia on all sides but one, then start it",
             "short_step": "first dump cart and sess (mnesia:dump_tables/1)",
         },
-        {
-            "impact": "Reads and writes of sess are refused at a@h and b@h",
-            "cause": "only c@h has it",
-        },
+        {"impact": "Reads and writes of sess fail on a@h and b@h", "cause": "only c@h has it"},
     ],
     "mnesia split, one side has a disk table": [
         {
-            "impact": "Mnesia is split, a@h b@h | c@h, and each side keeps its own data",
-            "next_step": "stop Mnesia on all nodes but those of the side to keep, then start it",
-            "short_step": "stop Mnesia on all nodes but those of the side to keep",
+            "impact": "Mnesia is partitioned into a@h b@h | c@h, and each side has its own data",
+            "next_step": "stop Mnesia on all nodes except those on the side to keep, then start it",
+            "short_step": "stop Mnesia on all nodes except those on the side to keep",
         },
-        {
-            "impact": "Reads and writes of sess are refused at a@h and b@h",
-            "cause": "only c@h has it",
-        },
+        {"impact": "Reads and writes of sess fail on a@h and b@h", "cause": "only c@h has it"},
     ],
     "copy holder never seen": [
-        {"impact": "Mnesia does not run on d@h", "cause": "the schema counts on its copies"}
+        {"impact": "Mnesia is not running on d@h", "cause": "the schema expects its table copies"}
     ],
     "copy holder dead": [
         {
-            "impact": "d@h is dead; a@h, b@h and c@h still answer",
-            "next_step": "start it; Mnesia counts on its copies",
+            "impact": "d@h is dead; a@h, b@h and c@h still respond",
+            "next_step": "start it; Mnesia expects its table copies",
             "short_step": "start it",
         }
     ],
     "two copy holders dead": [
         {
-            "impact": "c@h and d@h are dead; a@h still answers",
-            "next_step": "start them; Mnesia counts on their copies",
+            "impact": "c@h and d@h are dead; a@h still responds",
+            "next_step": "start them; Mnesia expects their table copies",
             "short_step": "start them",
         }
     ],
     "copy holder stuck": [
         {
-            "impact": "d@h is paused or stuck; a@h, b@h and c@h still answer",
-            "next_step": "end it and start again; kill -CONT would split Mnesia",
-            "short_step": "end it and start again",
+            "impact": "d@h is paused or hung; a@h, b@h and c@h still respond",
+            "next_step": "kill and restart it; kill -CONT would partition Mnesia",
+            "short_step": "kill and restart it",
         }
     ],
     "copy holder stuck and dropped": [
         {
-            "impact": "d@h is paused or stuck; a@h, b@h and c@h still answer",
-            "next_step": "end it and start again; kill -CONT would split Mnesia",
-            "short_step": "end it and start again",
+            "impact": "d@h is paused or hung; a@h, b@h and c@h still respond",
+            "next_step": "kill and restart it; kill -CONT would partition Mnesia",
+            "short_step": "kill and restart it",
         }
     ],
     "newest copy dead": [
         {
-            "impact": "Reads and writes of quiz are refused",
+            "impact": "Reads and writes of quiz fail",
             "cause": "d@h has its newest copy",
             "next_step": "start it",
         }
     ],
     "newest copy stuck": [
         {
-            "impact": "Reads and writes of quiz are refused",
-            "next_step": "end c@h and start it again, as it hangs; kill -CONT would split Mnesia",
-            "short_step": "end c@h and start it again",
-            "first_step": "end c@h and start it again, as it hangs",
+            "impact": "Reads and writes of quiz fail",
+            "next_step": "kill and restart c@h, because it is hung; kill -CONT would partition Mnesia",
+            "short_step": "kill and restart c@h",
+            "first_step": "kill and restart c@h, because it is hung",
         }
     ],
     "newest copy stopped": [
         {
-            "impact": "Reads and writes of quiz are refused",
+            "impact": "Reads and writes of quiz fail",
             "next_step": "start Mnesia on c@h (mnesia:start()), which has its newest copy",
             "short_step": "start Mnesia on c@h (mnesia:start())",
         }
     ],
     "newest copies dead and stopped": [
         {
-            "impact": "Reads and writes of quiz are refused",
+            "impact": "Reads and writes of quiz fail",
             "next_step": "start d@h, start Mnesia on c@h",
             "short_step": "start d@h",
         }
     ],
     "table loading": [
-        {"impact": "Reads and writes of quiz are refused at a@h", "cause": "Mnesia is loading it"}
+        {"impact": "Reads and writes of quiz fail on a@h", "cause": "Mnesia is loading it"}
     ],
     "only copy stuck": [
         {
-            "impact": "Reads and writes of sess are refused",
-            "cause": "d@h hangs with the only copy of sess",
-            "next_step": "kill -CONT it, and do not end it",
+            "impact": "Reads and writes of sess fail",
+            "cause": "d@h is hung with the only copy of sess",
+            "next_step": "kill -CONT it, and do not terminate it",
         }
     ],
     "only copy lost": [
         {
-            "impact": "Reads and writes of sess are refused",
+            "impact": "Reads and writes of sess fail",
             "cause": "sess was only in memory there",
-            "next_step": "start d@h, and fill it again",
+            "next_step": "start d@h, and repopulate it",
         }
     ],
     "no table majority": [
         {
-            "impact": "Writes of maj are refused",
-            "cause": "too few of its copies can be reached",
+            "impact": "Writes to maj fail",
+            "cause": "too few of its copies are reachable",
             "next_step": "start b@h and c@h",
         }
     ],
     "table majority left": [
-        {"impact": "Mnesia does not run on c@h", "cause": "the schema counts on its copies"}
+        {"impact": "Mnesia is not running on c@h", "cause": "the schema expects its table copies"}
     ],
     "hung node has no copies": [
         {
             "impact": "Calls to d@h hang",
-            "cause": "it is paused or stuck; the others notice within 75 s",
-            "short_cause": "it is paused or stuck",
+            "cause": "it is paused or hung; peers will detect this within 75 s",
+            "short_cause": "it is paused or hung",
         }
     ],
     "hung node, copies unknown": [
         {
-            "impact": "Mnesia's writes hang",
-            "cause": "d@h is paused or stuck",
-            "next_step": "kill -CONT, or end it",
+            "impact": "Mnesia writes hang",
+            "cause": "d@h is paused or hung",
+            "next_step": "kill -CONT, or terminate it",
         },
         {
             "impact": "Calls to d@h hang",
-            "cause": "it is paused or stuck; the others notice within 75 s",
-            "short_cause": "it is paused or stuck",
+            "cause": "it is paused or hung; peers will detect this within 75 s",
+            "short_cause": "it is paused or hung",
         },
     ],
     "hung node has all tables": [
         {
-            "impact": "Mnesia's writes hang",
-            "cause": "d@h is paused or stuck",
-            "next_step": "kill -CONT, or end it",
+            "impact": "Mnesia writes hang",
+            "cause": "d@h is paused or hung",
+            "next_step": "kill -CONT, or terminate it",
         },
         {
             "impact": "Calls to d@h hang",
-            "cause": "it is paused or stuck; the others notice within 75 s",
-            "short_cause": "it is paused or stuck",
+            "cause": "it is paused or hung; peers will detect this within 75 s",
+            "short_cause": "it is paused or hung",
         },
     ],
     "hung node has some tables": [
         {
-            "impact": "Mnesia's writes of quiz hang",
-            "cause": "d@h is paused or stuck",
-            "next_step": "kill -CONT, or end it",
+            "impact": "Mnesia writes to quiz hang",
+            "cause": "d@h is paused or hung",
+            "next_step": "kill -CONT, or terminate it",
         },
         {
             "impact": "Calls to d@h hang",
-            "cause": "it is paused or stuck; the others notice within 75 s",
-            "short_cause": "it is paused or stuck",
+            "cause": "it is paused or hung; peers will detect this within 75 s",
+            "short_cause": "it is paused or hung",
         },
     ],
     "hung node has an only copy": [
         {
-            "impact": "Mnesia's reads and writes of sess hang",
-            "cause": "d@h is paused or stuck, kill -CONT",
-            "next_step": "to end it would lose sess",
-            "short_cause": "d@h is paused or stuck",
+            "impact": "Mnesia reads and writes to sess hang",
+            "cause": "d@h is paused or hung, kill -CONT",
+            "next_step": "terminating it would lose sess",
+            "short_cause": "d@h is paused or hung",
         },
         {
             "impact": "Calls to d@h hang",
-            "cause": "it is paused or stuck; the others notice within 75 s",
-            "short_cause": "it is paused or stuck",
+            "cause": "it is paused or hung; peers will detect this within 75 s",
+            "short_cause": "it is paused or hung",
         },
     ],
     "hung node has an only copy and others": [
         {
-            "impact": "Mnesia's writes hang, and reads of sess",
-            "cause": "d@h is paused or stuck, kill -CONT",
-            "next_step": "to end it would lose sess",
-            "short_cause": "d@h is paused or stuck",
+            "impact": "Mnesia writes and reads of sess hang",
+            "cause": "d@h is paused or hung, kill -CONT",
+            "next_step": "terminating it would lose sess",
+            "short_cause": "d@h is paused or hung",
         },
         {
             "impact": "Calls to d@h hang",
-            "cause": "it is paused or stuck; the others notice within 75 s",
-            "short_cause": "it is paused or stuck",
+            "cause": "it is paused or hung; peers will detect this within 75 s",
+            "short_cause": "it is paused or hung",
         },
     ],
     "lock held": [
         {
             "impact": "Transactions on score hang",
-            "cause": "2 wait for a lock that <0.620.0> on b@h holds",
-            "next_step": "see what it does, or end it",
+            "cause": "2 are waiting for a lock held by <0.620.0> on b@h",
+            "next_step": "inspect that process, or kill it",
         }
     ],
     "mnesia stopped everywhere": [
         {
-            "impact": "Mnesia's reads and writes are refused",
-            "cause": "it runs on no node",
+            "impact": "Mnesia reads and writes fail",
+            "cause": "it is not running on any node",
             "next_step": "mnesia:start() on a@h and b@h",
         }
     ],
     "mnesia stopped without a schema": [
         {
-            "impact": "Mnesia's reads and writes are refused on a@h",
-            "cause": "it has stopped, and kept nothing on disk",
-            "next_step": "its tables have to be made again",
+            "impact": "Mnesia reads and writes fail on a@h",
+            "cause": "it has stopped and stored nothing on disk",
+            "next_step": "recreate its tables",
             "short_cause": "it has stopped",
         }
     ],
     "one link missing": [{"impact": "a@h and c@h are not connected; b@h and d@h see both"}],
     "other cookie": [
-        {"impact": "d@h has another cookie than a@h, b@h and c@h", "cause": "they cannot connect"}
+        {
+            "impact": "d@h has a different cookie from a@h, b@h and c@h",
+            "cause": "they cannot connect",
+        }
     ],
-    "only in epmd": [{"impact": "d@h is up too, and nobody here is connected with it"}],
-    "former peer": [{"impact": "d@h was connected with a@h lately"}],
+    "only in epmd": [{"impact": "d@h is also running, but no node here is connected to it"}],
+    "former peer": [{"impact": "d@h was recently connected to a@h"}],
     "node isolated": [
         {
-            "impact": "d@h runs, but a@h, b@h and c@h are not connected to it",
-            "next_step": "net_kernel:connect_node('d@h') at a@h",
+            "impact": "d@h is running, but a@h, b@h and c@h are not connected to it",
+            "next_step": "net_kernel:connect_node('d@h') on a@h",
         }
     ],
     "node stuck": [
         {
             "impact": "Calls to d@h hang",
-            "cause": "it is paused or stuck; the others notice within 75 s",
-            "short_cause": "it is paused or stuck",
+            "cause": "it is paused or hung; peers will detect this within 75 s",
+            "short_cause": "it is paused or hung",
         }
     ],
     "node full": [
         {
             "impact": "d@h accepts no new connections",
-            "cause": "most likely it is at the limit of processes (+P) or ports (+Q)",
-            "next_step": "the log tells",
+            "cause": "it is probably at the process limit (+P) or port limit (+Q)",
+            "next_step": "check the log",
         }
     ],
-    "connection lost": [{"impact": "d@h cannot be reached any more", "cause": "no route to h"}],
+    "connection lost": [{"impact": "d@h is no longer reachable", "cause": "no route to h"}],
     "never reached": [
-        {"impact": "d@h cannot be reached from here", "cause": "the others are connected with it"}
+        {"impact": "d@h cannot be reached from here", "cause": "peers are connected to it"}
     ],
     "specified node down": [
         {
-            "impact": "d@h is not up",
+            "impact": "d@h is not running",
             "next_step": "start it, or correct the address",
             "short_step": "start it",
         }
     ],
     "specified node unreachable": [
         {
-            "impact": "d@h is away",
+            "impact": "d@h is unreachable",
             "cause": "no port mapper (epmd) answers at h, so d@h is not found",
             "short_cause": "no port mapper (epmd) answers at h",
         }
@@ -284,72 +278,72 @@ FINDINGS = {
     "mailbox stuck": [
         {
             "impact": "Calls hang at `Quiz.Router` on b@h",
-            "cause": "200,000 messages wait and it took none in 3 s; it is in Quiz.Router.slow/1",
-            "short_cause": "200,000 messages wait and it took none in 3 s",
+            "cause": "200,000 messages are queued and none was processed in 3 s; it is in Quiz.Router.slow/1",
+            "short_cause": "200,000 messages are queued and none was processed in 3 s",
         }
     ],
     "mailbox growing": [
         {
-            "impact": "Calls wait longer and longer at `Quiz.Router` on b@h",
-            "cause": "200,000 messages wait and more come than it takes; it is in Quiz.Router.slow/1",
-            "short_cause": "200,000 messages wait and more come than it takes",
+            "impact": "Call latency is rising at `Quiz.Router` on b@h",
+            "cause": "200,000 messages are queued and the queue is growing; it is in Quiz.Router.slow/1",
+            "short_cause": "200,000 messages are queued and the queue is growing",
         }
     ],
     "mailbox not shrinking": [
         {
-            "impact": "Calls wait at `Quiz.Router` on b@h",
-            "cause": "200,000 messages wait and they get no fewer; it is in Quiz.Router.slow/1",
-            "short_cause": "200,000 messages wait and they get no fewer",
+            "impact": "Calls are delayed at `Quiz.Router` on b@h",
+            "cause": "200,000 messages are queued and the queue is not shrinking; it is in Quiz.Router.slow/1",
+            "short_cause": "200,000 messages are queued and the queue is not shrinking",
         }
     ],
     "short mailbox stuck beside a long one": [
         {
             "impact": "Calls hang at `db` on b@h",
-            "cause": "60 messages wait and it took none in 3 s; it is in Quiz.Router.slow/1",
-            "short_cause": "60 messages wait and it took none in 3 s",
+            "cause": "60 messages are queued and none was processed in 3 s; it is in Quiz.Router.slow/1",
+            "short_cause": "60 messages are queued and none was processed in 3 s",
         }
     ],
     "mailbox slow": [
         {
             "impact": "Calls wait 50 min at `Quiz.Router` on b@h",
-            "cause": "30,000 messages wait and it takes 10 a second; it is in Quiz.Router.slow/1",
-            "short_cause": "30,000 messages wait and it takes 10 a second",
+            "cause": "30,000 messages are queued and it processes 10 per second; it is in Quiz.Router.slow/1",
+            "short_cause": "30,000 messages are queued and it processes 10 per second",
         }
     ],
     "mailbox very slow": [
         {
             "impact": "Calls wait 2 min at `Quiz.Router` on b@h",
-            "cause": "60 messages wait and it takes 30 a minute; it is in Quiz.Router.slow/1",
-            "short_cause": "60 messages wait and it takes 30 a minute",
+            "cause": "60 messages are queued and it processes 30 per minute; it is in Quiz.Router.slow/1",
+            "short_cause": "60 messages are queued and it processes 30 per minute",
         }
     ],
     "servers wait for another": [
         {
             "impact": "Calls hang at `quiz_score` on c@h",
-            "cause": "60 messages wait and it took none in 3 s; it is in Quiz.Router.slow/1",
-            "short_cause": "60 messages wait and it took none in 3 s",
+            "cause": "60 messages are queued and none was processed in 3 s; it is in Quiz.Router.slow/1",
+            "short_cause": "60 messages are queued and none was processed in 3 s",
         },
         {
             "impact": "Calls hang at `Quiz.Router` on a@h",
-            "cause": "90 messages wait and it took none in 3 s; it waits for `quiz_score` on c@h",
-            "short_cause": "90 messages wait and it took none in 3 s",
+            "cause": "90 messages are queued and none was processed in 3 s; it is waiting for `quiz_score` on c@h",
+            "short_cause": "90 messages are queued and none was processed in 3 s",
         },
         {
             "impact": "Calls hang at `Quiz.Router` on b@h",
-            "cause": "90 messages wait and it took none in 3 s; it waits for `quiz_score` on c@h",
-            "short_cause": "90 messages wait and it took none in 3 s",
+            "cause": "90 messages are queued and none was processed in 3 s; it is waiting for `quiz_score` on c@h",
+            "short_cause": "90 messages are queued and none was processed in 3 s",
         },
     ],
     "application gave up": [
         {
             "impact": "`quiz` has stopped on b@h; a@h, c@h and d@h still run it",
-            "next_step": "application:start(quiz) at b@h",
+            "next_step": "application:start(quiz) on b@h",
         }
     ],
     "application stopped": [
         {
             "impact": "`quiz` has stopped on b@h; a@h, c@h and d@h still run it",
-            "next_step": "application:start(quiz) at b@h",
+            "next_step": "application:start(quiz) on b@h",
         }
     ],
     "application runs nowhere": [
@@ -362,12 +356,12 @@ FINDINGS = {
     "application starting": [
         {
             "impact": "`quiz` is still starting on b@h",
-            "cause": "nobody who calls it there gets an answer until its start function returns",
+            "cause": "calls to it there block until its start function returns",
         }
     ],
     "application missing": [
         {
-            "impact": "`quiz` does not run on b@h",
+            "impact": "`quiz` is not running on b@h",
             "cause": "a@h, c@h and d@h run it",
             "next_step": "application:ensure_all_started(quiz) there",
         }
@@ -375,35 +369,35 @@ FINDINGS = {
 }
 """The text fields of each scenario's findings, without the empty fields."""
 ERRORS = {
-    "no proof of the cookie": "n1@127.0.0.1 could not prove that it knows the cookie, so it is not believed",
-    "protocol too old": "n1@127.0.0.1 speaks version 5 of Erlang's distribution, and only 6 is read here (OTP 23 and later)",
-    "protocol too new": "n1@127.0.0.1 speaks version 7 of Erlang's distribution or later, and only 6 is read here",
-    "handshake too old": "n1@127.0.0.1 is older than OTP 23, which is the oldest that is read here",
-    "not allowed": "n1@127.0.0.1 lets only nodes in that it was told of (net_kernel:allow), and not this program",
-    "busy": "n1@127.0.0.1 would not speak now; it is asked again",
-    "unknown status": "what listens for n1@127.0.0.1 does not speak as an Erlang node does",
-    "no response": "n1@127.0.0.1 takes connections and does not answer: it is paused or stuck; try another node's name",
-    "process limit": "n1@127.0.0.1 ends new connections at once: most likely it is at its limit of processes (+P) or ports (+Q); its log tells",
-    "oversized frame": "n1@127.0.0.1 sent more than was asked for",
-    "invalid term": "n1@127.0.0.1 sent what cannot be read (a term of an unknown kind (255))",
-    "distribution header": "n1@127.0.0.1 sent what cannot be read (a message in a form that we said we do not know)",
-    "HTTP server": "what listens for n1@127.0.0.1 does not speak as an Erlang node does",
-    "TLS": "n1@127.0.0.1 speaks TLS (-proto_dist inet_tls), and only plain distribution is read here: name a node that speaks it",
-    "no node list": "n1@127.0.0.1 does not say whom it is connected with",
-    "other cookie": "n1@127.0.0.1 has another cookie: name the file of its own with --cookie FILE",
-    "other name": "the node at n1@localhost calls itself n1@127.0.0.1: write erlang://n1@127.0.0.1",
-    "not registered": "n9@127.0.0.1 is not up: the port mapper (epmd) of 127.0.0.1 knows no n9",
-    "no epmd": "no port mapper (epmd) answers at 127.0.0.1:PORT (Connection refused), so n1@127.0.0.1 is not found: start epmd; nodes that run register again",
+    "no proof of the cookie": "n1@127.0.0.1 could not prove that it knows the cookie, so masterless does not trust it",
+    "protocol too old": "n1@127.0.0.1 uses version 5 of the Erlang distribution protocol, but masterless supports only version 6 (OTP 23 and later)",
+    "protocol too new": "n1@127.0.0.1 requires version 7 or later of the Erlang distribution protocol, but masterless supports only version 6",
+    "handshake too old": "n1@127.0.0.1 is older than OTP 23, the oldest release that masterless supports",
+    "not allowed": "n1@127.0.0.1 accepts only nodes on its allow list (net_kernel:allow), and masterless is not on it",
+    "busy": "n1@127.0.0.1 declined the connection for now; masterless will retry",
+    "unknown status": "the server listening for n1@127.0.0.1 is not an Erlang node",
+    "no response": "n1@127.0.0.1 accepts connections but does not respond: it is paused or hung; try another node's name",
+    "process limit": "n1@127.0.0.1 closes new connections immediately: it is probably at its process limit (+P) or port limit (+Q); check its log",
+    "oversized frame": "n1@127.0.0.1 sent an oversized message",
+    "invalid term": "n1@127.0.0.1 sent an unreadable message (a term with an unknown tag (255))",
+    "distribution header": "n1@127.0.0.1 sent an unreadable message (a message format that was not negotiated)",
+    "HTTP server": "the server listening for n1@127.0.0.1 is not an Erlang node",
+    "TLS": "n1@127.0.0.1 uses TLS distribution (-proto_dist inet_tls), but masterless supports only unencrypted distribution; specify a node without TLS",
+    "no node list": "n1@127.0.0.1 does not report its connected nodes",
+    "other cookie": "n1@127.0.0.1 has a different cookie; specify its cookie file with --cookie FILE",
+    "other name": "the node at n1@localhost is named n1@127.0.0.1; use erlang://n1@127.0.0.1",
+    "not registered": "n9@127.0.0.1 is not running: n9 is not registered with the port mapper (epmd) on 127.0.0.1",
+    "no epmd": "no port mapper (epmd) responds at 127.0.0.1:PORT (Connection refused), so n1@127.0.0.1 cannot be located; start epmd, and running nodes will register again",
 }
 ADDRESS_ERRORS = {
     "erlang://n1": "'erlang://n1' is no address; write erlang://NAME@HOST[,NAME@HOST...]",
-    "erlang://käse@host": "names of Erlang nodes are looked for in ASCII only and 'ä' is none; give the name of another node of that cluster",
-    "erlang://a@h?cookie=x": "a cookie in an address is shown to all; name its file with --cookie FILE",
-    "erlang://a@h": "there is no ~/.erlang.cookie, so no Erlang node can be asked; name its file with --cookie FILE (- for standard input)",
-    "erlang://a@h?cookie-file=none": "the cookie's file none: No such file or directory; name its file with --cookie FILE (- for standard input)",
-    "erlang://a@h?cookie-file=.": "the cookie's file . is no regular file; name its file with --cookie FILE (- for standard input)",
-    "erlang://a@h?cookie-file=empty": "empty holds no cookie (a line of 1 to 255 printable ASCII characters); name its file with --cookie FILE (- for standard input)",
-    "erlang://a@h?cookie-file=cookie&epmd=0": "epmd= has to be the port of the port mapper (epmd), 1 to 65535",
+    "erlang://käse@host": "Erlang node names must be ASCII, and 'ä' is not; specify another node of that cluster",
+    "erlang://a@h?cookie=x": "don't put a cookie in the address, where other users can read it; use --cookie FILE",
+    "erlang://a@h": "cannot connect to Erlang nodes because ~/.erlang.cookie does not exist; specify the cookie file with --cookie FILE (- for standard input)",
+    "erlang://a@h?cookie-file=none": "cannot read the cookie file none: No such file or directory; specify the cookie file with --cookie FILE (- for standard input)",
+    "erlang://a@h?cookie-file=.": "the cookie file . is not a regular file; specify the cookie file with --cookie FILE (- for standard input)",
+    "erlang://a@h?cookie-file=empty": "empty does not contain a cookie (a line of 1 to 255 printable ASCII characters); specify the cookie file with --cookie FILE (- for standard input)",
+    "erlang://a@h?cookie-file=cookie&epmd=0": "epmd= must be the port of the port mapper (epmd), from 1 to 65535",
 }
 
 
@@ -437,7 +431,7 @@ def test_poll_error(fault):
 
 def test_error_for_a_port_mapper_that_does_not_respond():
     assert epmd_timeout("a@h", 4369).detail == (
-        "h:4369 takes connections but does not answer as a port mapper (epmd), so a@h is not found"
+        "h:4369 accepts connections but does not respond as a port mapper (epmd), so a@h cannot be located"
     )
 
 

@@ -97,7 +97,7 @@ def epmd_port(text: str) -> int:
     digits = said.isascii() and said.isdigit() and len(said) <= 5
     if not (digits and 0 < int(said) < 65_536):
         where = "epmd=" if text else "ERL_EPMD_PORT"
-        raise ErlangError(f"{where} has to be the port of the port mapper (epmd), 1 to 65535")
+        raise ErlangError(f"{where} must be the port of the port mapper (epmd), from 1 to 65535")
     return int(said)
 
 
@@ -110,21 +110,27 @@ def port_in_answer(raw: bytes, node: str) -> int:
     """Raises ErlangError."""
     name, _, host = node.partition("@")
     if len(raw) < 2 or raw[0] != HERE_IT_IS:
-        raise not_found(node, f"what listens at {host} is no port mapper (epmd)", "wrong-protocol")
+        raise not_found(node, f"the server at {host} is not a port mapper (epmd)", "wrong-protocol")
     if raw[1]:
-        raise EndedError(f"{node} is not up: the port mapper (epmd) of {host} knows no {name}")
+        raise EndedError(
+            f"{node} is not running: {name} is not registered with the port mapper (epmd) on {host}"
+        )
     if len(raw) < 10:
         raise ErlangError(
-            f"the port mapper (epmd) of {host} hung up before it said where {node} is", "closed"
+            f"the port mapper (epmd) on {host} closed the connection before returning the port of "
+            f"{node}",
+            "closed",
         )
     port, highest, lowest = *unpack_from(">H", raw, 2), *unpack_from(">HH", raw, 6)
     if highest < SPEAKS:
-        short = f"{node} speaks version {highest} of Erlang's distribution"
-        detail = f"{short}, and only {SPEAKS} is read here (OTP 23 and later)"
+        short = f"{node} uses version {highest} of the Erlang distribution protocol"
+        detail = f"{short}, but masterless supports only version {SPEAKS} (OTP 23 and later)"
         raise ErlangError(detail, "wrong-protocol", short)
     if lowest > SPEAKS:
-        short = f"{node} speaks version {lowest} of Erlang's distribution or later"
-        raise ErlangError(f"{short}, and only {SPEAKS} is read here", "wrong-protocol", short)
+        short = f"{node} requires version {lowest} or later of the Erlang distribution protocol"
+        raise ErlangError(
+            f"{short}, but masterless supports only version {SPEAKS}", "wrong-protocol", short
+        )
     return int(port)
 
 
@@ -169,8 +175,8 @@ async def port_of(node: str, epmd: int) -> int:
     except (OSError, UnicodeError) as error:
         why = reason(error)
         ended = isinstance(error, ConnectionRefusedError)
-        step = ": start epmd; nodes that run register again" if ended else ""
-        cause = f"no port mapper (epmd) answers at {host}:{epmd} ({why})"
+        step = "; start epmd, and running nodes will register again" if ended else ""
+        cause = f"no port mapper (epmd) responds at {host}:{epmd} ({why})"
         raise not_found(node, cause, connect_failure_kind(error), step) from None
     return port_in_answer(raw, node)
 
@@ -182,13 +188,13 @@ def connect_failure_kind(error: OSError | UnicodeError) -> PollErrorKind:
 
 def not_found(node: str, cause: str, kind: PollErrorKind, advice: str = "") -> ErlangError:
     """Return the error for a node whose port can't be looked up."""
-    return ErlangError(f"{cause}, so {node} is not found{advice}", kind, short=cause)
+    return ErlangError(f"{cause}, so {node} cannot be located{advice}", kind, short=cause)
 
 
 def epmd_timeout(node: str, epmd: int) -> ErlangError:
     """Return the error for a port mapper that doesn't respond."""
     host = node.partition("@")[2]
-    cause = f"{host}:{epmd} takes connections but does not answer as a port mapper (epmd)"
+    cause = f"{host}:{epmd} accepts connections but does not respond as a port mapper (epmd)"
     return not_found(node, cause, "wrong-protocol")
 
 
@@ -200,7 +206,7 @@ def epmd_silent(node: str, epmd: int) -> str:
 def reason(error: OSError | UnicodeError) -> str:
     """In the system's words, without asyncio's."""
     if isinstance(error, UnicodeError):  # an empty part of it, or one over 63 letters
-        return "that can be no host's name"
+        return "invalid host name"
     known = error.errno is not None and error.errno > 0  # a name that is not found has others
     return os.strerror(error.errno) if known and error.errno else error.strerror or str(error)
 
@@ -208,7 +214,7 @@ def reason(error: OSError | UnicodeError) -> str:
 # --- the cookie ------------------------------------------------------------------------------------
 
 SIZE_MAX: Final = 255
-HOW: Final = "name its file with --cookie FILE (- for standard input)"
+HOW: Final = "specify the cookie file with --cookie FILE (- for standard input)"
 TYPED: Final = "-"
 COOKIE: Final = re.compile(rf"([ -~]{{1,{SIZE_MAX}}})(?:[\r\n][\r\n ]*)?\Z")
 """As OTP reads it: blanks before and after are part of it."""
@@ -227,7 +233,9 @@ def _found() -> str:
     for path in (home / ".erlang.cookie", config / "erlang" / ".erlang.cookie"):
         if path.is_file():
             return _kept(path)
-    raise ErlangError(f"there is no ~/.erlang.cookie, so no Erlang node can be asked; {HOW}")
+    raise ErlangError(
+        f"cannot connect to Erlang nodes because ~/.erlang.cookie does not exist; {HOW}"
+    )
 
 
 def _kept(path: Path) -> str:
@@ -235,11 +243,13 @@ def _kept(path: Path) -> str:
         raise ErlangError(f"the name of the cookie file contains a null byte; {HOW}")
     try:
         if path.exists() and not path.is_file():  # a pipe's other end may never come
-            raise ErlangError(f"the cookie's file {path} is no regular file; {HOW}")
+            raise ErlangError(f"the cookie file {path} is not a regular file; {HOW}")
         with path.open("rb") as opened:
             raw = opened.read(2 * SIZE_MAX)
     except OSError as error:
-        raise ErlangError(f"the cookie's file {path}: {error.strerror or error}; {HOW}") from None
+        raise ErlangError(
+            f"cannot read the cookie file {path}: {error.strerror or error}; {HOW}"
+        ) from None
     return _checked(raw.decode("latin-1"), str(path))
 
 
@@ -258,7 +268,8 @@ def _checked(text: str, where: str) -> str:
     found = COOKIE.match(text)
     if found is None:
         raise ErlangError(
-            f"{where} holds no cookie (a line of 1 to {SIZE_MAX} printable ASCII characters); {HOW}"
+            f"{where} does not contain a cookie (a line of 1 to {SIZE_MAX} printable ASCII "
+            f"characters); {HOW}"
         )
     return found[1]
 
@@ -320,22 +331,20 @@ def welcomed(raw: bytes, node: str) -> bool:
     if status == "alive":
         return False
     if status == "not_allowed":
-        short = f"{node} lets only nodes in that it was told of (net_kernel:allow)"
-        raise ErlangError(f"{short}, and not this program", "auth", short)
+        short = f"{node} accepts only nodes on its allow list (net_kernel:allow)"
+        raise ErlangError(f"{short}, and masterless is not on it", "auth", short)
     if status == "nok":
-        short = f"{node} would not speak now"
-        raise ErlangError(f"{short}; it is asked again", "not-ready", short)
-    raise ErlangError(
-        f"what listens for {node} does not speak as an Erlang node does", "wrong-protocol"
-    )
+        short = f"{node} declined the connection for now"
+        raise ErlangError(f"{short}; masterless will retry", "not-ready", short)
+    raise ErlangError(f"the server listening for {node} is not an Erlang node", "wrong-protocol")
 
 
 def challenged(raw: bytes, node: str) -> Challenge:
     """The other's challenge. Raises ErlangError."""
     if raw[:1] != b"N" or len(raw) < NAME_AT:
         raise ErlangError(
-            f"{node} speaks a version of Erlang's distribution that is not read here (OTP 23 and "
-            "later are)",
+            f"{node} uses an unsupported version of the Erlang distribution protocol (OTP 23 or "
+            "later is required)",
             "wrong-protocol",
         )
     flags, challenge, creation, length = unpack_from(">QIIH", raw, 1)
@@ -343,10 +352,10 @@ def challenged(raw: bytes, node: str) -> Challenge:
     if not flags & HANDSHAKE_23:
         short = f"{node} is older than OTP 23"
         raise ErlangError(
-            f"{short}, which is the oldest that is read here", "wrong-protocol", short
+            f"{short}, the oldest release that masterless supports", "wrong-protocol", short
         )
     if name != node:
-        raise ErlangError(f"the node at {node} calls itself {name}: write erlang://{name}")
+        raise ErlangError(f"the node at {node} is named {name}; use erlang://{name}")
     return Challenge(flags, challenge, creation, name)
 
 
@@ -364,4 +373,4 @@ def proved(raw: bytes, cookie: str, ours: int, node: str) -> None:
     """Raises ErlangError unless the other knows the cookie too."""
     if raw[:1] != b"a" or not compare_digest(raw[1 : 1 + DIGEST], proof(cookie, ours)):
         short = f"{node} could not prove that it knows the cookie"
-        raise ErlangError(f"{short}, so it is not believed", "auth", short)
+        raise ErlangError(f"{short}, so masterless does not trust it", "auth", short)

@@ -183,7 +183,7 @@ def _write_identity(term: Pid | Port | ErlangRef, parts: list[bytes]) -> None:
 def _atom(name: str) -> bytes:
     raw = name.encode()
     if len(name) > ATOM_MAX:
-        raise TermError(f"{name[:20]}… is longer than an atom may be")
+        raise TermError(f"{name[:20]}… exceeds the maximum atom length")
     if len(raw) < 256:
         return pack(">BB", 119, len(raw)) + raw
     return pack(">BH", 118, len(raw)) + raw
@@ -196,7 +196,7 @@ def _integer(value: int) -> bytes:
         return pack(">Bi", 98, value)
     size = (abs(value).bit_length() + 7) // 8
     if size > INTEGER_BYTES_MAX:
-        raise TermError("an integer larger than any that is asked for")
+        raise TermError("an oversized integer")
     head = pack(">BBB", 110, size, value < 0) if size < 256 else pack(">BIB", 111, size, value < 0)
     return head + abs(value).to_bytes(size, "little")
 
@@ -217,7 +217,7 @@ def decoded(data: bytes, at: int = 0) -> tuple[Term, int]:
     """(the term that begins at `at`, where it ends). Raises TermError."""
     reader = TermReader(data, at)
     if reader.byte() != VERSION:
-        raise TermError("no version before a term")
+        raise TermError("a term without a version byte")
     return reader.term(0), reader.at
 
 
@@ -240,7 +240,7 @@ class TermReader:
     def take(self, size: int) -> bytes:
         end = self.at + size
         if end > len(self.data):
-            raise TermError("a term that ends early")
+            raise TermError("a truncated term")
         piece = self.data[self.at : end]
         self.at = end
         return piece
@@ -257,7 +257,7 @@ class TermReader:
         found = self.byte() if layout is U8 else self.number(layout)
         self.parts += found
         if self.parts > PARTS_MAX or found * least > len(self.data) - self.at:
-            raise TermError("a term of more parts than were sent or are asked for")
+            raise TermError("a term with too many elements")
         return found
 
     # --- terms -----------------------------------------------------------------------------------
@@ -265,26 +265,26 @@ class TermReader:
     def term(self, depth: int) -> Term:
         """One term, without a version before it."""
         if depth > DEPTH_MAX:
-            raise TermError("a term nested deeper than any that is asked for")
+            raise TermError("a term that is nested too deeply")
         read = KINDS.get(self.byte())
         if read is None:
-            raise TermError(f"a term of an unknown kind ({self.data[self.at - 1]})")
+            raise TermError(f"a term with an unknown tag ({self.data[self.at - 1]})")
         return read(self, depth + 1)
 
     def atom(self) -> Atom:
         """A term that has to be an atom: the name of a node, a module, a field."""
         found = self.term(DEPTH_MAX)
         if not isinstance(found, Atom):
-            raise TermError("a name that is no atom")
+            raise TermError("a name that is not an atom")
         return found
 
     def named(self, raw: bytes, encoding: str = "utf-8") -> Atom:
         try:
             text = raw.decode(encoding)
         except UnicodeDecodeError:
-            raise TermError("an atom that is no text") from None
+            raise TermError("an atom that is not valid text") from None
         if len(text) > ATOM_MAX:
-            raise TermError("an atom longer than one may be")
+            raise TermError("an oversized atom")
         return Atom(text)
 
     def several(self, count: int, depth: int) -> list[Term]:
@@ -313,7 +313,7 @@ class TermReader:
     def integer(self, size: int) -> int:
         """A large one: its sign, then its bytes from the lowest."""
         if size > INTEGER_BYTES_MAX:
-            raise TermError("an integer larger than any that is asked for")
+            raise TermError("an oversized integer")
         negative = self.byte()
         value = int.from_bytes(self.take(size), "little")
         return -value if negative else value
@@ -329,14 +329,14 @@ class TermReader:
         try:
             return _finite(float(text))
         except ValueError:
-            raise TermError("a float that is none") from None
+            raise TermError("an invalid float") from None
 
     def bits(self) -> Bits:
         """A binary that ends within a byte."""
         size = self.number(U32)
         last = self.byte()
         if not 1 <= last <= 8 or not size:
-            raise TermError("a bit string that ends nowhere")
+            raise TermError("an invalid bit string")
         return Bits(self.take(size), last)
 
     def reference(self, words: int, creation: Layout) -> ErlangRef:
@@ -414,5 +414,5 @@ KINDS: Final[dict[int, Read]] = {
 
 def _finite(value: float) -> float:
     if not math.isfinite(value):
-        raise TermError("a float that Erlang does not have")
+        raise TermError("a float that Erlang cannot represent")
     return value
