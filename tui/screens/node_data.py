@@ -16,6 +16,7 @@ from tui.scene import Scene
 from tui.screens.chrome import fit
 from tui.screens.forecast import profile_of
 from tui.status.agreement import agreement
+from tui.status.detail_labels import display_label
 from tui.status.foreign import reports
 from tui.status.node_detail import kept_for, places_of, ranges, rooms_of
 from tui.view.format import age, counted, duration, listed
@@ -53,7 +54,7 @@ def paint_fields(frame: Frame, box: Box, fields: Sequence[Field]) -> None:
 def engine_fields(node: NodeView) -> list[Field]:
     """Return the tags and figures that only an external system reports."""
     tags = [Field(f"tag {key}", value) for key, value in node.tags.items()]
-    return [*tags, *(Field(label, value) for label, value in node.extras)]
+    return [*tags, *(Field(display_label(label), value) for label, value in node.extras)]
 
 
 def wrapped(fields: list[Field], width: int) -> list[Field]:

@@ -15,6 +15,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.ring_state import RingState, node_labels, ring_state, rows_to_show
 from tui.status.agreement import watched
+from tui.status.detail_labels import display_label
 from tui.status.finding_text import headline
 from tui.status.foreign import reports, without_copies
 from tui.status.placement import partitions_by_node, partitions_led
@@ -159,7 +160,11 @@ def _activity(scene: Scene) -> list[Note]:
     hints: dict[NodeId, list[tuple[NodeId, int, int]]] = {}
     for node in running:
         if not view.troubles:
-            notes += [(f"{node.name} {k}: {v}", "warn") for k, v in node.extras if "moves" in k]
+            notes += [
+                (f"{node.name} {display_label(k)}: {v}", "warn")
+                for k, v in node.extras
+                if "moves" in k
+            ]
         for queue in node.hints:
             if queue.count:
                 hints.setdefault(queue.target, []).append((node.name, queue.count, queue.oldest_at))
