@@ -472,7 +472,7 @@ def _noticed(update: IncidentUpdate) -> None:
     epoch = update.incident.epoch
     told = update.incident.milestone("fault").causes
     update.begin("silent", update.incident.began, NOBODY, told)
-    update.wait("silent", "nobody has noticed yet", code="detection")
+    update.wait("silent", "a node to detect the failure", code="detection")
     accused = {n: o for n, o in update.accusing.items() if o.epoch == epoch}
     if not accused or (len(accused) < len(update.views) and not _fresh(update, accused)):
         return
@@ -485,7 +485,7 @@ def _noticed(update: IncidentUpdate) -> None:
     dead = {n: o for n, o in accused.items() if o.state >= MemberState.DEAD}
     if not dead:
         due = min((o.due for o in accused.values() if o.due), default=0)
-        waiting = f"{update.subject} to answer; {_verb(list(accused), 'suspects', 'suspect')} it"
+        waiting = f"{update.subject} to respond; {_verb(list(accused), 'suspects', 'suspect')} it"
         update.wait("suspected", waiting, due, code="refutation", nodes=accused)
         return
     killer = min(_fresh(update, dead) or dead, key=lambda n: (dead[n].since, n))
@@ -496,7 +496,10 @@ def _noticed(update: IncidentUpdate) -> None:
     unaware = [n for n in update.views if n not in dead]
     if unaware:
         update.wait(
-            "dead", f"{_verb(unaware, 'has', 'have')} not heard yet", code="gossip", nodes=unaware
+            "dead",
+            f"{_verb(unaware, 'has', 'have')} not received the update yet",
+            code="gossip",
+            nodes=unaware,
         )
     elif not update["dead"].settled:
         last = max(dead, key=lambda n: (dead[n].since, n))
@@ -533,7 +536,7 @@ def _hints(update: IncidentUpdate) -> None:
     if total:
         update.wait(
             "hints",
-            f"{total:,} kept for {update.subject} at {name_list(keepers)}",
+            f"{total:,} stored for {update.subject} on {name_list(keepers)}",
             code="hints-stored",
             nodes=keepers,
         )
@@ -566,7 +569,7 @@ def _rebuilt(update: IncidentUpdate) -> None:
     if late:
         update.wait(
             "rebuilt",
-            f"{name_list(late)} to take {update.subject} off the ring",
+            f"{name_list(late)} to remove {update.subject} from the ring",
             code="ring-removal",
             nodes=late,
         )
@@ -574,12 +577,12 @@ def _rebuilt(update: IncidentUpdate) -> None:
         left = sum(filling.values())
         update.wait(
             "rebuilt",
-            f"{_verb(list(filling), 'is', 'are')} still copying {partitions(left)}",
+            f"{_verb(list(filling), 'is', 'are')} still receiving {partitions(left)}",
             code="transfers",
             nodes=filling,
         )
     elif len(rings) > 1 or stale:
-        update.wait("rebuilt", "all to follow the new ring", code="same-ring")
+        update.wait("rebuilt", "all nodes to use the new ring", code="same-ring")
     else:
         update.end("rebuilt", update.fact.at, update.fact.node)
 
@@ -615,7 +618,7 @@ def _back(update: IncidentUpdate) -> None:
     elif missing:
         update.wait(
             "back",
-            f"{_verb(missing, 'does', 'do')} not see it alive yet",
+            f"{_verb(missing, 'does', 'do')} not report it as alive yet",
             code="gossip",
             nodes=missing,
         )
@@ -674,19 +677,22 @@ def _missing(update: IncidentUpdate) -> tuple[WaitCode, str]:
     node = update.cluster.node(update.subject)
     match update.incident.fault:
         case "kill" if not node.present and update.cluster.fault_on(update.subject) is None:
-            return "first-report", f"the first word of {update.subject}'s new process"
+            return "first-report", f"the first report from {update.subject}'s new process"
         case "kill":
-            return "restart", f"{update.subject} to be started again"
+            return "restart", f"{update.subject} to be restarted"
         case "pause":
             return "resume", f"{update.subject} to be resumed"
         case kind if kind in FAULTS and FAULTS[kind].on_links:
-            return "heal", "the links to be mended"
+            return "heal", "the network to be healed"
         case _ if node.present and node.reachable and node.at > update.incident.began:
-            return "reconnection", "the others to reach it again"  # it speaks, and not with them
+            return (
+                "reconnection",
+                "the other nodes to reach it again",
+            )  # it speaks, and not with them
         case _ if node.present:
-            return "response", f"{update.subject} to answer"
+            return "response", f"{update.subject} to respond"
         case _:
-            return "restart", f"{update.subject} to be started again"
+            return "restart", f"{update.subject} to be restarted"
 
 
 def _false_alarm(update: IncidentUpdate) -> bool:
@@ -753,12 +759,12 @@ def _returned(update: IncidentUpdate) -> None:
     if left:
         update.wait(
             "returned",
-            f"hints: {left:,} of {total:,} at {name_list(keepers)}",
+            f"hints: {left:,} of {total:,} on {name_list(keepers)}",
             code="hints-delivered",
             nodes=keepers,
         )
     elif own:
-        update.wait("returned", f"{subject} is still copying {partitions(own)}", code="transfers")
+        update.wait("returned", f"{subject} is still receiving {partitions(own)}", code="transfers")
     elif not fresh:
         update.wait("returned", "fresh reports", code="reports")
     else:
@@ -782,7 +788,10 @@ def _trees(update: IncidentUpdate) -> None:
     if not pairs:
         if stale:
             update.wait(
-                "trees clean", f"the next report of {name_list(stale)}", code="reports", nodes=stale
+                "trees clean",
+                f"the next report from {name_list(stale)}",
+                code="reports",
+                nodes=stale,
             )
         else:
             update.skip("trees clean")  # nobody compares copies with it
@@ -793,22 +802,22 @@ def _trees(update: IncidentUpdate) -> None:
     if late:
         update.wait(
             "trees clean",
-            f"{name_list(late)} to check its copies against {subject}'s"
+            f"{name_list(late)} to compare its replicas with {subject}'s"
             if len(late) == 1
-            else f"{name_list(late)} to check their copies against {subject}'s",
+            else f"{name_list(late)} to compare their replicas with {subject}'s",
             code="tree-comparison",
             nodes=late,
         )
     elif unlike:
         update.wait(
             "trees clean",
-            f"{subject} to repair copies that differ from {name_list(unlike)}",
+            f"{subject} to repair replicas that differ from {name_list(unlike)}",
             code="tree-repair",
             nodes=unlike,
         )
     elif stale:
         update.wait(
-            "trees clean", f"the next report of {name_list(stale)}", code="reports", nodes=stale
+            "trees clean", f"the next report from {name_list(stale)}", code="reports", nodes=stale
         )
     else:
         update.end("trees clean", update.fact.at, update.fact.node)
@@ -835,18 +844,18 @@ def _one_view(update: IncidentUpdate) -> None:
     stale = [n for n in live if cluster.node(n).pulsed < update["one view"].began]
     own = cluster.node(update.subject)
     if len(views) > 1:
-        update.wait("one view", f"{len(live)} nodes to agree who is alive", code="same-members")
+        update.wait("one view", f"{len(live)} nodes to agree on the members", code="same-members")
     elif len(rings) > 1:
         update.wait("one view", f"{len(live)} nodes to use the same ring", code="same-ring")
     elif home and own.table is not None and own.filling:  # it follows a master, and lacks its data
         update.wait(
             "one view",
-            f"{update.subject} to copy {partitions(own.filling)} from its master",
+            f"{update.subject} to replicate {partitions(own.filling)} from its master",
             code="transfers",
         )
     elif stale:
         update.wait(
-            "one view", f"the next report of {name_list(stale)}", code="reports", nodes=stale
+            "one view", f"the next report from {name_list(stale)}", code="reports", nodes=stale
         )
     elif live:
         update.end("one view", update.fact.at, update.fact.node)
@@ -894,7 +903,7 @@ def _promotion(update: IncidentUpdate) -> None:
     update.end("promoted", update.fact.at, heir)
     update.begin("covered", update["promoted"].ended, heir)
     if late:
-        verb = "sends" if len(late) == 1 else "send"
+        verb = "routes" if len(late) == 1 else "route"
         update.wait(
             "covered",
             f"{name_list(late)} still {verb} clients to {subject}",

@@ -224,9 +224,9 @@ class Drain:
         held = [p for p in range(ring.partitions) if p in self._held or self._records.keys(p)]
         waits: dict[int, str] = {}
         if self._out.name in ring.members:
-            why = f"the ring to go on without {self._out.name}"
+            why = f"the ring to exclude {self._out.name}"
             if not any(self._members.alive(n) for n in self._members.ring_members()):
-                why = "anybody to take over"
+                why = "another node to take over"
             waits = dict.fromkeys(held, why)
         else:
             for partition in held:
@@ -234,7 +234,7 @@ class Drain:
                     waits[partition] = why
         first = next(iter(waits.values()), "")
         if not first and hints:
-            first = f"{self._hints.depths()[0].target} or another to take its hints"
+            first = f"{self._hints.depths()[0].target} or another node to accept its hints"
         if not first:
             first = self.rooms()
         done = self._done and not first
@@ -248,18 +248,18 @@ class Drain:
         for name in live:
             owner = self._owners.get(name)
             if owner is None or owner.digest != ring.digest:
-                return f"{name} to follow the same ring"
+                return f"{name} to use the same ring"
             if partition in owner.unfilled:
-                return f"{name} to fill partition {partition}"
+                return f"{name} to receive partition {partition}"
         if len(live) < min(self._config.data.write_quorum, len(owners)):
             absent = next(n for n in owners if n not in live)
-            return f"{absent} to come back"
+            return f"{absent} to return"
         if not self._records.keys(partition):
             return ""
         if partition not in self._taken:
-            return f"{live[0]} to take partition {partition}"
+            return f"{live[0]} to take over partition {partition}"
         if self.complete_owners(partition) < min(self._config.data.write_quorum, len(owners)):
-            return f"one more owner to hold all of partition {partition}"
+            return f"one more complete replica of partition {partition}"
         return ""
 
     def _tell(self) -> None:

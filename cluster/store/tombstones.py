@@ -191,7 +191,7 @@ class Reaper:
             if self._out.now - round_.started < self._config.round_timeout_us:
                 return
             self._round = None
-            self._waits(round_.partition, len(round_.rows), f"{round_.waiting[0]} to answer")
+            self._waits(round_.partition, len(round_.rows), f"{round_.waiting[0]} to respond")
         partition, rows = self._look()
         if not rows:
             return
@@ -249,7 +249,7 @@ class Reaper:
     def _blocker(self) -> str:
         for name in self._everybody():
             if name != self._out.name and not self._members.alive(name):
-                return f"{name} to come back"
+                return f"{name} to return"
         return ""
 
     def _propose(self, partition: int, rows: RecordPage) -> None:
@@ -284,7 +284,9 @@ class Reaper:
                 self._out.send(sender, self._members.address(sender), "stream", write, key=key)
         if not round_.agreed:
             self._round = None
-            self._waits(round_.partition, len(round_.rows), f"{sender} to hold nothing else")
+            self._waits(
+                round_.partition, len(round_.rows), f"{sender} to store only the same tombstones"
+            )
         elif not round_.waiting:
             self._round = None
             self._commit(round_)

@@ -268,10 +268,10 @@ class SourceChoice:
         absent = [n for n in owners if n != self._out.name and not self._members.alive(n)]
         unfilled = [n for n in owners if n in transfer.asked]
         if absent:
-            return f"{absent[0]} to come back"
+            return f"{absent[0]} to return"
         if unfilled:
-            return f"{unfilled[0]} to be filled itself"
-        return "another holder"
+            return f"{unfilled[0]} to finish its own transfer"
+        return "another replica"
 
 
 class TransferSource:
@@ -346,7 +346,7 @@ class TransferSource:
         rows: list[tuple[bytes, Record]] = []
         last, total = True, 0
         if fetch.digest != ring.digest:
-            refused = f"{self._out.name} to follow the same ring"
+            refused = f"{self._out.name} to use the same ring"
         elif partition < ring.partitions and (whole or not fetch.only_if_whole):
             total = self._records.keys(partition)
             if total:
@@ -570,7 +570,9 @@ class Transfers:
         for transfer in active:
             quiet = now - transfer.asked_at
             if transfer.number and quiet >= self._config.transfer_timeout_us:
-                self._stall(transfer, f"{transfer.source} has been silent for {quiet // 1_000} ms")
+                self._stall(
+                    transfer, f"{transfer.source} has not responded for {quiet // 1_000} ms"
+                )
         running = 0
         for transfer in [*(f for f in active if f.source), *(f for f in active if not f.source)]:
             if running >= self._config.transfers_parallel:
@@ -707,7 +709,7 @@ class Transfers:
         transfer.number = 0
         if refused:
             self._let_go(transfer)
-            self._waits_for(transfer, "the disk to take what was fetched")
+            self._waits_for(transfer, "the disk to store the received data")
             return
         transfer.keys += ahead.keys - transfer.present.keys
         transfer.size += ahead.size - transfer.present.size

@@ -201,7 +201,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     "incidents-none": (lambda: incidents_text(incidents_at(QUIET)), ["No failure is on record."]),
     "incidents-open": (
         lambda: incidents_text(incidents_at(DEAD)),
-        ["waits for 60 kept for n4 at n1 n3 n5", "Not over: 1 of 1 failure."],
+        ["waits for 60 stored for n4 on n1 n3 n5", "Not over: 1 of 1 failure."],
     ),
     "incidents-over": (
         lambda: [incidents_at(story()[-1].at).incidents[0].summary],

@@ -96,7 +96,7 @@ def test_wording_of_a_waiting_transfer() -> None:
     world.until(lambda: world.all_see("n3", MemberState.DEAD), 5)
     world.start("n4", ("n1",))
     world.run(3)
-    assert "n2 to come back" in {fact.waiting_on for fact in world.told(TransferWaited)}
+    assert "n2 to return" in {fact.waiting_on for fact in world.told(TransferWaited)}
 
 
 def test_wording_of_waiting_tombstones() -> None:
@@ -106,7 +106,7 @@ def test_wording_of_waiting_tombstones() -> None:
     world.kill("n3")
     world.call("n1", DeleteRequest(b"key", written.context))
     world.until(lambda: bool(world.told(ReapingWaited)), 90)
-    assert world.told(ReapingWaited)[0].waiting_on == "n3 to come back"
+    assert world.told(ReapingWaited)[0].waiting_on == "n3 to return"
 
 
 def test_wording_of_a_waiting_drain() -> None:
@@ -117,6 +117,6 @@ def test_wording_of_a_waiting_drain() -> None:
 
     def waits_for_a_partition() -> bool:
         row = world.node(owner).drain.row()
-        return row is not None and " to fill partition " in row.waiting_on
+        return row is not None and " to receive partition " in row.waiting_on
 
     world.until(waits_for_a_partition, 5)

@@ -109,16 +109,16 @@ def test_texts_for_a_split():
         reason.text == "the sides a@127.0.0.1 | b@127.0.0.1 | c@127.0.0.1 cannot reach each other"
     )
     assert scene.view.disagreements[0].text == "the cluster is split"
-    assert scene.view.incidents[0].stage("back").waiting_on == "the others to reach it again"
+    assert scene.view.incidents[0].stage("back").waiting_on == "the other nodes to reach it again"
 
 
 def test_stages_of_a_failover():
     story = failover.fallen()
     assert story.record.stage("promoted").waiting_on == "a replica of m1 to be elected"
     story.look(DEAD, {S1: AFTER})
-    assert story.record.stage("covered").waiting_on == "m2 still sends clients to m1"
+    assert story.record.stage("covered").waiting_on == "m2 still routes clients to m1"
     waiting_on = failover.back_as_replica().record.stage("one view").waiting_on
-    assert waiting_on == "m1 to copy 2 partitions from its master"
+    assert waiting_on == "m1 to replicate 2 partitions from its master"
 
 
 def test_log_of_a_failover():
