@@ -43,7 +43,7 @@ def test_invalid_addresses() -> None:
     messages = (
         "don't put a password in the address",
         "is no address",
-        "a file given for TLS cannot be used",
+        "cannot use a TLS file",
         "cannot read the password file /nowhere",
     )
     for address, message in zip(scenarios.INVALID_ADDRESSES, messages, strict=True):

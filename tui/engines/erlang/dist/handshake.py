@@ -256,7 +256,7 @@ def _kept(path: Path) -> str:
 @cache  # standard input can be read once, and a cluster is opened more than once
 def _typed() -> str:
     if sys.stdin is not None and sys.stdin.isatty():
-        return _checked(getpass("cookie: "), "what was typed")
+        return _checked(getpass("cookie: "), "the input")
     try:
         line = sys.stdin.readline(2 * SIZE_MAX) if sys.stdin is not None else ""
     except UnicodeError:
