@@ -129,7 +129,7 @@ def find_unjoined_agents(
         known = any(name in rows[other].opinions for other in most for name in part)
         if len(most) == 1 and not known:
             continue
-        runs, them = ("is running", "it") if len(part) == 1 else ("are running", "them")
+        runs, them = ("is up", "it") if len(part) == 1 else ("are up", "them")
         holds = "reports" if len(most) == 1 else "report"
         unaware = f"still {holds} {them} as dead" if known else f"do not know {them}"
         what = f"{joined(part)} {runs}, but {joined(most)} {unaware}"

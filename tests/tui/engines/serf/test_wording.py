@@ -47,19 +47,19 @@ FINDINGS = {
     ],
     "never joined": [
         {
-            "impact": "s3 is running, but s1 and s2 do not know it",
+            "impact": "s3 is up, but s1 and s2 do not know it",
             "next_step": "serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
         }
     ],
     "restarted alone": [
         {
-            "impact": "s3 is running, but s1 and s2 still report it as dead",
+            "impact": "s3 is up, but s1 and s2 still report it as dead",
             "next_step": "serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
         }
     ],
     "only one encrypts": [
         {
-            "impact": "s3 is running, but s1 and s2 do not know it",
+            "impact": "s3 is up, but s1 and s2 do not know it",
             "cause": "only s3 uses -encrypt",
             "next_step": "restart s3 without encryption",
         }
