@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from cluster.config import ArchitectureName
 from cluster.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, NOTHING, late_ms_of, percent_of
+from talk.deck.limits import MISTAKES_MAX, DeckLimitError
 from talk.deck.model import (
     ALL,
     Act,
@@ -366,6 +367,9 @@ class BlockContext(Struct, frozen=True):
         except DeckError as error:
             if self.mistakes is None:
                 raise
+            if len(self.mistakes) >= MISTAKES_MAX:
+                message = f"reading stopped after {MISTAKES_MAX} mistakes; fix those first"
+                raise DeckLimitError(message, error.line) from None
             self.mistakes.append(error)
 
     @property

@@ -15,6 +15,8 @@ DECK_LIMITS: Final[dict[Resource, tuple[int, str]]] = {
     "source": (8_000_000, "characters in the files of its `file` blocks"),
 }
 """The maximum and the unit of each resource, for a deck together with the files that it includes."""
+MISTAKES_MAX: Final = 100
+"""Mistakes that are collected before reading stops. Finding a hint for each one takes time."""
 PARAGRAPH_CHARS_MAX: Final = 10_000
 DEPTH_MAX: Final = 32
 """Levels of nesting in YAML and in inline Markdown."""

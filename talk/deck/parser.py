@@ -83,6 +83,8 @@ def mistakes(
         found.append(DeckError(path, 1, _why(error)))
     except DeckError as error:
         found.append(error)
+    except DeckLimitError as error:
+        found.append(DeckError(path, error.line, str(error)))
     files = list(dict.fromkeys([path, *(error.path for error in found)]))
     unique = {str(error): error for error in found}
     return sorted(unique.values(), key=lambda error: (files.index(error.path), error.line))

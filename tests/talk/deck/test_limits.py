@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from talk.deck.limits import CONTROL_CHARACTER
+from talk.deck.limits import CONTROL_CHARACTER, MISTAKES_MAX
 from talk.deck.model import DeckError
 from talk.deck.parser import mistakes, open_deck, read_deck
 
@@ -49,6 +49,12 @@ def test_limits_apply_to_included_files_together() -> None:
     assert read(2)
     with pytest.raises(DeckError):
         read(3)
+
+
+def test_reading_stops_after_too_many_mistakes(tmp_path: Path) -> None:
+    deck = tmp_path / "deck.md"
+    deck.write_text("<!-- unknown -->\n" * 1_000)
+    assert len(mistakes(str(deck))) == MISTAKES_MAX + 1
 
 
 def test_small_alias_is_accepted() -> None:
