@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final, Literal
 
-Resource = Literal["characters", "lines", "elements", "markup", "yaml", "source"]
+Resource = Literal["characters", "lines", "elements", "markup", "yaml", "source", "layout"]
 DECK_LIMITS: Final[dict[Resource, tuple[int, str]]] = {
     "characters": (1_000_000, "characters"),
     "lines": (20_000, "lines"),
@@ -13,6 +13,7 @@ DECK_LIMITS: Final[dict[Resource, tuple[int, str]]] = {
     "markup": (20_000, "inline markup characters, such as [ and *"),
     "yaml": (20_000, "YAML separators, such as commas and colons, in comments and settings"),
     "source": (8_000_000, "characters in the files of its `file` blocks"),
+    "layout": (2_000_000, "characters to lay out, counted once per picture and caption"),
 }
 """The maximum and the unit of each resource, for a deck together with the files that it includes."""
 MISTAKES_MAX: Final = 100

@@ -23,7 +23,7 @@ from talk.deck.cut import CutError, between, cut, joined
 from talk.deck.grammar import US, BlockContext, DeckSource, Measures, shown
 from talk.deck.limits import DeckBudget, DeckLimitError, replace_controls
 from talk.deck.markdown import FILE, OURS, blocks, language, line_of, parse, plain, styled
-from talk.deck.model import Block, Deck, DeckError, Slide
+from talk.deck.model import Block, Deck, DeckError, Say, Slide, pictures_of
 from talk.deck.slide_draft import DeckState, SlideDraft
 
 FILE_KEYS: Final = ("path", "language", "cut", "start_line", "end_line")
@@ -37,6 +37,8 @@ INCLUDES_MAX: Final = 64
 """Files that a deck may be made of."""
 _SOURCE_CHARS_MIN: Final = 16_000
 """The least that a search in a source file counts for, which limits the number of searches."""
+_FRAME_CHARS: Final = 1_000
+"""The layout cost of an empty slide."""
 Load = Callable[[str], str]
 """The text of an included file, by its path; raises OSError or UnicodeError."""
 
@@ -311,7 +313,12 @@ class _Reader:
         number = len(self._slides) + 1 + self._has_intro
         draft, self._draft = self._draft, SlideDraft(self._context, line + 1)
         with self._context.going_on():
-            self._slides.append(draft.slide(number, self._standing))
+            slide = draft.slide(number, self._standing)
+            self._slides.append(slide)
+            try:
+                self._budget.spend("layout", _layout_cost(slide))
+            except DeckLimitError as error:
+                raise self._context.source.error(slide.line, str(error)) from None
 
     @property
     def _has_intro(self) -> int:
@@ -364,6 +371,17 @@ class _Reader:
             line=1,
             path=source.path,
         )
+
+
+def _layout_cost(slide: Slide) -> int:
+    """Estimate the work of checking a slide, which paints each picture with each caption."""
+    captions = sum(isinstance(step, Say) for cue in slide.cues for step in cue.steps)
+    size = sum(
+        sum(len(text) + 1 for runs in block.lines for text, _ in runs)
+        + sum(len(cell) + 1 for row in block.rows for cell in row)
+        for block in slide.blocks
+    )
+    return max(1, len(pictures_of(slide))) * max(1, captions) * (_FRAME_CHARS + size)
 
 
 def _parts(text: str, said: Mapping[str, DeckSetting]) -> tuple[str, ...]:

@@ -24,6 +24,7 @@ REJECTED = {
     "nested-emphasis": "*" * 4_000 + "a" + "*" * 4_000,
     "sparse-tables": ("|a" * 200 + "\n" + "|-" * 200 + "\n" + "a\n" * 300 + "\n") * 50,
     "lines": "- a\n" * 60_000,
+    "captions": "a\n\n```cue\n" + 'say "words"\n' * 3_000 + "```\n",
     "file-blocks": FILE_BLOCK * 600,
     "yaml-escape": '---\ntitle: "\\e]0;title\\a"\n---\n',
     "yaml-surrogate": '---\ntitle: "\\ud800"\n---\n',
