@@ -144,9 +144,9 @@ async def test_a_command_that_works_takes_the_last_ones_error_away() -> None:
         await see_cluster(pilot)
         for wrong, said in (("node n99", "'n99'"), ("at 25:00", "25:00")):
             await pilot.press("colon", *letters(wrong), "enter")
-            await see(pilot, lambda said=said: said in shown(app).splitlines()[-2])
+            await see(pilot, lambda said=said: said in shown(app).splitlines()[-1])
             await pilot.press("colon", *letters("theme light"), "enter")
-            await see(pilot, lambda said=said: said not in shown(app).splitlines()[-2])
+            await see(pilot, lambda said=said: said not in shown(app).splitlines()[-1])
         moment = clock(app.seen(), app.seen().now, 0)
         await pilot.press("colon", *letters("at 00:00:01"), "enter")
         await see_text(pilot, EARLIEST_MOMENT)

@@ -12,6 +12,7 @@ from cluster.config import SECOND
 from cluster.sim.watch import ManualFault, Play, Setup, WatchedWorld
 from tests.tui.headless import (
     COLOUR,
+    see,
     see_screen,
 )
 from tests.tui.monkey import Kept, play
@@ -77,7 +78,7 @@ async def over_the_incident(path: Path, number: int, times: int) -> None:
             environ=COLOUR,
         )
         async with app.run_test(size=(120, 36)) as pilot:
-            await see_screen(pilot, "home")
+            await see(pilot, lambda: bool(app.seen().view.nodes))
             await play(pilot, Random(number), times, said)
 
 

@@ -55,6 +55,16 @@ class Terminal:
         codes = re.findall(r"\x1b\[([0-9;]*)m", told)
         return [code for code in codes if COLOURS.search(code)]
 
+    def reversed_text(self) -> str:
+        """Return the characters that are shown in reverse video (SGR 7)."""
+        parts = re.split(r"\x1b\[([0-9;]*)m", self._tmux("capture-pane", "-e", "-p", check=False))
+        text, reverse = "", False
+        for codes, run in zip(parts[1::2], parts[2::2], strict=True):
+            for code in codes.split(";"):
+                reverse = code == "7" or (reverse and code not in ("", "0", "27"))
+            text += run if reverse else ""
+        return text
+
     def press(self, *keys: str) -> None:
         """Keys, by tmux's names."""
         self._tmux("send-keys", *keys)
@@ -139,12 +149,14 @@ def test_a_key_kills_a_node_and_the_verdict_says_so(
     terminal.see("Ownership")
     assert terminal.colours(), "so that the test without colour can fail"
     terminal.press("Down", "Down", "Down", "Down")
-    terminal.see("n4  ● alive")
+    terminal.see("replica on n4")
     terminal.press("k")
     terminal.see("n4", line=VERDICT)
-    terminal.see("n4  ✕")
+    terminal.see("✕ n4")
+    terminal.press("1")
+    terminal.see("✕ dead")
     terminal.press("u")
-    terminal.see("n4  ● alive")
+    terminal.see("5 of 5 alive")
     terminal.see("n4", line=VERDICT)
     terminal.resize(80, 24)
     terminal.see("q quit", line=23)
@@ -164,7 +176,8 @@ def test_it_runs_without_colour(terminals: Callable[..., Terminal]) -> None:
     terminal = terminals(80, 24, NO_COLOR="1")
     terminal.see_agreement()
     terminal.press("2")
-    terminal.see("[ n1 ]")
+    terminal.see("Ownership")
+    assert "n1" in terminal.reversed_text(), "without colour, a node is a box in reverse video"
     for key in ("1", "3", "4", "5", "2"):
         terminal.press(key)
         assert terminal.colours() == []
