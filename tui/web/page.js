@@ -26,12 +26,16 @@ const letters = () => document.querySelector(".xterm-helper-textarea");
 const listens = () => document.body.classList.contains("-loaded");
 const focus = () => listens() && letters()?.focus();
 const fingers = matchMedia("(pointer: coarse)");
+// The terminal measures its font only after a resize, so it can outgrow the window once the web font has loaded.
+const refit = new ResizeObserver(() => requestAnimationFrame(() => dispatchEvent(new Event("resize"))));
 
 addEventListener("DOMContentLoaded", () => {
   new MutationObserver(() => {
     // A phone's keyboard would hide half of the picture at each touch.
     letters()?.setAttribute("inputmode", fingers.matches ? "none" : "text");
     focus();
+    const cells = document.querySelector(".xterm-screen");
+    if (cells) refit.observe(cells);
   }).observe(document.body, {attributeFilter: ["class"]});
   // 80 columns where that leaves letters to be read, on a phone some 55; one is 0.6 of its height wide.
   const terminal = document.getElementById("terminal").dataset;

@@ -10,6 +10,8 @@ import pytest
 
 from tests.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
 from tests.tui.web.served_dashboard import Pages, served
+from tui.names import SCREEN_TITLES
+from tui.screens.layout import TIMELINE_MIN_HEIGHT
 from tui.web.options import ONLY_LOOKS
 
 pytestmark = [NEEDS_CHROMIUM, pytest.mark.real]
@@ -32,6 +34,10 @@ window.text = () => {
 };
 """
 """The page's script keeps its terminal to itself; what is drawn is a canvas, and text only here."""
+FITS_THE_WINDOW: Final = """(() => {
+  const cells = document.querySelector('.xterm-screen').getBoundingClientRect();
+  return cells.bottom <= innerHeight && cells.right <= innerWidth;
+})()"""
 
 
 def shows(text: str) -> str:
@@ -87,12 +93,14 @@ async def it_redraws_when_it_is_resized(page: Page) -> None:
     before = await page.evaluate("window.size()")
     await page.viewport(900, 600)
     await page.until(f"window.size()[0] < {before[0]}")
+    await page.until(FITS_THE_WINDOW)
     columns, rows = await page.evaluate("window.size()")
     assert columns >= 80
-    # The last line is the footer again, and the first ends with the clock at the new edge.
+    # The last row is the footer again, and the indicator is at the new right edge.
     await page.until(f"window.text().split('\\n')[{rows - 1}].includes('quit')")
-    await page.until("/:[0-9.]+$/.test(window.text().split('\\n')[0].trimEnd())")
-    assert await page.evaluate("window.text().split('\\n')[0].length") >= columns - 3
+    row = rows - 2 if rows >= TIMELINE_MIN_HEIGHT else 0
+    line = f"window.text().split('\\n')[{row}].trimEnd()"
+    await page.until(f"{line}.includes('SIMULATED') && {line}.length === {columns - 1}")
 
 
 async def it_is_a_picture(page: Page, path: Path) -> None:
@@ -132,13 +140,13 @@ async def it_fits_a_phone(page: Page) -> None:
     assert (
         await page.evaluate("document.querySelector('.xterm-helper-textarea').inputMode") == "none"
     )
-    for word in ("ring", "▼"):
+    for word in (SCREEN_TITLES["ring"], "▼"):
         await page.evaluate(
             "for (const button of document.querySelectorAll('nav button'))"
             f" if (button.textContent === {word!r}) button.click()"
         )
-    await page.until(shows("Ownership"))
-    await page.until(shows("n1 "))
+    await page.until(shows("Replicas per node"))
+    await page.until(shows("on n1"))
 
 
 def _same(url: str, page: str) -> bool:
