@@ -1,6 +1,6 @@
 """Exported recordings: pictures that any browser and any terminal can play.
 
-The README's picture is made here: `python -m tests.tui.recording.test_export` makes it anew.
+`python -m tests.tui.export.test_export` regenerates the README's animation.
 """
 
 from __future__ import annotations
@@ -16,24 +16,30 @@ from xml.etree import ElementTree
 import pytest
 
 import masterless
-from cluster.membership.members import NodeId
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tui.draw.svg import QUARTERS
-from tui.export.files import ExportOptions, export, omission_notes
+from tui.export.files import ExportOptions, export, frames, moving_svg, omission_notes
 from tui.recording.reader import Recording
 
 ROOT = Path(__file__).parents[3]
 RECORDING = Path(__file__).parents[1] / "recording" / "killed-n3.rec"
 PICTURE = ROOT / "tui" / "home.svg"
-OPTIONS = ExportOptions(at_us=300_000, lasting_us=4_500_000, selected=NodeId("n3"), live=True)
+README_RECORDING = Path(__file__).with_name("recovered-n3.rec")
+"""Thirteen seconds of the real demo, in which n3 is killed, is restarted and catches up."""
+
+
+def readme_animation() -> str:
+    """Return the README's animation. It has two frames per second to keep the file small."""
+    options = ExportOptions(width=120, height=36, at_us=500_000, lasting_us=12_000_000, live=True)
+    with Recording(README_RECORDING) as recording:
+        return moving_svg(list(frames(recording, options))[::2], options.palette)
 
 
 @pytest.mark.wording
-def test_the_readme_shows_the_home_screen_as_it_is_now(tmp_path: Path) -> None:
-    with Recording(RECORDING) as recording:
-        export(recording, tmp_path / "home.svg", OPTIONS)
-    again = "the home screen looks otherwise: python -m tests.tui.recording.test_export"
-    assert (tmp_path / "home.svg").read_text() == PICTURE.read_text(), again
+def test_the_readme_shows_the_current_overview() -> None:
+    # Compared outside the assertion, because pytest is very slow to diff texts of this size.
+    is_current = readme_animation() == PICTURE.read_text("utf-8")
+    assert is_current, "the Overview has changed; run python -m tests.tui.export.test_export"
     assert f"]({PICTURE.relative_to(ROOT)})" in (ROOT / "README.md").read_text()
 
 
@@ -258,5 +264,4 @@ def test_a_recording_whose_name_is_no_text_is_exported(tmp_path: Path) -> None:
 
 
 if __name__ == "__main__":
-    with Recording(RECORDING) as shown_recording:
-        export(shown_recording, PICTURE, OPTIONS)
+    PICTURE.write_text(readme_animation(), "utf-8")
