@@ -105,7 +105,8 @@ def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
         cause = incident_cause(incident)
         affected = [i.subject for i in scene.view.incidents if incident_cause(i) == cause]
         same_side = [name for name in affected if name != subject]
-        if not stage.overtaken or not same_side:
+        # A node on the subject's side can end the stage, but only after the split has healed.
+        if not same_side or not (stage.overtaken or stage.witness in same_side):
             return ""
         return f"{joined(same_side)} {'was' if len(same_side) == 1 else 'were'} cut off too"
     judged = agreement(scene.view, scene.now)

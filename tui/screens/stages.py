@@ -115,11 +115,20 @@ _COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
 
 
 def shown_incident(scene: Scene) -> Incident | None:
-    """Return the selected node's open incident, or else the latest open one, or else the latest."""
+    """Return the selected node's open incident, or else the latest open one, or else the latest.
+
+    A split causes one incident per node. Once all have ended, the one that ended last represents the split.
+    """
     ongoing = [each for each in scene.view.incidents if not each.ended]
     selected = [each for each in ongoing if each.subject == scene.selected]
     candidates = selected or ongoing or scene.view.incidents
-    return candidates[-1] if candidates else None
+    if not candidates:
+        return None
+    latest = candidates[-1]
+    if ongoing or latest.fault != "partition":
+        return latest
+    split = [each for each in candidates if (each.fault, each.began) == ("partition", latest.began)]
+    return max(reversed(split), key=lambda each: each.ended)
 
 
 def recent_incident(scene: Scene) -> Incident | None:

@@ -14,9 +14,12 @@ from tui.scene import Scene
 from tui.screens import matrix, recovery
 from tui.screens.forecast import MOST_BACK, RECONNECTED, claims, forecasts
 from tui.screens.recovery_chart import cut_off_with
+from tui.screens.stages import shown_incident
 from tui.status.agreement import agreement
 from tui.status.coverage import common_ring, served
 from tui.status.event_log import cut_off_text
+from tui.status.incident_text import summary
+from tui.view.format import duration
 from tui.view.model import ClusterView
 
 AT = KILLED + 5 * SECOND
@@ -127,3 +130,19 @@ def test_wording_of_a_node_that_was_cut_off_with_another() -> None:
     first, second = split().incidents
     over = replace(first.stage("dead"), ended=AT, overtaken=True)
     assert cut_off_with(Scene(split(), AT), first, over) == f"{second.subject} was cut off too"
+
+
+def test_news_that_crosses_after_the_heal_is_not_a_late_detection() -> None:
+    first, second = split().incidents
+    healed = AT + 30 * SECOND
+    dead = replace(first.stage("dead"), ended=healed, witness=second.subject)
+    stages = tuple(dead if stage.name == "dead" else stage for stage in first.stages)
+    over = replace(first, stages=stages, ended=healed)
+    assert figures(cut_off_with(Scene(split(), healed), over, dead)) == [second.subject]
+    assert duration(dead.began - first.began) in summary(over, healed)
+
+
+def test_the_incident_that_ended_last_represents_a_healed_split() -> None:
+    first, second = split().incidents
+    incidents = (replace(first, ended=AT), replace(second, ended=AT - SECOND))
+    assert shown_incident(Scene(replace(split(), incidents=incidents), AT)) == incidents[0]
