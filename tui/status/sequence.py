@@ -247,6 +247,10 @@ class _Operation:
             word = "read" if result.kind == "get" else "committed"
             labels = (f"✓ {word} on {counted(max(1, count), 'node')}", f"✓ {word}")
             return _chip(fact, "decision", labels, "good", "Decision of the master", text)
+        if result.kind == "get" and count > result.primaries >= len(self._owners) > 0:
+            text += " Every replica responded. The other nodes were queried in case they store a hint for the key."
+            labels = (f"✓ all {counted(result.primaries, 'replica')} read", "✓ quorum")
+            return _chip(fact, "decision", labels, "good", "Quorum", text)
         if result.primaries < count:
             text += " A fallback counts in place of an unavailable replica, so a read might miss the newest write."
             labels = (f"◇ sloppy quorum: {count}", "◇ quorum")

@@ -17,7 +17,7 @@ from cluster.facts import (
     OperationStarted,
 )
 from cluster.membership.members import MemberState, NodeId
-from cluster.messages import PutRequest
+from cluster.messages import GetRequest, PutRequest
 from tests.tui.picture import assert_golden, assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, START, scene_at, split_story
 from tests.tui.traced import KEY, death, looked, missed, operations, put, text, told
@@ -222,3 +222,16 @@ def test_golden() -> None:
     assert_golden_body("sequence-detection-120x36", paint(death(), 120, 36))
     assert_golden_body("sequence-put-80x24", paint(put(0), 80, 24))
     assert_golden("sequence-panel-62x14", panel(playing(missed(), 20)))
+
+
+def test_a_read_of_a_missing_key_from_every_replica_is_not_a_sloppy_quorum() -> None:
+    world = World(5, seed=3)
+    world.until(world.agreed, 20, "one view")
+    world.run(2)
+    world.call("n1", GetRequest(b"missing"))
+    world.run(1)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    story = operations(TraceIndex(view.trace), world.now)[-1]
+    (decision,) = (row for row in sequence_of(story, view).rows if row.shape == "decision")
+    assert isinstance(result := decision.fact.payload, OperationFinished)
+    assert (len(result.replicas), result.primaries, decision.role) == (5, 3, "good")
