@@ -355,9 +355,9 @@ def verdict(row: ArchitectureResult, plan: SchedulePlan) -> str:
     """
     said = [*_lost(row), _served(row, plan), *_odd(row), *_moved(row)]
     if not row.measures.lost_count and not row.measures.unread:
-        said.append("lost nothing")
+        said.append("lost no writes")
     if row.settled_us is None:
-        said.append("and had not settled when it was read")
+        said.append("and had not converged by the final read")
     text = ", ".join(said)
     return text[:1].upper() + text[1:] + "."
 
@@ -372,7 +372,7 @@ def _lost(row: ArchitectureResult) -> list[str]:
     elif measures.dual_master_us:
         said.append(f"had two masters for {seconds(measures.dual_master_us)}")
     if measures.unread:
-        said.append(f"could not show {measures.unread:,} of {_many(measures.acknowledged)}")
+        said.append(f"could not read back {measures.unread:,} of {_many(measures.acknowledged)}")
     return said
 
 
@@ -383,7 +383,7 @@ def _why(row: ArchitectureResult) -> str:
         said.append(f"two masters for {seconds(row.measures.dual_master_us)}")
     for node, master in sorted({(each.node, each.master) for each in row.discards if each.count}):
         count = sum(d.count for d in row.discards if (d.node, d.master) == (node, master))
-        said.append(f"{node} threw away {count:,} records to copy {master}")
+        said.append(f"{node} discarded {count:,} records to copy {master}")
     return " and ".join(said)
 
 
@@ -392,21 +392,21 @@ def _many(acknowledged: int) -> str:
 
 
 def _served(row: ArchitectureResult, plan: SchedulePlan) -> str:
-    """The share that was answered while it lasted, and where nothing was, in words."""
+    """Describe the share of requests that were served during the fault, and the nodes that served none."""
     begun, ended = plan.hurt_us
     span = seconds(ended - begun)
     share = row.during.share
     if share is None:
-        return "was asked nothing"
+        return "received no requests"
     if row.during.ok == 0:
         alive = sum(1 for each in row.asked if each.tried)
-        return f"answered nothing for {span} with {alive} nodes alive"
+        return f"served no requests for {span} with {alive} nodes alive"
     mute = [each.node for each in row.asked if each.tried and not each.ok]
-    answered = f"answered {percent(share)} while it lasted ({span})"
+    answered = f"served {percent(share)} of requests during the fault ({span})"
     if mute:
-        answered += f", nothing at {' '.join(mute)}"
+        answered += f", none on {' '.join(mute)}"
     elif plan.name == "split-2-3" and writes_on_both_sides(row.asked, plan):
-        answered += ", wrote on both sides"
+        answered += ", accepted writes on both sides"
     return answered
 
 
@@ -421,13 +421,13 @@ def writes_on_both_sides(asked: tuple[NodeAnswers, ...], plan: SchedulePlan) -> 
 def _odd(row: ArchitectureResult) -> list[str]:
     said: list[str] = []
     if row.single.answer == "no":
-        said.append(f"was not one register ({row.single.anomaly})")
+        said.append(f"was not linearizable ({row.single.anomaly})")
     if row.measures.stale_count:
         said.append(f"{_reads(row.measures.stale_count)} missed an acknowledged write")
     if row.measures.nowhere_count:
-        said.append(f"showed {row.measures.nowhere_count:,} values nobody wrote")
+        said.append(f"returned {row.measures.nowhere_count:,} values that no client wrote")
     if row.split_terms:
-        said.append(f"broke its promise in {len(row.split_terms)} terms with two masters")
+        said.append(f"had two masters in {len(row.split_terms)} terms")
     return said
 
 
@@ -436,7 +436,7 @@ def _reads(count: int) -> str:
 
 
 def _moved(row: ArchitectureResult) -> list[str]:
-    return [f"moved {percent(row.moved_share)} of all places"] if row.moved.places_moved else []
+    return [f"moved {percent(row.moved_share)} of all replicas"] if row.moved.places_moved else []
 
 
 FUNCTION: Final = "cluster.experiments.compare:play"

@@ -108,4 +108,4 @@ def test_failover_tells_that_it_threw_away_what_it_had_acknowledged() -> None:
 def test_wording_of_the_verdict_on_failover() -> None:
     found = split("failover", 2)
     assert "two masters for" in found.verdict
-    assert "threw away" in found.verdict
+    assert "discarded" in found.verdict
