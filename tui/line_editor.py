@@ -35,7 +35,7 @@ class TypedLine(Struct, frozen=True):
     draft: str = ""
     """What was typed before the history was walked into."""
     prompt: str = ""
-    """The label before the text, such as "Write key: ". If it is empty, `kind` is shown."""
+    """The label before the text, such as "Key to write: ". If it is empty, `kind` is shown."""
     hint: str = ""
     """The instructions beside the text. If they are empty, those of `kind` are shown."""
 

@@ -25,17 +25,17 @@ NOTICES = [
     (actions.PAST, "Nothing was done, because the display shows the past."),
     (actions.STOPPING, "Stopping the nodes"),
     (app.STILL_WRITTEN, "This recording is still being written."),
-    (compare_player.NO_FAULTS_HERE, "this screen plays simulated clusters: 1 goes back"),
+    (compare_player.NO_FAULTS_HERE, "This tab runs simulations."),
     (dashboard.NOTHING_TO_COPY, "Nothing is selected."),
     (options.ONLY_LOOKS, "This page is read-only."),
     (pointer.NO_WAY_BACK, "There is no link to return from."),
-    (saving.ALREADY_RECORDED, "this is a recording already"),
-    (timeline.EARLIEST_FACT, "this is the earliest fact kept"),
-    (timeline.EARLIEST_MOMENT, "this is the earliest moment kept"),
-    (timeline.LATEST_FACT, "this is the latest fact"),
-    (timeline.MARKED_LIVE, "marked: [ ] come back to it, R saves it"),
-    (timeline.NO_EARLIER_MARK, "no earlier mark"),
-    (timeline.NO_LATER_MARK_LIVE, "no later mark"),
+    (saving.ALREADY_RECORDED, "This is already a recording."),
+    (timeline.EARLIEST_FACT, "This is the earliest fact"),
+    (timeline.EARLIEST_MOMENT, "This is the start of the history."),
+    (timeline.LATEST_FACT, "This is the latest fact"),
+    (timeline.MARKED_LIVE, "Mark added."),
+    (timeline.NO_EARLIER_MARK, "No earlier mark"),
+    (timeline.NO_LATER_MARK_LIVE, "No later mark"),
 ]
 
 
@@ -61,5 +61,5 @@ def test_errors_about_recordings_have_this_wording(
 
 
 def test_error_about_a_missing_directory_has_this_wording(tmp_path: Path) -> None:
-    with pytest.raises(saving.SavingError, match="takes no file"):
+    with pytest.raises(saving.SavingError, match="Cannot create a file"):
         saving.fresh("a", "svg", tmp_path / "nowhere")

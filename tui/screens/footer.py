@@ -15,13 +15,18 @@ from tui.names import Action, ScreenName
 from tui.scene import Scene, clock
 from tui.screens.layout import TIMELINE_MIN_HEIGHT
 from tui.screens.tabs import BAR, paste_row
+from tui.screens.wrapping import fit_sentence
 from tui.view.format import speaker
 
 FooterPart = tuple[str, str, Action | None]
 """A text, its role, and the action of a click on it."""
 _GAP: Final = 2
+_NARROW: Final = 60
+"""Width below which a notice may use the whole row."""
 _ESSENTIAL_WIDTH: Final = 29
 """Columns that a stepped event leaves for the keys that return to live, open the help and quit."""
+_HELP_AND_QUIT_WIDTH: Final = 17
+"""Columns that a shortened notice leaves for the keys that open the help and quit."""
 _ARROWS: Final = (
     ("↑↓", "up down"), ("←→", "left right"), ("→", "right"), ("←", "left"), ("↓", "down"), ("↑", "up"),
 )  # fmt: skip
@@ -91,12 +96,18 @@ def paint_footer(
 
 @lru_cache(maxsize=16)
 def _row(message: str, actions: tuple[FooterAction, ...], width: int, glyphs: GlyphSet) -> Frame:
-    """Return the row. A message takes the room that it needs, and the actions get the remainder."""
+    """Return the row. A message takes the room that it needs, and the actions get the remainder.
+
+    A message that is too long for the whole row is shortened enough to leave room for help and quit.
+    """
     frame = Frame(width, 1)
     frame.text(0, 0, " " * width, bg=BAR)
     x = 0
     if message:
-        x = frame.text(1, 0, fit(f"{SETS[glyphs].here} {message}", width - 2), "notice", bg=BAR)
+        notice, room = f"{SETS[glyphs].here} {message}", width - 2
+        if len(notice) > room and width >= _NARROW:
+            room -= _HELP_AND_QUIT_WIDTH
+        x = frame.text(1, 0, fit_sentence(notice, room), "notice", bg=BAR)
     parts = _parts(actions, width - x - (_GAP if message else 0), glyphs)
     if message:
         x = width - 1 - sum(len(text) for text, _, _ in parts)

@@ -7,7 +7,6 @@ Observed times are those that the nodes reported, counted from the first node th
 from __future__ import annotations
 
 from bisect import bisect_right
-from textwrap import wrap
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -21,6 +20,7 @@ from tui.scene import Scene
 from tui.screens.forecast import profile_of
 from tui.screens.matrix_tiles import node_labels
 from tui.screens.parts import state_glyph
+from tui.screens.wrapping import wrap
 from tui.status.agreement import Agreement, agreement, outcasts
 from tui.status.event_log import belief_text
 from tui.status.foreign import engine_info
@@ -224,6 +224,8 @@ def _source(branch: _Branch) -> tuple[str, ...]:
     """Return the variants of the label that says how a node learned the change."""
     via, teller = branch.belief.via, branch.belief.teller
     if teller in ("", branch.name):
+        if via == "timer" and branch.belief.state is MemberState.REMOVED:
+            return "removal timer expired", "timer"
         return _ORIGINS.get(via, ("detected locally", "detected"))
     channel = {"pushpull": "state sync", "probe": "probe"}.get(via, "gossip")
     return f"{channel} from {teller}", channel

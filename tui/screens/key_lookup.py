@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from textwrap import wrap
 from typing import Final, NamedTuple
 
 from cluster.membership.members import NodeId
@@ -13,6 +12,7 @@ from tui.draw.node_box import NodeBox, node_colours
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.ring_state import RingState, node_labels, ring_state, shorten, stand_ins
+from tui.screens.wrapping import wrap
 from tui.status.foreign import without
 from tui.status.masters import architecture_of
 from tui.status.placement import Location, fallbacks, hash_tag, quorums, slot_range

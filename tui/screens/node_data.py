@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from textwrap import wrap
 from typing import Final, NamedTuple
 
 from cluster.config import MembershipConfig
@@ -15,6 +14,7 @@ from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
 from tui.screens.chrome import fit
 from tui.screens.forecast import profile_of
+from tui.screens.wrapping import wrap
 from tui.status.agreement import agreement
 from tui.status.detail_labels import display_label
 from tui.status.foreign import reports

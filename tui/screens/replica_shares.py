@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from textwrap import wrap
 from typing import Final
 
 from cluster.config import PROFILES
@@ -14,6 +13,7 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.ring_state import RingState, node_labels, ring_state, rows_to_show
+from tui.screens.wrapping import wrap
 from tui.status.agreement import watched
 from tui.status.detail_labels import display_label
 from tui.status.finding_text import headline
@@ -39,7 +39,7 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     owned = partitions_by_node(ring)
     total = sum(map(len, owned.values()))
-    status = [f"{total} in all; even would be {total / max(1, len(owned)):.1f}", f"{total} in all"]
+    status = [f"{total} in all, mean {total / max(1, len(owned)):.1f}", f"{total} in all"]
     title = "Slots per node" if ring.slots else "Replicas per node"
     inner = paint_panel(frame, box, title, status=[] if ring.slots else status)
     if inner.width < 26 or inner.height < 1:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from heapq import nlargest
-from textwrap import wrap
 from typing import Final
 
 from cluster.facts import Fact
@@ -15,6 +14,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.chrome import fit
 from tui.screens.parts import TONE_ROLE, keeps
+from tui.screens.wrapping import wrap
 from tui.status.agreement import agreement
 from tui.status.rooms import check_rooms, counting, home_of, moving_now, runs
 from tui.view.format import counted, duration, joined, latency, listed, size
@@ -23,6 +23,7 @@ from tui.view.model import Memo, RoomPlace, RoomsRecovery, RoomView
 HANDOFFS_US: Final = 60_000_000
 """Microseconds for which a completed handoff counts towards the statistics."""
 _EVENTS_MAX: Final = 64
+_MINUTE_US: Final = 60_000_000
 _SORTED_ROOMS: Final = Memo[list[RoomView]](2)
 _RECENT_FACTS: Final = Memo[list[Fact]](2)
 
@@ -127,7 +128,12 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
         frame.text(state_x, y, text, role, bg=bg)
         frame.right(inner.right - 9, y, f"{place.token.number}", bg=bg)
         if running:
-            frame.right(inner.right, y, duration(scene.now - place.since), "muted", bg=bg)
+            frame.right(inner.right, y, _uptime(scene.now - place.since), "muted", bg=bg)
+
+
+def _uptime(us: int) -> str:
+    """Format an uptime in one unit, so that it fits into its column."""
+    return duration(us - us % _MINUTE_US if us >= _MINUTE_US else us)
 
 
 # --- the selected room -----------------------------------------------------------------------------

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from textwrap import wrap
 
 from tui.draw.frame import Frame, StyledText, ink_at, ink_index
 from tui.draw.panel import Box, paint_panel
+from tui.screens.wrapping import wrap
 
 
 def paragraph(text: str, width: int, role: str = "") -> list[StyledText]:

@@ -148,3 +148,9 @@ def test_the_help_and_the_start_screen_paint_at_any_size(size: tuple[int, int]) 
         frame = Frame(*size)
         paint_help(frame, scene, screen)
         assert_known_roles(frame)
+
+
+@pytest.mark.parametrize("size", [(80, 24), (120, 36), (200, 55)])
+@pytest.mark.parametrize("notice", ["x" * 300, "word " * 60], ids=["one-word", "many-words"])
+def test_a_very_long_notice_leaves_help_and_quit(size: tuple[int, int], notice: str) -> None:
+    assert chrome(size, notice=notice).lines()[-1].endswith("? help  q quit")

@@ -1,0 +1,45 @@
+"""Line wrapping and shortening for prose on the screens."""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from typing import Final
+
+from tui.draw.panel import fit
+
+_UNIT_SPACE: Final = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|[kMG]?B|%)(?![\w-]))")
+_NO_BREAK_SPACE: Final = "\N{NO-BREAK SPACE}"
+_WORD_MIN: Final = 21
+"""Columns below which a word isn't shortened."""
+
+
+def wrap(
+    text: str,
+    width: int,
+    *,
+    max_lines: int | None = None,
+    placeholder: str = "…",
+    break_on_hyphens: bool = True,
+) -> list[str]:
+    """Wrap the text like `textwrap.wrap`, but keep each number on the same line as its unit."""
+    lines = textwrap.wrap(
+        _UNIT_SPACE.sub(_NO_BREAK_SPACE, text),
+        width,
+        max_lines=max_lines,
+        placeholder=placeholder,
+        break_on_hyphens=break_on_hyphens,
+    )
+    return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
+
+
+def fit_sentence(text: str, width: int) -> str:
+    """Shorten the text to `width` columns.
+
+    A very long word, such as a path or mistyped input, loses its middle before the text loses its end.
+    """
+    word = max(text.split(" "), key=len)
+    if len(text) > width and len(word) > _WORD_MIN:
+        half = (max(_WORD_MIN, len(word) - (len(text) - width)) - 1) // 2
+        text = text.replace(word, f"{word[:half]}…{word[-half:]}", 1)
+    return fit(text, width)
