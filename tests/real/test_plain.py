@@ -14,7 +14,7 @@ import pytest
 pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
 
 COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
-LINE = re.compile(r"\d\d:\d\d:\d\d\.\d{3}  (--|n\d+|lab|observer)  \S.*")
+LINE = re.compile(r"\d\d:\d\d:\d\d\.\d{3}  (--|n\d+|cluster)  \S.*")
 
 
 @pytest.mark.slow
