@@ -402,11 +402,11 @@ def _served(row: ArchitectureResult, plan: SchedulePlan) -> str:
         alive = sum(1 for each in row.asked if each.tried)
         return f"served no requests for {span} with {alive} nodes alive"
     mute = [each.node for each in row.asked if each.tried and not each.ok]
-    answered = f"served {percent(share)} of requests during the fault ({span})"
+    answered = f"served {percent(share)} during the {span} fault"
     if mute:
         answered += f", none on {' '.join(mute)}"
     elif plan.name == "split-2-3" and writes_on_both_sides(row.asked, plan):
-        answered += ", accepted writes on both sides"
+        answered += ", wrote on both sides"
     return answered
 
 

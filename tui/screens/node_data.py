@@ -101,15 +101,14 @@ def _replica_count(scene: Scene, node: NodeView) -> list[Field]:
 
 
 def _hints(scene: Scene, node: NodeView) -> list[Field]:
-    fields = [
-        Field(
-            "hints stored",
-            f"{h.count:,} for {h.target}, oldest {duration(scene.now - h.oldest_at)}",
-            "warn",
-        )
-        for h in node.hints[:3]
-    ]
-    if not node.hints and node.telling is None:
+    fields: list[Field] = []
+    if node.hints:
+        stored = ", ".join(f"{hint.count:,} for {hint.target}" for hint in node.hints)
+        if len(node.hints) > 3:
+            stored = f"{sum(hint.count for hint in node.hints):,} for {len(node.hints):,} nodes"
+        age = duration(scene.now - min(hint.oldest_at for hint in node.hints))
+        fields.append(Field("hints stored", f"{stored}, oldest {age}", "warn"))
+    elif node.telling is None:
         fields.append(Field("hints stored", "none", "faint"))
     waiting = kept_for(scene.view, node.name, agreement(scene.view, scene.now))
     if waiting:

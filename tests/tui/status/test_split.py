@@ -11,7 +11,7 @@ from cluster.membership.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures
 from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_at
 from tui.scene import Scene
-from tui.screens import matrix, recovery
+from tui.screens import matrix, node, recovery
 from tui.screens.forecast import MOST_BACK, RECONNECTED, claims, forecasts
 from tui.screens.recovery_chart import cut_off_with
 from tui.screens.stages import shown_incident
@@ -103,14 +103,14 @@ def test_nothing_is_promised_to_be_rebuilt_while_half_of_the_ring_is_gone() -> N
     lost = {N1, N2, N3}
     rows = {
         name: replace(
-            node,
+            row,
             connected=name not in lost,
             beliefs={
                 other: replace(held, state=MemberState.DEAD) if other in lost else held
-                for other, held in node.beliefs.items()
+                for other, held in row.beliefs.items()
             },
         )
-        for name, node in view.nodes.items()
+        for name, row in view.nodes.items()
     }
     due = [each.when for each in forecasts(Scene(replace(view, nodes=rows), QUIET))]
     assert due == [MOST_BACK]
@@ -146,3 +146,13 @@ def test_the_incident_that_ended_last_represents_a_healed_split() -> None:
     first, second = split().incidents
     incidents = (replace(first, ended=AT), replace(second, ended=AT - SECOND))
     assert shown_incident(Scene(replace(split(), incidents=incidents), AT)) == incidents[0]
+
+
+def test_the_node_screen_accounts_for_the_hints_of_every_target() -> None:
+    view = split()
+    (hint,) = view_at(KILLED + 3 * SECOND, story).nodes[N5].hints
+    hints = tuple(replace(hint, target=target, count=111) for target in (N3, N4, N5))
+    view = replace(view, nodes={**view.nodes, N1: replace(view.nodes[N1], hints=hints)})
+    lines = node.paint(Scene(view, AT, selected=N1), 80, 24).lines()
+    assert "333" in lines[1]
+    assert "".join(lines[2:6]).count("111") == 3
