@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from textwrap import wrap
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.findings import Finding
 from tui.draw.frame import Frame, HitTarget, Jump, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
@@ -42,8 +44,12 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
     status = (
         f"{glyphs.no} {counted(len(alarms), 'problem')}" if alarms else f"{glyphs.yes} no problems"
     )
-    rows = list(_rows(scene, alarms, max(10, box.width - 4)))
+    width = max(10, box.width - 4)
+    rows = list(_rows(scene, alarms, width))
     hidden = len(rows) - (box.height - 2)
+    if hidden > 0 and alarms:
+        first = _fitting_form(scene, alarms[0], width, box.height - 2)
+        rows = list(_rows(scene, [first, *alarms[1:]], width))
     more = first_fitting(("The status command prints the rest.", "more: status"), box.width - 5)
     content = paint_panel(
         frame,
@@ -72,15 +78,31 @@ def _paragraph(
         yield _Row([(" " * indent, "") if number else lead, (line, role)], target)
 
 
+def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_Row]:
+    glyphs, target = SETS[scene.glyphs], finding_target(finding, scene.view)
+    mark = (f"{glyphs.no} ", "bad") if finding.alarm else (f"{glyphs.here} ", "muted")
+    text = f"{finding.impact}: {finding.cause}." if finding.cause else f"{finding.impact}."
+    yield from _paragraph(mark, text, "", width, target)
+    yield from _paragraph(("  → ", "accent"), finding.next_step, "accent", width, target)
+
+
+def _fitting_form(scene: Scene, finding: Finding, width: int, height: int) -> Finding:
+    """Shorten the cause and then the next step until both fit, so that no command is cut off."""
+    causes = finding.cause, finding.short_cause or finding.cause, ""
+    steps = (
+        finding.next_step,
+        finding.first_step or finding.next_step,
+        finding.short_step or finding.next_step,
+    )
+    forms = [replace(finding, cause=cause, next_step=step) for step in steps for cause in causes]
+    fitting = (form for form in forms if len([*_finding_rows(scene, form, width)]) <= height)
+    return next(fitting, forms[-1])
+
+
 def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_Row]:
-    view, glyphs = scene.view, SETS[scene.glyphs]
+    view = scene.view
     for finding in (*alarms, *(notice for notice in view.troubles if not notice.alarm)):
-        target = finding_target(finding, view)
-        mark = (f"{glyphs.no} ", "bad") if finding.alarm else (f"{glyphs.here} ", "muted")
-        impact = finding.impact
-        text = f"{impact}: {finding.cause}." if finding.cause else f"{impact}."
-        yield from _paragraph(mark, text, "", width, target)
-        yield from _paragraph(("  → ", "accent"), finding.next_step, "accent", width, target)
+        yield from _finding_rows(scene, finding, width)
     shown = {finding.detail for finding in alarms}
     for when, step in remedies(view, split=bool(agreement(view, scene.now).sides)):
         if step not in shown:

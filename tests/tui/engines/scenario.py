@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
+from itertools import takewhile
 from typing import NamedTuple
 
 import pytest
@@ -64,6 +65,14 @@ class Observation(NamedTuple):
     def home(self, width: int = 80) -> list[str]:
         """Return the lines of the home screen. The verdict has the index 1."""
         return home.paint(self.scene, width, 24 if width <= 80 else 36).lines()
+
+    def diagnosis(self, width: int = 80) -> str:
+        """Return the verdict and the text of the Diagnosis panel, with its wrapped lines joined."""
+        lines = self.home(width)
+        top = next(y for y, line in enumerate(lines) if "╭ Diagnosis" in line)
+        left = lines[top].index("╭ Diagnosis")
+        rows = takewhile(lambda line: line[left] == "│", lines[top + 1 :])
+        return " ".join([lines[1], *(line[left:].strip("│ ") for line in rows)])
 
     def expect(self, diagnosis: str, nodes: str, *data: str, must_start: str = "") -> None:
         """Assert the first finding's diagnosis and nodes, and the data in its message."""

@@ -125,7 +125,7 @@ def test_names_of_one_host_head_the_matrix_without_it(size: tuple[int, int]) -> 
 @pytest.mark.parametrize("size", SIZES)
 def test_home_names_nodes_by_what_tells_them_apart(size: tuple[int, int]) -> None:
     lines = said(home.paint(scene(), *size))
-    row = next(line for line in lines if "shop1 " in line and "longest queue" in line)
+    row = next(line for line in lines if "││" in line and "shop1 " in line and "alive" in line)
     assert "@" not in row.partition("││")[2]
 
 
@@ -183,7 +183,7 @@ def test_only_where_applications_are_told_the_sheet_names_their_key() -> None:
     for shown, told in ((scene(), True), (Scene(ClusterView(), START), False)):
         frame = Frame(120, 55)
         paint_help(frame, shown, "node")
-        assert any("supervision trees of its" in line for line in said(frame)) == told
+        assert any("supervision trees" in line for line in said(frame)) == told
 
 
 def test_a_script_finds_each_process_with_its_supervisor() -> None:

@@ -53,7 +53,7 @@ async def test_first_finding_is_the_effect_on_clients(
     seen = await scenarios.recording.last(case)
     seen.expect(diagnosis, nodes, must_start=must_start)
     assert seen.finding.clients_served == (case == "dead")
-    assert all(seen.finding.impact[1:] in seen.home(width)[1] for width in (120, 80))
+    assert all(seen.finding.impact[1:] in seen.diagnosis(width) for width in (120, 80))
 
 
 async def test_healthy_cluster_names_its_leader(play: Play) -> None:

@@ -68,7 +68,8 @@ async def test_status_log_and_screens_show_the_same_verdict(case: str) -> None:
     assert lines[-1].endswith(f"  --  {seen.status.verdict}")
     for paint in (home.paint, ring.paint):
         for width, height in ((120, 36), (80, 24)):
-            assert paint(seen.scene, width, height).lines()[1].strip() == shown.within(width - 2)
+            assert paint(seen.scene, width, height).lines()[1].startswith((" ✕ ", " ◐ "))
+    assert seen.finding.impact in seen.diagnosis()
 
 
 @pytest.mark.parametrize("case", HEALTHY)
@@ -120,7 +121,7 @@ async def test_status_waits_briefly_for_an_expected_failover() -> None:
 async def test_master_whose_replica_has_keys_is_started_only_with_data() -> None:
     seen = await outages.replica_may_not_lead.last()
     seen.expect(f"{DOWN}-no-candidate-start-or-takeover", "r7002", "r7004", must_start="r7002")
-    assert "TAKEOVER" in seen.home()[1]
+    assert "TAKEOVER" in seen.diagnosis()
 
 
 @pytest.mark.parametrize(
@@ -133,7 +134,7 @@ async def test_hung_process_is_resumed_before_any_node_is_started(
     seen = await outages.dead_shard_with_hung_process.last(variant)
     seen.expect(f"{DOWN}-no-candidate-{step}", "r7002", must_start="r7002")
     assert hung in seen.finding.outlook
-    assert all(f"-CONT {hung}" in seen.home(width)[1] for width in (120, 80))
+    assert all(f"-CONT {hung}" in seen.diagnosis(width) for width in (120, 80))
 
 
 async def test_master_that_never_had_a_replica_misses_none() -> None:
@@ -274,7 +275,7 @@ async def test_dead_promoted_replica_must_be_started() -> None:
     assert seen.status.ring.n == 2
     stages = [s for i in seen.status.incidents for s in i.stages if s.name == "promoted"]
     assert any("r7304" in stage.waiting_on for stage in stages)
-    assert all(seen.finding.next_step in seen.home(width)[1] for width in (120, 80))
+    assert all(seen.finding.next_step in seen.diagnosis(width) for width in (120, 80))
 
 
 async def test_takeover_is_advised_only_while_replicas_have_keys() -> None:
@@ -282,7 +283,7 @@ async def test_takeover_is_advised_only_while_replicas_have_keys() -> None:
     masters = "r29101 r29102"
     full.expect(f"{DOWN}-no-candidate-start-or-takeover", masters, "1,002", must_start=masters)
     assert all(datum in full.status.verdict for datum in ("TAKEOVER", "r29105", "r29106"))
-    assert "TAKEOVER" in full.home()[1]
+    assert "TAKEOVER" in full.diagnosis()
     assert "TAKEOVER" not in empty.text
 
 
@@ -290,7 +291,7 @@ async def test_takeover_is_advised_only_while_replicas_have_keys() -> None:
 async def test_every_width_warns_that_the_replicas_have_the_keys(variant: str) -> None:
     seen = await outages.only_replicas_respond.last(variant)
     assert seen.finding.subcode.endswith("-start-or-takeover")
-    assert all("TAKEOVER" in seen.home(width)[1] for width in (160, 120, 100, 80))
+    assert all("TAKEOVER" in seen.diagnosis(width) for width in (160, 120, 100, 80))
     replicas = {name.replace("r", "r2910") for name in variant.split("_")}
     assert replicas <= {*re.findall(r"r\d+", seen.status.verdict.partition("TAKEOVER")[2])}
     masters = {"r29104": "r29103", "r29105": "r29101", "r29106": "r29102"}
@@ -317,7 +318,7 @@ async def test_paused_master_is_told_from_a_hung_one() -> None:
     hung, paused = await outages.hung_master_turns_out_paused.run()
     hung.expect("queries-refused/master-hung-unnoticed", "r7803")
     paused.expect("queries-refused/master-paused", "r7803", "10923-16383")
-    assert "CLIENT PAUSE" in paused.home()[1]
+    assert "CLIENT PAUSE" in paused.diagnosis()
 
 
 async def test_alarm_ends_when_a_hung_master_responds_again() -> None:
@@ -343,7 +344,7 @@ async def test_new_node_at_a_masters_address_is_stopped_first(variant: str) -> N
     assert ("-CONT r23606" in finding.next_step) == (variant != "from_replica")
     assert "TAKEOVER" in finding.outlook
     assert finding.next_step in seen.status.verdict
-    assert all(finding.short_step in seen.home(width)[1] for width in (120, 80))
+    assert all(finding.short_step in seen.diagnosis(width) for width in (120, 80))
 
 
 async def test_replica_that_copied_a_new_node_has_no_keys_left() -> None:
@@ -351,4 +352,4 @@ async def test_replica_that_copied_a_new_node_has_no_keys_left() -> None:
     seen.expect(
         "queries-refused/address-taken-takeover-empty", "c05d7c4a", "0-5460", must_start="c05d7c4a"
     )
-    assert "r23605" in seen.home()[1]
+    assert "r23605" in seen.diagnosis()

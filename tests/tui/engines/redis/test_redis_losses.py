@@ -35,8 +35,8 @@ async def test_restart_without_data_is_found_in_the_first_poll(
 async def test_step_that_saves_the_keys_fits_every_width(variant: str) -> None:
     seen = await losses.empty_master_with_slot_ranges.last(variant)
     for width in (120, 80):
-        assert "CLUSTER FAILOVER TAKEOVER" in seen.home(width)[1]
-        assert "r7305" in seen.home(width)[1]
+        assert "CLUSTER FAILOVER TAKEOVER" in seen.diagnosis(width)
+        assert "r7305" in seen.diagnosis(width)
 
 
 async def test_old_file_is_reported_while_the_replica_has_more_keys() -> None:
@@ -48,7 +48,7 @@ async def test_old_file_is_reported_while_the_replica_has_more_keys() -> None:
 async def test_keys_are_lost_only_after_the_replica_copies_its_empty_master() -> None:
     _, before_sync, after_sync = await losses.replica_outlasts_empty_master.run()
     before_sync.expect("data-lost/replica-has-keys", "r7803", "5,000", "4,593")
-    assert "r7806" in before_sync.home()[1]
+    assert "r7806" in before_sync.diagnosis()
     after_sync.expect("data-lost/lost-in-restart", "r7803", "5,000")
 
 
@@ -56,7 +56,7 @@ async def test_masters_that_all_restart_empty_are_one_finding() -> None:
     before, restarted, emptied, one_restored = await losses.all_masters_restart_empty.run()
     assert before.status.fine
     restarted.expect("data-lost/replicas-have-keys", MASTERS, "3,000")
-    assert all(name in restarted.home()[1] for name in ("r23104", "r23105", "r23106"))
+    assert all(name in restarted.diagnosis() for name in ("r23104", "r23105", "r23106"))
     emptied.expect("data-lost/keys-lost", MASTERS, "3,000")
     one_restored.expect("data-lost/keys-lost", "r23102 r23103", "1,995")
 
@@ -67,7 +67,7 @@ async def test_replica_that_takes_over_with_far_fewer_keys_has_lost_them() -> No
         "data-lost/lost-in-failover", "r23104", "499", "506", "1,005", must_start="r23101"
     )
     assert "copies-missing" in promoted.codes
-    assert promoted.finding.next_step in promoted.home()[1]
+    assert promoted.finding.next_step in promoted.diagnosis()
     assert "data-lost" not in restored.codes
 
 
@@ -80,7 +80,7 @@ async def test_small_difference_in_key_counts_is_no_loss() -> None:
 async def test_unreplicated_writes_are_found_after_a_failover() -> None:
     promoted, rejoined = await losses.replica_took_over_behind.run("behind")
     promoted.expect("data-lost/unreplicated-writes", "r23104 r23101", "40 kB", must_start="r23101")
-    assert promoted.finding.next_step in promoted.home()[1]
+    assert promoted.finding.next_step in promoted.diagnosis()
     rejoined.expect("data-lost/unreplicated-writes", "r23104 r23101", "40 kB")
     assert not rejoined.finding.next_step
     assert "data-lost" not in (await losses.replica_took_over_behind.last("in_sync")).codes

@@ -18,7 +18,7 @@ async def test_master_that_announces_a_closed_port_is_unreachable_for_clients(va
 async def test_busy_master_is_reported_at_once_and_while_it_lasts(variant: str) -> None:
     for seen in await access.busy_master.run(variant):
         seen.expect(f"queries-refused/master-busy-{variant}", "r7803", "10923-16383")
-        assert f"{variant.upper()} KILL" in seen.home()[1]
+        assert f"{variant.upper()} KILL" in seen.diagnosis()
 
 
 async def test_busy_master_that_is_marked_dead_is_not_to_be_started() -> None:

@@ -25,7 +25,7 @@ async def test_master_with_too_few_replicas_rejects_writes() -> None:
 async def test_full_master_is_named_on_a_small_screen() -> None:
     seen = await writes.full_master.last()
     seen.expect("writes-refused/oom", "r7802", "0-3000", "5461-10922", "1.8 MB", "1.0 MB")
-    assert "r7802" in seen.home()[1]
+    assert "r7802" in seen.diagnosis()
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ async def test_paused_writes_are_an_alarm_only_if_the_pause_lasts(variant: str) 
     first, lasting, unpaused = await writes.client_pause.run(variant)
     assert (first.status.fine, first.poll.unsettled) == (True, True), "a failover also pauses"
     lasting.expect("writes-refused/client-pause", "r23101", "0-5460", "CLIENT UNPAUSE")
-    assert "CLIENT PAUSE" in lasting.home()[1]
+    assert "CLIENT PAUSE" in lasting.diagnosis()
     assert lasting.finding.outlook in "".join(lasting.home())
     assert unpaused.status.fine, "BLPOP waits for a key"
 

@@ -45,7 +45,7 @@ HOME_SCREENS = [
     ("master_stopped_before_first_poll", 0, (120,), "r7803 refuses connections", ""),
     ("stopped_master_without_replica", 0, (120,), "nce r7002 is back", ""),
     ("promoted_replica_dead", 0, (120, 80), "nce r7304 is back", ""),
-    ("two_dead_masters", 0, (120, 80), "66% of the slots", ""),
+    ("two_dead_masters", 0, (120, 80), "66% unavailable", ""),
     ("hung_master_recovers", 0, (120,), "5 of 6 alive", ""),
     ("hung_master_recovers", 0, (120,), "unavailable", ""),
     ("hung_master_recovers", 1, (120,), "6 of 6 alive", ""),
