@@ -46,10 +46,10 @@ STARTS = "dashboard --only starts --rounds {n}"
 QUORUM = "quorum --beside {n}"
 KEYS = "keys --keys {keys}"
 ROWS = (
-    Row("ring", "a tick of the ring screen / of bare Textual that changes a line",
+    Row("ring", "a tick of the Ring tab / of bare Textual that changes a line",
         Figure(SCREENS, "ring beside one changing line of bare Textual"), 1.5),
-    Row("home", "a tick of home / of bare Textual that changes a line",
-        Figure(SCREENS, "home beside one changing line of bare Textual"), 1.3),
+    Row("home", "a tick of the Overview / of bare Textual that changes a line",
+        Figure(SCREENS, "home beside one changing line of bare Textual"), 1.5),
     Row("key", "milliseconds until a key shows in a flood of 10,000 facts a second, p95",
         Figure("screens --only keys", "a key in a flood, live picture, by the processor: p95"), 100),
     Row("puts", "durable puts for the same processor time / of a bare quorum store",

@@ -1,0 +1,39 @@
+"""The input of the dashboard's benchmarks: the facts of a simulated cluster of five nodes with clients."""
+
+from __future__ import annotations
+
+from cluster.config import SECOND
+from cluster.facts import Fact
+from cluster.sim.watch import ManualFault, Play, Setup, WatchAnswer, WatchOrder, WatchSession
+
+WARM_UP_US = 8 * SECOND
+"""Simulated time before the measurement, in which the cluster forms."""
+ROUND_US = 16 * SECOND
+"""Time between two failures."""
+
+
+def simulate(
+    facts_min: int, *, failures: bool = True, operations_per_s: float = 40.0
+) -> tuple[list[Fact], list[Fact]]:
+    """Return the facts of the warm-up, and at least `facts_min` later facts.
+
+    With `failures`, n4 is killed two seconds into each round and restarted four seconds later.
+    """
+    session = WatchSession(Setup(7, 5, rooms=24, answers_per_s=operations_per_s))
+    before: list[Fact] = []
+    after: list[Fact] = []
+
+    def ask(order: WatchOrder) -> WatchAnswer:
+        answer = session.answer(order)
+        (before if answer.now - began <= WARM_UP_US else after).extend(answer.facts)
+        return answer
+
+    now = began = session.answer(Play(0, 0)).now
+    down = False
+    while len(after) < facts_min:
+        in_round = (now - began - WARM_UP_US) % ROUND_US if now - began > WARM_UP_US else 0
+        if failures and down != (2 * SECOND < in_round <= 6 * SECOND):
+            ask(ManualFault("start" if down else "kill", "n4"))
+            down = not down
+        now = ask(Play(now + SECOND // 10, 10 * SECOND)).now
+    return before, after
