@@ -230,8 +230,28 @@ def best_operation(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story
     roots = list(islice((fact for fact in starts if not fact.causes), CANDIDATES_MAX))
     if not roots:
         return None
-    stories = (build_story(index, root, now) for root in roots)
-    return _BEST.of(roots, None, lambda: max(stories, key=_merit))
+    return _BEST.of(roots, None, lambda: _best_story(index, roots, now))
+
+
+def _best_story(index: TraceIndex, roots: list[Fact], now: int) -> Story:
+    """Return the first story with the highest merit, without building those that cannot win."""
+    bounds = [(_merit_bound(index, root), -place) for place, root in enumerate(roots)]
+    built: dict[tuple[tuple[bool, ...], int], Story] = {}
+    for bound, order in sorted(bounds, reverse=True):
+        if built and (bound, order) < max(built):
+            break
+        story = build_story(index, roots[-order], now)
+        built[_merit(story), order] = story
+    return built[max(built)]
+
+
+def _merit_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
+    """Return the highest `_merit` that the story of an operation can have."""
+    start = root.payload
+    if not isinstance(start, OperationStarted):
+        return (True,) * 5
+    hinted = any(isinstance(fact.payload, HintStored) for fact in index.of_key(start.key))
+    return True, not start.key.startswith("room/"), start.kind != "get", hinted, True
 
 
 def _merit(story: Story) -> tuple[bool, ...]:

@@ -60,31 +60,29 @@ def _index(facts: tuple[Fact, ...]) -> _Index:
     times = [fact.at for fact in facts]
     index = _Index(facts, {}, {}, {}, {}, {}, {}, [], {}, min(times), max(times))
     for fact in facts:
-        if isinstance(fact.payload, _ACCUSING) and accused(fact.payload) is not None:
-            index.accusing.append(fact)
-        if isinstance(fact.payload, _KEYED):
-            index.keyed.setdefault(fact.payload.key, []).append(fact)
         index.by_id[fact.id] = fact
         for cause in fact.causes:
             index.effects.setdefault(cause, []).append(fact)
-        match fact.payload:
-            case MessageSent(number=number, kind=kind):
-                index.sendings[fact.node, fact.epoch, number] = fact
-                if not fact.causes:
-                    index.openers.setdefault(kind, []).append(fact)
-            case MessageReceived(sender=sender, sender_epoch=epoch, number=number):
-                index.arrivals[sender, epoch, number] = fact
-            case OperationStarted(number=number):
-                index.begins[fact.node, fact.epoch, number] = fact
-            case OperationFinished(number=number):
-                index.ends[fact.node, fact.epoch, number] = fact
-            case _:
-                pass
+        payload = fact.payload
+        # Most facts are messages. Class patterns with attributes are much slower than this.
+        if isinstance(payload, MessageSent):
+            index.sendings[fact.node, fact.epoch, payload.number] = fact
+            if not fact.causes:
+                index.openers.setdefault(payload.kind, []).append(fact)
+        elif isinstance(payload, MessageReceived):
+            index.arrivals[payload.sender, payload.sender_epoch, payload.number] = fact
+        elif isinstance(payload, OperationStarted):
+            index.begins[fact.node, fact.epoch, payload.number] = fact
+        elif isinstance(payload, _KEYED):
+            index.keyed.setdefault(payload.key, []).append(fact)
+            if isinstance(payload, OperationFinished):
+                index.ends[fact.node, fact.epoch, payload.number] = fact
+        elif accused(payload) is not None:
+            index.accusing.append(fact)
     return index
 
 
 _KEYED: Final = (OperationFinished, SiblingsKept, ReadRepaired, HintStored)
-_ACCUSING: Final = (ProbeMissed, SuspicionRaised, SuspicionConfirmed, MemberChanged)
 
 
 def accused(payload: Payload) -> NodeId | None:
