@@ -328,9 +328,7 @@ def keys_refused(view: ClusterView, judged: Agreement, now: int) -> Finding | No
         return _too_few("owners-down", text, "no replica is available")
     if any(refuses_writes(node, now) for node in nodes.values()):
         return _too_few("owners-cannot-copy", text)  # the cause is told with the writes
-    return _too_few(
-        "owners-copying", text, "too many of their replicas are still being transferred"
-    )
+    return _too_few("owners-copying", text, "too many replicas are being transferred")
 
 
 def _too_few(subcode: str, impact: str, cause: str = "") -> Finding:
