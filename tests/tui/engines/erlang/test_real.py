@@ -227,7 +227,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
             await nodes[2].does(f"net_kernel:connect_node('{N1}')")
             await nodes[2].does(f"net_kernel:connect_node('{N2}')")
             await watch.until("three that agree again", lambda: watch.agree(3))
-            assert watch.view.nodes[N3].incarnation >= 1, "it came back"
+            await watch.until("the return of n3", lambda: watch.view.nodes[N3].incarnation >= 1)
         finally:
             await watch.source.close()
 
