@@ -130,7 +130,7 @@ def whole_parts(text: str, room: int) -> str:
 
 def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[list[str], str]:
     """Return the variants and the role of a note on a stage's result, or on what it waits for."""
-    if separated := cut_off_with(scene, incident, stage):
+    if separated := cut_off_with(scene, incident, incident.stage(stage.name)):
         return [separated], "muted"
     if stage.name == "one view" and stage.open and agreement(scene.view, scene.now).parted:
         return ["blocked by the split"], "muted"
@@ -233,7 +233,7 @@ def paint_chart(
             frame.text(columns.axis, y, first_fitting(TERMS[stage.name].captions, room), "faint")
             _paint_figures(frame, scene, (columns.figures, y), stage, limit)
         else:
-            limit = 0 if cut_off_with(scene, incident, stage) else limit
+            limit = 0 if cut_off_with(scene, incident, incident.stage(stage.name)) else limit
             _paint_bar(frame, scene, y, axis, stage, max(1, step - 1))
             _paint_figures(frame, scene, (columns.figures, y), stage, limit)
             _link_to_messages(frame, Box(box.x, y, box.width, 1), columns, stage, incident)

@@ -210,8 +210,9 @@ def _paint_strip(
         frame.text(x, box.y, label, role, bg=background, bold=state in ("finished", "running"))
         if box.height > 1:
             variants, role = _stage_figure(scene, incident, stages[index], due)
-            figure = first_fitting(variants, width).center(width)
-            frame.text(x, box.y + 1, figure, role, bold=state == "running")
+            # A shorter variant is preferred to one that touches its neighbours.
+            figure = first_fitting(variants, width - 2) or first_fitting(variants[::-1], width)
+            frame.text(x, box.y + 1, figure.center(width), role, bold=state == "running")
     if cells and previous < len(stages) - 1:
         frame.text(box.x + cells[-1].x + cells[-1].width, box.y, "…", "faint")
     target = Jump("recovery", incident.subject) if incident is not None else Button("recovery")

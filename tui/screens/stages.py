@@ -1,7 +1,8 @@
 """The stages of an incident as the screens present them: names, states, figures and explanations.
 
 All times come from the incident record (`cluster.analysis.incident_stages`) without adjustment. Stages
-can therefore overlap, and a later stage can finish before an earlier one.
+can therefore overlap, and a later stage can finish before an earlier one. In a network split, the stage
+Dead ends when the last node across the split has declared the subject dead, as reported in the event log.
 """
 
 from __future__ import annotations
@@ -18,14 +19,17 @@ from cluster.analysis.incident_stages import (
     IncidentStage,
     StageName,
 )
+from cluster.membership.members import NodeId
 from cluster.snapshot import ReportedFigure
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, offered, start_target
 from tui.names import Action
 from tui.scene import Scene
+from tui.status.agreement import agreement
 from tui.status.foreign import engine_info, with_advice
 from tui.status.masters import architecture_of
 from tui.view.format import counted, duration, joined
+from tui.view.model import Memo
 
 RECENT_US: Final = 20_000_000
 """Time for which the Overview keeps showing an incident after its end."""
@@ -53,7 +57,8 @@ TERMS: Final[dict[StageName, StageTerms]] = {
         "respond before it is declared dead."),
     "dead": StageTerms(
         "Dead", ("gossip spreads it", "gossip"),
-        "One node has declared {node} dead. The stage ends when the news has reached every live node."),
+        "One node has declared {node} dead. The stage ends when the news has reached every live node "
+        "that it can reach."),
     "promoted": StageTerms(
         "Failover", ("a replica takes over", "new master"),
         "{node} was a master. Its data can't be written until another node has been elected in its place."),
@@ -73,14 +78,14 @@ TERMS: Final[dict[StageName, StageTerms]] = {
         "{node} rejoins when it runs and is reachable again. The stage ends when every live node has "
         "marked it as alive."),
     "returned": StageTerms(
-        "Catch up", ("it receives its hints", "gets hints"),
+        "Catch up", ("it receives its hints", "gets hints", "hints"),
         "{node} receives the hints that other nodes stored for it, and copies the partitions that it lacks."),
     "trees clean": StageTerms(
         "Anti-entropy", ("replicas are compared", "compare data"),
         "{node} compares Merkle trees with the other replicas of its partitions, and repairs the keys "
         "that differ."),
     "one view": StageTerms(
-        "Converged", ("all views agree", "views agree"),
+        "Converged", ("all views agree", "views agree", "all agree"),
         "The cluster has converged when all live nodes report the same members and the same data placement."),
 }
 # fmt: on
@@ -112,6 +117,7 @@ _COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
     "rebuilt": ("partition", "rebuilt"),
     "returned": ("hint", "delivered"),
 }
+_DECLARED: Final = Memo[dict[NodeId, int]](8)
 
 
 def shown_incident(scene: Scene) -> Incident | None:
@@ -163,6 +169,10 @@ def stages_of(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
     else:
         advised = with_advice(scene.view, incident)
         stages = [advised.stage(name) for name in names]
+        if incident.fault == "partition":
+            stages = [
+                _dead_across_split(scene, incident, s) if s.name == "dead" else s for s in stages
+            ]
     architecture = architecture_of(scene.view)
     if architecture == "masterless" or engine_info(scene.view) is not None:
         return stages
@@ -170,6 +180,40 @@ def stages_of(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
     if architecture in ("failover", "majority"):
         stages.insert(names.index("dead") + 1, _failover(scene, incident))
     return stages
+
+
+def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -> IncidentStage:
+    """End the stage Dead at the last declaration across a split.
+
+    The incident record also waits for the nodes on the subject's side, which never declare it dead.
+    """
+    view = scene.view
+    if not stage.began:
+        return stage
+    judged = agreement(view, scene.now)
+    cause = incident.fault, incident.began
+    cut_off = {each.subject for each in view.incidents if (each.fault, each.began) == cause}
+    side = next((side for side in judged.sides if stage.open and incident.subject in side), cut_off)
+    others = [name for name in judged.observers if name not in side]
+    if len(side) < 2 or not others:
+        return stage
+
+    def declarations() -> dict[NodeId, int]:
+        return {
+            line.node: line.at
+            for line in reversed(view.events)
+            if line.evicted == incident.subject
+            and line.kind != "removed"
+            and stage.began <= line.at <= (stage.ended or line.at)
+        }
+
+    declared = _DECLARED.get(
+        view.events, (incident.subject, stage.began, stage.ended), declarations
+    )
+    if not all(name in declared for name in others):
+        return stage
+    last = max(others, key=declared.__getitem__)
+    return IncidentStage("dead", stage.began, declared[last], last)
 
 
 def _failover(scene: Scene, incident: Incident | None) -> IncidentStage:

@@ -8,13 +8,14 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.analysis.incident_stages import STAGES
+from cluster.membership.members import NodeId
 from tests.tui.picture import assert_known_roles
-from tests.tui.story import DEAD, N4, QUIET, RECOVERED, SUSPECTED, scene_at
+from tests.tui.story import DEAD, N4, QUIET, RECOVERED, SUSPECTED, scene_at, split_story
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.recovery_panel import paint_recovery_panel
-from tui.screens.stages import RECENT_US, TERMS
+from tui.screens.stages import RECENT_US, TERMS, shown_incident, stages_of
 
 TITLES = [TERMS[name].title for name in STAGES]
 
@@ -100,3 +101,22 @@ def test_nothing_is_drawn_outside_the_box(width: int, height: int) -> None:
         paint_recovery_panel(frame, scene_at(at), Box(0, 0, width, height))
         assert all(len(line) <= width for line in frame.lines())
         assert not any(frame.lines()[height:])
+
+
+def test_dead_ends_in_a_split_when_the_other_side_has_declared_it() -> None:
+    scene = scene_at(split_story()[-1].at, split_story)
+    incident = shown_incident(scene)
+    assert incident is not None
+    assert incident.stage("dead").open
+    dead = next(stage for stage in stages_of(scene, incident) if stage.name == "dead")
+    across = [scene.view.nodes[NodeId(name)] for name in ("n3", "n4", "n5")]
+    assert dead.began == incident.stage("dead").began
+    assert dead.ended == max(node.beliefs[incident.subject].since for node in across)
+    assert "✓ Dead" in chips(scene)
+
+
+def test_figures_of_neighbouring_stages_stay_apart() -> None:
+    for at in (QUIET, DEAD, RECOVERED):
+        _, names, figures, *_ = panel(scene_at(at))
+        borders = [x for x, character in enumerate(names) if character == "›"]
+        assert all(figures[x - 1 : x + 2] == "   " for x in borders), figures
