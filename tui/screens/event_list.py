@@ -34,11 +34,15 @@ def merged_rows(scene: Scene) -> list[EventRow]:
     while end and events[end - 1].at > scene.now:
         end -= 1
 
+    sampled = scene.view.sample is not None
+
     def merge() -> list[EventRow]:
         lines = kept_lines(scene, (e for e in events[:end] if scene.filter or not e.upkeep))
-        return merge_lines(lines, scene.view.nodes, own=is_own(scene))
+        return merge_lines(lines, scene.view.nodes, own=is_own(scene), sampled=sampled)
 
-    return _ROWS.get(events, (end, scene.filter, is_own(scene), len(scene.view.nodes)), merge)
+    return _ROWS.get(
+        events, (end, scene.filter, is_own(scene), len(scene.view.nodes), sampled), merge
+    )
 
 
 def offset_text(at: int, origin: int) -> str:

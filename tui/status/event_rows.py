@@ -109,11 +109,18 @@ def line_sentence(line: EventLine, *, own: bool = False) -> str:
 
 
 def merge_lines(
-    lines: Iterable[EventLine], nodes: Collection[NodeId], *, own: bool = False
+    lines: Iterable[EventLine],
+    nodes: Collection[NodeId],
+    *,
+    own: bool = False,
+    sampled: bool = False,
 ) -> list[EventRow]:
-    """Return the rows for lines that are ordered by time. Each row has the position of its first line."""
+    """Return the rows for lines that are ordered by time. Each row has the position of its first line.
+
+    With `sampled`, only a sample of the nodes reports events, and each count of reporters says so.
+    """
     groups = _merge_subjects(_merge_reporters(lines))
-    return [EventRow(tuple(group), _sentences(group, nodes, own)) for group in groups]
+    return [EventRow(tuple(group), _sentences(group, nodes, own, sampled)) for group in groups]
 
 
 def _merge_reporters(lines: Iterable[EventLine]) -> list[list[EventLine]]:
@@ -163,7 +170,9 @@ def _merge_subjects(groups: list[list[EventLine]]) -> list[list[EventLine]]:
     return merged
 
 
-def _sentences(lines: Sequence[EventLine], nodes: Collection[NodeId], own: bool) -> tuple[str, ...]:
+def _sentences(
+    lines: Sequence[EventLine], nodes: Collection[NodeId], own: bool, sampled: bool
+) -> tuple[str, ...]:
     first = lines[0]
     alone = (line_sentence(first, own=own),) if len(lines) == 1 else ()
     summary = _SUMMARIES.get(first.kind)
@@ -180,9 +189,17 @@ def _sentences(lines: Sequence[EventLine], nodes: Collection[NodeId], own: bool)
         and {*reporters, *subjects} == {*nodes}
     )
     count = _NUMBER_WORDS.get(len(reporters), f"{len(reporters):,}")
+
+    def reporter_names(most: int) -> str:
+        if everyone:
+            return f"All {count}"
+        if sampled and len(reporters) > most:
+            return f"{len(reporters):,} sampled nodes"
+        return joined(reporters, most)
+
     texts = (
         template.format(
-            nodes=f"All {count}" if everyone else joined(reporters, most_reporters),
+            nodes=reporter_names(most_reporters),
             subjects="each other" if mutual else joined(subjects, most_subjects),
             amount=first.amount,
         )

@@ -75,3 +75,10 @@ def test_an_important_row_displaces_newer_rows_only_while_it_is_recent() -> None
     for at, kind in ((HIGHLIGHT_US, "dead"), (HIGHLIGHT_US + 1, "probe")):
         rows = merge_lines([dead, line(at, "n1", "probe", "n2")], NODES)
         assert [row.kind for row in highlights(rows, 1)] == [kind]
+
+
+@pytest.mark.wording
+def test_a_count_of_sampled_nodes_says_so() -> None:
+    nodes = [NodeId(f"n{number}") for number in range(1000)]
+    lines = [line(at, name, "node.start") for at, name in enumerate(nodes[:32])]
+    assert merge_lines(lines, nodes, sampled=True)[0].texts == ("32 sampled nodes started",)
