@@ -7,7 +7,6 @@ inspected cluster needs an operator. The remaining rows list the details that ea
 from __future__ import annotations
 
 from collections.abc import Iterator
-from textwrap import wrap
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -20,6 +19,7 @@ from tui.scene import Scene
 from tui.screens.links import finding_target
 from tui.screens.members_table import node_details
 from tui.screens.parts import kept_nodes
+from tui.screens.wrapping import wrap
 from tui.status.agreement import agreement
 from tui.status.findings import findings
 from tui.status.foreign import engine_info, remedies, reports

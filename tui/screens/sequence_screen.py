@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from textwrap import wrap
 from typing import Final
 
 from msgspec.structs import replace
@@ -19,9 +18,11 @@ from tui.screens.sequence_diagram import (
     paint_diagram,
 )
 from tui.screens.sequence_panel import idle_nodes
+from tui.screens.wrapping import wrap
 from tui.status.sequence import SequenceDiagram, sequence_of
 from tui.status.stories import Story, sentence, title
 from tui.status.story_list import YOURS, StoryEntry, entry_id, story_entries
+from tui.status.story_playback import in_split
 from tui.status.story_selection import STORY_TARGET, selected_row
 from tui.status.trace_index import TraceIndex
 from tui.view.format import counted
@@ -120,8 +121,8 @@ def _paint_sequence(
         notes.append(f"{counted(idle, 'other node')} took no part")
     legend: list[StyledText] = [[(note, "muted")] for note in notes]
     statuses = [f"{position}, {status}", status] if position else [status]
-    name = f"{title(story)}, time runs down"
-    subtitle = first_fitting((name, title(story), "time runs down"), box.width - len(statuses[0]) - 18)  # fmt: skip
+    name = f"{story.about} across the split" if in_split(story, scene.look.kept) else title(story)
+    subtitle = first_fitting((f"{name}, time runs down", name, "time runs down"), box.width - len(statuses[0]) - 18)  # fmt: skip
     paint_panel(frame, box, "Sequence", subtitle=subtitle, status=statuses, legend=legend)
 
 

@@ -218,6 +218,10 @@ class _Operation:
             )
         if arrow.kind in _RESULTS and self._result is not None:
             return replace(row, labels=(self._result.outcome, "res"), role=_role_of(self._result))
+        no_value = self._result is not None and self._result.outcome == "absent"
+        if arrow.kind == "replicavalue" and no_value and not arrow.lost:
+            text = f"{fact.node} responds to {arrow.to}. The read finds no value for the key."
+            return replace(row, labels=("key absent", "absent", "none"), explanation=text)
         if arrow.kind == "replicawritten":
             if fact.node in self._hints:
                 row = replace(row, labels=("hint stored", "ack"))

@@ -8,10 +8,11 @@ from typing import Final, NamedTuple
 from cluster.facts import Fact, MessageSent, OperationStarted
 from tui.status.sequence import operation_labels
 from tui.status.stories import SETTLED_US, Story, build_story, operation_kind
-from tui.status.story_playback import KeptStories, best_operation
+from tui.status.story_playback import KeptStories, best_operation, in_split
 from tui.status.trace_index import TraceIndex
 
 YOURS: Final = "YOURS"
+SPLIT: Final = "THE SPLIT"
 BACKGROUND: Final = "BACKGROUND"
 
 _EXCHANGES: Final = {
@@ -48,7 +49,7 @@ def story_entries(
     accused = current is not None and current.subject == "accusation"
     detection = current if accused else kept.detection
     if detection is not None and detection.began <= now:
-        group = f"FAILURE OF {detection.about}"
+        group = SPLIT if in_split(detection, kept) else f"FAILURE OF {detection.about}"
         entries.append(StoryEntry("detection", group, ("detection",), "gossip", detection))
         same_node = kept.detection is not None and kept.detection.about == detection.about
         if same_node and kept.first_hint is not None and kept.first_hint.began <= now:

@@ -24,6 +24,7 @@ from tui.status.stories import (
     SETTLED_US,
     Story,
     StoryTopic,
+    accused,
     beginnings,
     build_story,
     operation_kind,
@@ -63,6 +64,8 @@ class KeptStories(Struct, frozen=True):
     """Cluster seconds per real second. A fast simulation plays its stories no faster than a real cluster."""
     facts: int = 0
     """The number of facts in the view that was last searched."""
+    split_at: int = 0
+    """The start of the network split that caused `detection`. Zero if it had another cause."""
 
 
 NO_STORIES: Final = KeptStories()
@@ -92,6 +95,22 @@ def rows_played(kept: KeptStories, now: int) -> int:
     return int(max(0, now - kept.playing_since) / (ROW_US * kept.speed)) + 1
 
 
+def is_current(story: Story, view: ClusterView) -> bool:
+    """Return whether no fault, membership change or completed recovery has followed a story.
+
+    The suspicion and the death in a detection belong to that story, and so don't outdate it.
+    """
+    own = ("suspect", "dead") if story.subject == "accusation" else ()
+    changes = [mark.at for mark in view.marks if mark.kind not in own]
+    changes += [incident.ended for incident in view.incidents]
+    return max(changes, default=0) <= story.began
+
+
+def in_split(story: Story, kept: KeptStories) -> bool:
+    """Return whether a story is a detection that the latest network split caused."""
+    return story.subject == "accusation" and 0 < kept.split_at <= story.began
+
+
 def _search(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptStories:
     yours = kept.yours
     if key:
@@ -99,9 +118,20 @@ def _search(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptSto
         yours = _user_stories(yours, TraceIndex(view.trace, searched), now, key)
     detection, first_hint = _failure_stories(kept, view, now)
     playing, since = _next_playing(kept, yours, view, now, key)
+    split_at = _split_start(view, detection, now) if detection is not None else 0
     return KeptStories(
-        now, key, yours, detection, first_hint, playing, since, kept.speed, view.facts
+        now, key, yours, detection, first_hint, playing, since, kept.speed, view.facts, split_at
     )
+
+
+def _split_start(view: ClusterView, detection: Story, now: int) -> int:
+    """Return the start of the network split in which a detection began, or zero."""
+    for incident in reversed(view.incidents):
+        if incident.fault == "partition":
+            end = incident.stage("back").began or incident.ended or now
+            if incident.began <= detection.began <= end:
+                return incident.began
+    return 0
 
 
 def _fuller(old: Story | None, new: Story) -> Story:
@@ -137,12 +167,21 @@ def _failure_stories(
     if accused_at is None or (kept.at and kept.at - accused_at > search_us and now >= kept.at):
         return detection, first_hint
     index = TraceIndex(view.trace)
-    for root in beginnings(index, now, 0)[:1]:
+    roots = beginnings(index, now, 0)
+    if (
+        detection is not None
+        and _split_start(view, detection, now)
+        and not any(detection.began < m.at and m.kind in ("fault", "heal") for m in view.marks)
+    ):
+        # Every node is accused in a split. The first story stays, so that it can be read.
+        roots = [root for root in roots if accused(root.payload) == detection.about]
+    for root in roots[:1]:
         story = build_story(index, root, now)
         if (
             detection is not None
             and story.about == detection.about
             and 0 < story.began - detection.began < EPISODE_US
+            and not any(m.kind == "fault" and detection.began < m.at <= root.at for m in view.marks)
         ):
             break  # The trace has dropped the start of the same failure.
         if detection is None or story.root != detection.root:

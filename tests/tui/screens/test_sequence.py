@@ -32,9 +32,11 @@ from tui.screens.sequence_diagram import choose_lanes
 from tui.screens.sequence_panel import paint_messages_panel
 from tui.status.agreement import live_observers, sides
 from tui.status.sequence import CLIENT, SequenceDiagram, sequence_of
+from tui.status.stories import sentence
 from tui.status.story_playback import ROW_US, KeptStories
 from tui.status.story_selection import ROW_TARGET, StorySelection, shown
 from tui.status.trace_index import TraceIndex
+from tui.status.verdict import brief_verdict
 from tui.view.model import ClusterView
 from tui.view.trace import Trace
 
@@ -235,3 +237,25 @@ def test_a_read_of_a_missing_key_from_every_replica_is_not_a_sloppy_quorum() -> 
     (decision,) = (row for row in sequence_of(story, view).rows if row.shape == "decision")
     assert isinstance(result := decision.fact.payload, OperationFinished)
     assert (len(result.replicas), result.primaries, decision.role) == (5, 3, "good")
+
+
+def test_verdict_bar_shows_a_story_only_in_the_state_in_which_it_happened() -> None:
+    for scene, current in ((put(0), False), (death(), True)):
+        story = shown(scene.view, scene.now, scene.look)
+        assert story is not None
+        bar = paint(scene, 200, 55).lines()[1]
+        assert (sentence(story).text in bar) == current
+        assert (brief_verdict(scene.view, scene.now, 180).within(180) in bar) != current
+
+
+@pytest.mark.wording
+def test_replies_for_a_missing_key_are_not_labelled_as_values() -> None:
+    world = World(3, seed=3)
+    world.until(world.agreed, 20, "one view")
+    world.run(2)
+    world.call("n1", GetRequest(b"missing"))
+    world.run(1)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    rows = sequence_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
+    replies = {row.labels[0] for row in rows if row.shape == "reply" and row.target != CLIENT}
+    assert replies == {"key absent"}

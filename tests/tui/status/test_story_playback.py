@@ -6,12 +6,13 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.facts import HintStored
+from tests.tui.story import KILLED, split_story, view_at
 from tests.tui.traced import KEY, death, put, told, view
 from tui.fold.fold import fold
 from tui.names import Action
 from tui.status.sequence import sequence_of
 from tui.status.stories import operation_kind
-from tui.status.story_list import entry_id, story_entries
+from tui.status.story_list import SPLIT, entry_id, story_entries
 from tui.status.story_playback import NO_STORIES, PLAY_US, refresh_stories, rows_played
 from tui.status.story_selection import (
     NOTHING,
@@ -142,3 +143,19 @@ def test_clicks_select_a_story_and_a_step() -> None:
     assert clicked is not None
     assert selected_row(sequence_of(look.story, seen), clicked) == 2
     assert after_story_click(look, "n1", seen) is None
+
+
+def test_detection_in_a_split_replaces_an_earlier_failure_and_is_listed_as_the_split() -> None:
+    now = split_story()[-1].at
+    earlier = refresh_stories(NO_STORIES, *view(), "")
+    assert earlier.detection is not None
+    assert not earlier.split_at
+    kept = replace(earlier, at=KILLED)
+    subjects: set[str] = set()
+    for at in range(KILLED + 2 * SECOND, now, SECOND):
+        kept = refresh_stories(kept, view_at(at, split_story), at, "")
+        if kept.split_at and kept.detection is not None:
+            subjects.add(kept.detection.about)
+    assert len(subjects) == 1
+    entries = story_entries(TraceIndex(Trace()), kept, now, None)
+    assert [entry.group for entry in entries if entry.id == "detection"] == [SPLIT]

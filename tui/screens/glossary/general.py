@@ -155,7 +155,7 @@ ENTRIES: Final = (
     E(("read", "reads"),
       "A read queries several replicas and returns the newest version.",
       screens=("home", "ring", "plots")),
-    E(("forward", "relay", "passed on"),
+    E(("forward", "relay"),
       "A request that is passed to the node that must serve it.",
       screens=("home", "plots")),
     E(("rebuild", "repair"),

@@ -45,6 +45,8 @@ ENTRIES: Final = (
     E(("Gossip tree", "reached", "not reached", "gossip from", "source not reported"),
       "How the latest membership change spread: which node detected it, and the gossip path from there.",
       screens=_MATRIX),
+    E(("removal timer expired",),
+      "The member stayed dead until this node's own timer expired, so this node removed it from the ring."),
     E(("suspicion timed out", "timed out"),
       "The suspect didn't refute the suspicion in time, so this node declared it dead.", screens=_MATRIX),
     E(("state sync",), "Two nodes periodically exchange their whole member lists (push-pull).", screens=_MATRIX),

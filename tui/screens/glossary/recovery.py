@@ -91,6 +91,7 @@ ENTRIES: Final = (
     E(("gossip from",), "The node that passed on this change by gossip.", screens=_LOGS),
     E(("discovered", "started", "restarted", "restart"),
       "A node started, or another node learned of it. A restarted node keeps its name and its data directory."),
+    E(("network healed",), "The injected network faults were removed, so all nodes can reach each other again."),
     E(("flap",), "The node failed and returned several times in a short period."),
     E(("stopped", "leaves", "leaving", "draining"),
       "The node stops on purpose. It transfers its data first, and announces that it is leaving.", screens=_LOGS),
