@@ -15,6 +15,12 @@ from xdist.scheduler import LoadGroupScheduling
 
 SEEDS_QUICK = 2
 """Of the values of a parameter called `seed`; what goes beyond is marked slow."""
+SHARED_SCENARIOS = (
+    ("tests/tui/status/", "tests/tui/screens/test_chrome.py"),
+    ("tests/tui/engines/redis/",),
+    ("tests/tui/engines/etcd/",),
+)
+"""Sets of test files that share cached scenarios. Each set runs in one process."""
 
 settings.register_profile("quick", max_examples=25, deadline=None, derandomize=True)
 settings.register_profile("thorough", max_examples=200, deadline=None, derandomize=True)
@@ -40,6 +46,8 @@ class OneProcessPerFile(LoadGroupScheduling):
 
     def _split_scope(self, nodeid: str) -> str:
         group = super()._split_scope(nodeid)
+        if paths := next(filter(nodeid.startswith, SHARED_SCENARIOS), None):
+            return paths[0]
         return nodeid.partition("::")[0] if group == nodeid else group
 
 

@@ -40,7 +40,7 @@ def test_faults_come_at_their_moments_and_the_same_words_make_the_same_recording
 
 INVALID_ARGUMENTS = [
     (["--do", "kill", "n3"], "first says when"),
-    (["--do", "5", "kill", "n4"], "there is no node 'n4': n1, n2, n3"),
+    (["--do", "5", "kill", "n4"], "Unknown node 'n4'. The nodes are: n1, n2, n3"),
     (["--do", "5", "ring"], "does nothing to a cluster"),
     (["--do", "5", "partition", "n1,n2,n3"], "nodes on both sides"),
     (["--do", "9", "heal"], "the world ends after 9 s"),

@@ -162,6 +162,7 @@ def test_the_node_serves_while_a_callback_hangs(node: Node) -> None:
 
 
 @pytest.mark.parametrize("awake", ["os._exit(1)", "room.remind('os._exit(1)', 0)"])
+@pytest.mark.slow
 def test_a_room_that_keeps_killing_the_worker_is_quarantined(node: Node, awake: str) -> None:
     room = f"killer-{len(awake)}"
     assert node.open(room, awake=awake) == 201
@@ -190,6 +191,7 @@ def test_an_idle_worker_that_dies_fails_no_call(node: Node) -> None:
     assert node.call("idle")["calls"] == 2
 
 
+@pytest.mark.slow
 def test_output_goes_to_the_log_and_not_to_the_standard_output(tmp_path: Path) -> None:
     with run_node(tmp_path) as node:
         node.open("r")
@@ -200,6 +202,7 @@ def test_output_goes_to_the_log_and_not_to_the_standard_output(tmp_path: Path) -
         assert (node.process.stdout.read(), node.process.wait()) == (b"", 0)
 
 
+@pytest.mark.slow
 def test_a_replacement_imports_the_original_source_and_is_retried(tmp_path: Path) -> None:
     with run_node(tmp_path) as node:
         node.open("r")
@@ -215,6 +218,7 @@ def test_a_replacement_imports_the_original_source_and_is_retried(tmp_path: Path
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
+@pytest.mark.slow
 def test_no_process_outlives_its_node(tmp_path: Path, number: int) -> None:
     with run_node(tmp_path) as node:
         node.open("r")
@@ -240,6 +244,7 @@ def test_no_process_outlives_its_node(tmp_path: Path, number: int) -> None:
         ("class E(BaseException):\n def __str__(self): 1 / 0\nraise E", "rooms-raised"),
     ],
 )
+@pytest.mark.slow
 def test_a_fault_at_import_is_a_classified_error(tmp_path: Path, code: str, kind: str) -> None:
     file = tmp_path / "rooms.py"
     file.write_text(code)

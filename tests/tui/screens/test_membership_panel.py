@@ -102,7 +102,7 @@ def test_lost_write_is_never_hidden(size):
     view = replace(scene.view, load=replace(scene.view.load, unreadable=3))
     legend = draw(replace(scene, view=view), size).lines()[-1]
     assert legend.startswith("╰ ✕")
-    assert "2,697" in legend
+    assert {"3", "2,700"} <= set(legend.split())
 
 
 def test_two_masters_at_once_are_drawn_as_full_blocks():

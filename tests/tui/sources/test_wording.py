@@ -154,7 +154,7 @@ def test_different_slot_table():
 
 def test_dashboard_while_no_node_responds():
     options = DashboardOptions(stage="waiting", trouble=lambda: "no response")
-    assert waited_for(options, ClusterView()) == "no response; trying again…"
+    assert waited_for(options, ClusterView()) == "no response; retrying…"
 
 
 async def test_notices_when_a_simulation_is_paused_and_resumed():

@@ -22,7 +22,7 @@ ENTRIES: Final = (
       agreement_now),
     E(("last heard",), "The time since another node last received a message directly from this node.",
       last_heard_now, screens=_OVERVIEW),
-    E(("acted as master",),
+    E(("acted as master", "as master"),
       "The periods in which each node acted as the master. Full red blocks mark two masters at once.",
       screens=_OVERVIEW),
     E(("not sampled",),
