@@ -198,7 +198,10 @@ def _paint_strip(
     if not box.height:
         return
     titles, states = tuple(stage_titles(scene, stages)), tuple(map(stage_state, stages))
-    cells = _strip_layout(titles, states, current_stage(stages), box.width)
+    current = current_stage(stages)
+    if "running" not in states and "finished" in states:  # Keep the progress so far in view.
+        current = max(index for index, state in enumerate(states) if state == "finished")
+    cells = _strip_layout(titles, states, current, box.width)
     previous = -1
     for index, offset, width in cells:
         x, state = box.x + offset, states[index]
