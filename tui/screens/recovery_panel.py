@@ -28,6 +28,7 @@ from tui.screens.stages import (
     StageState,
     current_stage,
     fault_label,
+    is_untimed,
     recent_incident,
     remedy,
     stage_amount,
@@ -230,6 +231,8 @@ def _stage_figure(
         return TERMS[stage.name].captions, "faint"
     if stage.skipped:
         return ("not needed", "skipped"), "faint"
+    if is_untimed(stage):
+        return ("each side",), "muted"
     if stage.began:
         took, (amount, _) = stage_duration(scene, stage), stage_amount(stage)
         if stage.ended:

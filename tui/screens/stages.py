@@ -2,7 +2,7 @@
 
 All times come from the incident record (`cluster.analysis.incident_stages`) without adjustment. Stages
 can therefore overlap, and a later stage can finish before an earlier one. In a network split, the stage
-Dead ends when the last node across the split has declared the subject dead, as reported in the event log.
+Dead ends when the last node across the split has declared the subject dead.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from tui.glyphs import SETS
 from tui.keys import BY_ACTION, offered, start_target
 from tui.names import Action
 from tui.scene import Scene
-from tui.status.agreement import agreement
+from tui.status.agreement import DEAD, REMOVED, agreement
 from tui.status.foreign import engine_info, with_advice
 from tui.status.masters import architecture_of
 from tui.view.format import counted, duration, joined
@@ -211,9 +211,22 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
         view.events, (incident.subject, stage.began, stage.ended), declarations
     )
     if not all(name in declared for name in others):
-        return stage
+        opinions = view.casebook.lives.observers(incident.subject)
+        if not all(n in opinions and DEAD <= opinions[n].state <= REMOVED for n in others):
+            return stage
+        if any(opinions[name].state is not DEAD for name in others):
+            return IncidentStage("dead", stage.began, stage.began)  # See `is_untimed`.
+        declared = {name: opinions[name].since for name in others}
     last = max(others, key=declared.__getitem__)
-    return IncidentStage("dead", stage.began, declared[last], last)
+    return IncidentStage("dead", stage.began, max(stage.began, declared[last]), last)
+
+
+def is_untimed(stage: IncidentStage) -> bool:
+    """Return whether the stage Dead has finished in a split, at a time that is no longer known.
+
+    The event log is bounded, and a node's opinion loses that time when it removes the subject.
+    """
+    return stage.name == "dead" and 0 < stage.began == stage.ended and not stage.witness
 
 
 def _failover(scene: Scene, incident: Incident | None) -> IncidentStage:
@@ -268,6 +281,8 @@ def current_stage(stages: list[IncidentStage]) -> int:
 
 def stage_duration(scene: Scene, stage: IncidentStage) -> str:
     """Format how long a stage took. A polled system's times are no finer than its polling interval."""
+    if is_untimed(stage):
+        return ""
     length = (stage.ended or scene.now) - stage.began
     engine = engine_info(scene.view)
     if engine is not None and stage.ended and length < engine.every_us:

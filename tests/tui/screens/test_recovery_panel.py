@@ -8,11 +8,13 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.analysis.incident_stages import STAGES
-from cluster.membership.members import NodeId
+from cluster.facts import MemberChanged
+from cluster.membership.members import MemberState, NodeId
 from tests.tui.picture import assert_known_roles
 from tests.tui.story import DEAD, N4, QUIET, RECOVERED, SUSPECTED, scene_at, split_story
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
+from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.recovery_panel import paint_recovery_panel
 from tui.screens.stages import RECENT_US, TERMS, shown_incident, stages_of
@@ -113,6 +115,23 @@ def test_dead_ends_in_a_split_when_the_other_side_has_declared_it() -> None:
     assert dead.began == incident.stage("dead").began
     assert dead.ended == max(node.beliefs[incident.subject].since for node in across)
     assert "✓ Dead" in chips(scene)
+    without_log = replace(scene, view=replace(scene.view, events=()))
+    assert dead in stages_of(without_log, incident)
+
+
+def test_dead_stays_finished_without_a_time_late_in_a_split() -> None:
+    scene = scene_at(split_story()[-1].at, split_story)
+    removals = [
+        replace(fact, at=scene.now, seq=fact.seq + 10_000, payload=replace(change, claim=claim))
+        for fact in split_story()
+        if isinstance(change := fact.payload, MemberChanged)
+        and change.claim.state is MemberState.DEAD
+        and (claim := replace(change.claim, state=MemberState.REMOVED))
+    ]
+    late = replace(scene, view=replace(fold(scene.view, removals), events=()))
+    _, names, figures, *_ = panel(late)
+    column = names.index("✓ Dead")
+    assert not re.search(r"\d", figures[column : column + len("✓ Dead")])
 
 
 def test_figures_of_neighbouring_stages_stay_apart() -> None:

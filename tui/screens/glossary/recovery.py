@@ -92,6 +92,8 @@ ENTRIES: Final = (
     E(("discovered", "started", "restarted", "restart"),
       "A node started, or another node learned of it. A restarted node keeps its name and its data directory."),
     E(("network healed",), "The injected network faults were removed, so all nodes can reach each other again."),
+    E(("each side",), "The nodes across the split have declared this node dead. The log no longer has the time.",
+      screens=("home", "recovery")),
     E(("flap",), "The node failed and returned several times in a short period."),
     E(("stopped", "leaves", "leaving", "draining"),
       "The node stops on purpose. It transfers its data first, and announces that it is leaving.", screens=_LOGS),
