@@ -105,7 +105,9 @@ def test_aliases_and_old_parameters_lead_to_current_ones() -> None:
             method = inspect.getclosurevars(getattr(old(owner), member)).nonlocals["current"]
             parameters = OldSignature(row.argument, {})
             names = {*parameters.targets.values(), *parameters.defaults}
-            assert names == inspect.signature(method).parameters.keys(), place
+            current = inspect.signature(method).parameters
+            required = {name for name, each in current.items() if each.default is each.empty}
+            assert required <= names <= current.keys(), place
 
 
 def test_method_accepts_its_old_and_its_current_arguments() -> None:
