@@ -315,7 +315,8 @@ class Node:
         memory = self._recall()
         # With nothing on it a disk is as good as new, also after a first life that ended at once.
         # A restored disk also gets a new identity, so that peers don't compare its commit count with the old one.
-        new_disk = drained or event.restored or not (keys or memory)
+        # A voter's disk is not new even without keys, because it might be an older copy.
+        new_disk = drained or event.restored or not (keys or memory or self.policy.stores_vote())
         disks.may_be_older_copy = not new_disk
         self.members.began(self._disk_began(new=new_disk))
         if memory is not None:

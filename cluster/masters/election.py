@@ -80,14 +80,18 @@ class Election:
         """The one majority that can found the cluster."""
         self._bits = {name: 1 << index for index, name in enumerate(names[:_MASK_BITS])}
 
-    def boot(self) -> None:
-        """Load the stored state."""
+    def load(self) -> _Promise:
+        """Return the stored state, or the initial state if there is none."""
         blob = self._records.meta(_BLOB)
         try:
             if blob:
-                self._promise = msgspec.msgpack.decode(blob, type=_Promise)
+                return msgspec.msgpack.decode(blob, type=_Promise)
         except UNDECODABLE:
             pass  # treated as a new disk
+        return self._promise
+
+    def boot(self) -> None:
+        self._promise = self.load()
         self._on_disk = self._promise.term
         if self._members.disks.restored:
             self._promise = replace(self._promise, copied=False, lost=False, restored=True)

@@ -65,6 +65,9 @@ class Failover:
         """When a master was last heard, or this node began to wait for one."""
         self._ticked_at = 0
 
+    def stores_vote(self) -> bool:
+        return False
+
     def boot(self) -> None:
         blob = self._records.meta(_TERM)
         self._term = int(blob) if blob and blob.isdigit() else 0

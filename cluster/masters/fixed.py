@@ -39,6 +39,9 @@ class SingleMaster:
     def _leads(self) -> bool:
         return self._out.name == self._master
 
+    def stores_vote(self) -> bool:
+        return False
+
     def boot(self) -> None:
         self._out.emit(MasterChosen(self._master, 0, "founded so"))
 

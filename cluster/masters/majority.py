@@ -318,6 +318,9 @@ class Majority:
         self._merging = False
         """Whether this node's copy is about to be merged with those of a majority."""
 
+    def stores_vote(self) -> bool:
+        return self._election.load().copied
+
     def boot(self) -> None:
         self._election.boot()
         self._ticked_at = self._booted_at = self._out.now

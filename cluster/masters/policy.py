@@ -54,6 +54,10 @@ class Policy(Protocol):
         """Whether nodes merge what each holds. Only then are there hints, transfers and hash trees."""
         ...
 
+    def stores_vote(self) -> bool:
+        """Return whether the disk records this node as a voter. Called before `boot`."""
+        ...
+
     def boot(self) -> None:
         """The node has started and knows its members again."""
         ...
@@ -99,6 +103,9 @@ class Policy(Protocol):
 
 
 class Masterless:
+    def stores_vote(self) -> bool:
+        return False
+
     """The fifth architecture: any node takes any operation, and the ring says who holds the data."""
 
     merges = True

@@ -6,6 +6,7 @@ import pytest
 
 from cluster.config import MS
 from cluster.membership.members import NodeId
+from cluster.node import SAVED_STATE
 from tests.masters.three_voters import THREE, ThreeVoters
 
 N1, N2, N3 = map(NodeId, THREE)
@@ -101,3 +102,15 @@ def test_ordinary_restart_votes_while_the_third_voter_is_unresponsive() -> None:
     cluster.world.pause(N1)
     cluster.start(N2)
     assert cluster.serves("k", "v")
+
+
+def test_copy_with_a_vote_but_no_keys_or_member_list_is_detected() -> None:
+    """A real node can store its vote before it first stores the member list."""
+    cluster = ThreeVoters(*THREE)
+    backup = cluster.world.host(N2).disk.backup()
+    del backup.durable.metas[SAVED_STATE]
+    assert cluster.put(N1, "k", "v") == "ok"
+    cluster.wait(1)
+    cluster.replace_disk(N2, backup)
+    cluster.start(N2)
+    assert cluster.until(lambda: cluster.halt_kind(N2) == "older-copy", 3)

@@ -58,6 +58,7 @@ def voters(tmp_path: Path) -> Iterator[Voters]:
         voters.kill(name)
 
 
+@pytest.mark.slow
 def test_rejected_copy_catches_up_with_restored(voters: Voters, tmp_path: Path) -> None:
     for name in ("n1", "n2", "n3"):
         voters.start(name)
