@@ -166,6 +166,7 @@ async def test_a_key_acts_at_once_and_then_says_what_happened() -> None:
         assert hands.done[1:] == ["pause n4", "isolate n4", "add", "undo"]
 
 
+@pytest.mark.wording
 async def test_a_refused_act_says_why() -> None:
     hands = FakeHands()
     hands.refuse = "n4 is not running: press s to start it"

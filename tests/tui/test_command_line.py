@@ -36,6 +36,7 @@ async def test_a_command_is_typed_completed_and_done() -> None:
         assert app.selection.selected == "n2"
 
 
+@pytest.mark.wording
 async def test_letters_of_a_command_are_not_keys() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)

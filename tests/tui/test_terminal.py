@@ -140,6 +140,7 @@ def terminals(tmp_path: Path) -> Iterator[Callable[..., Terminal]]:
         terminal.socket.unlink(missing_ok=True)
 
 
+@pytest.mark.wording
 def test_a_key_kills_a_node_and_the_verdict_says_so(
     terminals: Callable[..., Terminal],
 ) -> None:

@@ -22,6 +22,7 @@ def sheet(word: str, width: int = 80, height: int = 24) -> str:
     return " ".join(" ".join(frame.lines()).replace("│", " ").split())
 
 
+@pytest.mark.wording
 def test_every_spelling_finds_its_own_term_and_every_reference_exists() -> None:
     manual = pages()
     for term in TERMS:

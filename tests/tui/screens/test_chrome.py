@@ -98,6 +98,7 @@ def test_the_state_follows_from_the_findings(scenario: str, state: str) -> None:
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
+@pytest.mark.wording
 def test_the_verdict_fits_and_has_few_figures(scenario: str) -> None:
     for width in (61, 101):
         text = brief_verdict(*SCENARIOS[scenario](), width).text

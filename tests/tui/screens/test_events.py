@@ -60,6 +60,7 @@ def test_the_panel_shows_clock_times_outside_an_incident() -> None:
     assert all(re.match(r"\d\d:\d\d:\d\d  ", line) for line in panel(scene_at(QUIET), 1))
 
 
+@pytest.mark.wording
 def test_routine_maintenance_reaches_the_panel_only_through_a_filter() -> None:
     assert not any("hint" in line for line in panel(scene_at(DEAD), 20))
     assert any("hint" in line for line in panel(scene_at(DEAD, filter="hint"), 20))

@@ -33,6 +33,7 @@ def chips(scene: Scene, width: int = 120) -> list[str]:
     return [chip.strip() for chip in re.split("[│›…]", panel(scene, width)[1]) if chip.strip()]
 
 
+@pytest.mark.wording
 def test_finished_running_and_later_stages_differ_without_colour() -> None:
     assert chips(scene_at(DEAD))[:5] == [
         "✓ Silent",
@@ -45,6 +46,7 @@ def test_finished_running_and_later_stages_differ_without_colour() -> None:
 
 
 @pytest.mark.parametrize("width", [40, 60, 80, 100, 120, 200])
+@pytest.mark.wording
 def test_a_narrow_strip_drops_stages_but_keeps_their_names(width: int) -> None:
     shown = chips(scene_at(DEAD), width)
     assert "▸ Hinted handoff" in shown
