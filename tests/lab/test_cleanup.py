@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster.lab.processes import CleanupProcess
@@ -26,6 +27,14 @@ os.kill(os.getpid(), signal.SIGKILL)
 
 def wait_dead(process: subprocess.Popen[bytes]) -> int:
     return process.wait(timeout=20)
+
+
+def close_and_reap(cleanup: CleanupProcess, process: subprocess.Popen[bytes]) -> int:
+    """Reap the process during `close`, because the cleanup process waits for zombies too."""
+    with ThreadPoolExecutor(1) as pool:
+        status = pool.submit(wait_dead, process)
+        cleanup.close()
+        return status.result()
 
 
 def test_registered_processes_and_directories_are_gone_after_the_lab_is_killed(
@@ -54,8 +63,7 @@ def test_a_stopped_process_is_killed_too() -> None:
         os.kill(sleeper.pid, signal.SIGSTOP)
         cleanup = CleanupProcess()
         cleanup.register(sleeper.pid)
-        cleanup.close()
-        assert wait_dead(sleeper) == -signal.SIGKILL
+        assert close_and_reap(cleanup, sleeper) == -signal.SIGKILL
 
 
 def test_a_forgotten_process_is_left_alone() -> None:
@@ -75,8 +83,7 @@ def test_ctrl_c_and_hangup_do_not_end_the_cleanup() -> None:
         assert os.getsid(cleanup.pid) != os.getsid(0)
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             os.kill(cleanup.pid, number)
-        cleanup.close()
-        assert wait_dead(sleeper) == -signal.SIGKILL
+        assert close_and_reap(cleanup, sleeper) == -signal.SIGKILL
 
 
 def test_a_cleanup_process_that_was_killed_leaves_no_directory_behind(tmp_path: Path) -> None:
