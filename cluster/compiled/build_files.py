@@ -8,6 +8,7 @@
 from __future__ import annotations
 
 import ast
+import shutil
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -39,12 +40,14 @@ class BuildFiles(_build_py):
         super().run()
         stubs = Path(self.build_lib, "masterless-stubs")
         manual = Path(self.build_lib, "tui", "cli", "manual")
-        for folder in (stubs, manual):
-            folder.mkdir(parents=True, exist_ok=True)
+        stubs.mkdir(parents=True, exist_ok=True)
+        shutil.rmtree(manual, ignore_errors=True)  # An earlier build might have left deleted pages.
         source = Path("masterless.py").read_text(encoding="utf-8")
         (stubs / "__init__.pyi").write_text(make_stub(source), encoding="utf-8")
         for page in _pages():
-            self.copy_file(page, str(manual))
+            target = manual / Path(page).relative_to("docs")
+            target.parent.mkdir(parents=True, exist_ok=True)
+            self.copy_file(page, str(target))
 
     def get_source_files(self) -> list[str]:
         """Return the files that a source distribution needs for this step."""
@@ -52,4 +55,4 @@ class BuildFiles(_build_py):
 
 
 def _pages() -> list[str]:
-    return sorted(map(str, Path("docs").glob("*.md")))
+    return sorted(map(str, Path("docs").rglob("*.md")))

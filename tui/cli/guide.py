@@ -1,4 +1,4 @@
-"""The commands `help` and `completion`: the manuals in the terminal, and what Tab completes."""
+"""The `help` command, which shows the manual in a terminal, and the `completion` command."""
 
 from __future__ import annotations
 
@@ -11,26 +11,27 @@ from typing import Any, ClassVar, Final
 
 from tui.cli.argument_types import address, new_file, new_folder
 from tui.cli.errors import FINE, WRONG_CALL, CommandError
+from tui.cli.manual_pages import PACKAGES as PACKAGES
+from tui.cli.manual_pages import ROOT, linked_page, page_files, pages, unique_stems
 from tui.cli.output import say
 from tui.cli.parser import Commands, closest
 from tui.names import SCREEN_TITLES, TAB_DIGITS
 
-ROOT: Final = Path(__file__).resolve().parents[2]
-PACKAGES: Final = ("cluster", "tui", "talk")
-INSTALLED_DOCS: Final = Path(__file__).with_name("manual")
-"""The folder into which the build copies docs/."""
 WIDTH_MAX: Final = 100
 SHELLS: Final = ("bash", "zsh", "fish")
-LINK: Final = r"\[([^\]]*)\]\((?![a-z]+://)([^)#]*)(?:#[^)]*)?\)"
-"""To another page, or within one."""
+LINK: Final = r"(!?)\[([^\]]*)\]\((?![a-z]+://)([^)#]*)(?:#[^)]*)?\)"
+"""A relative Markdown link or image. The groups are the image mark, the text and the path."""
 HELP_ENDS: Final = (
-    "Without an argument, lists all commands and pages. `help terms` lists the glossary."
+    "Without an argument, `help` lists all commands and pages. `help terms` lists all terms."
 )
 GLOSSARY: Final = ("terms", "glossary")
 """The words that list all terms."""
 COMPLETION_ENDS: Final = """\
+To enable completion, add these lines to the startup file of your shell.
+
 bash, in ~/.bashrc:                   eval "$({0} completion bash)"
-zsh, in ~/.zshrc, after compinit:     eval "$({0} completion zsh)"
+zsh, in ~/.zshrc:                     autoload -Uz compinit && compinit
+                                      eval "$({0} completion zsh)"
 fish, in ~/.config/fish/config.fish:  {0} completion fish | source
 """
 
@@ -62,14 +63,19 @@ def add(words: Commands) -> None:
     word = words.add(
         "help", show_help, "show a manual page, a command's options, or a term's definition"
     )
-    word.add_argument("word", nargs="?", metavar="PAGE|COMMAND|TERM", help="the topic to show")
+    word.add_argument(
+        "word", nargs="?", metavar="PAGE|COMMAND|TERM", help="manual page, command or term to show"
+    )
     word.add_argument("rest", nargs="*", help=argparse.SUPPRESS)  # A term can have several words.
     word.epilog = HELP_ENDS
     word.set_defaults(commands=words)
 
-    word = words.add("completion", completion, "have Tab complete commands, options and addresses")
+    word = words.add("completion", completion, "print a shell script that enables tab completion")
     word.add_argument(
-        "shell", choices=(*SHELLS, "addresses"), metavar="SHELL", help=", ".join(SHELLS)
+        "shell",
+        choices=(*SHELLS, "addresses"),
+        metavar="SHELL",
+        help="shell to print the script for: bash, zsh or fish",
     )
     word.epilog = COMPLETION_ENDS.format(called_from_anywhere())
     word.formatter_class = argparse.RawDescriptionHelpFormatter
@@ -79,44 +85,51 @@ def add(words: Commands) -> None:
 # --- pages -----------------------------------------------------------------------------------------
 
 
-def pages() -> dict[str, Path]:
-    """The manual's pages by name: files in capitals beside the code, and the files in docs/."""
-    found = (path for package in PACKAGES for path in (ROOT / package).rglob("[A-Z]*.md"))
-    beside_code = [path for path in sorted(found) if path.stem.isupper()]
-    docs = INSTALLED_DOCS if INSTALLED_DOCS.is_dir() else ROOT / "docs"
-    return {path.stem.lower(): path for path in (*beside_code, *sorted(docs.glob("*.md")))}
-
-
 def show_help(args: argparse.Namespace) -> int:
-    from tui.terms import TERM_NAMES
+    """Show a topic. A page's full name or alias wins over a command, then a term, then a page's stem."""
+    from tui.terms import TERM_NAMES, look_up
 
     commands: Commands = args.commands
     if args.word is None:
-        say(commands.top.format_help())
-        say(f"pages, each shown by `{args.prog} help PAGE`:")
-        for name, path in pages().items():
-            with path.open(encoding="utf-8") as page:
-                title = page.readline().strip("# \n")
-            say(f"  {name:<20}{title}")
-        say(
-            f"\n`{args.prog} help TERM` defines a term such as quorum. `{args.prog} help terms` lists them."
-        )
+        _list_topics(commands, args.prog)
         return FINE
-    asked = " ".join((args.word, *getattr(args, "rest", ())))
-    name = asked.lower()
-    if name in pages():
-        also = f"\n`{args.prog} {name} --help` lists what the command takes.\n"
-        text = pages()[name].read_text(encoding="utf-8") + (
-            also if name in commands.parsers else ""
-        )
-        show_page(text, args.prog)
+    topic = " ".join((args.word, *getattr(args, "rest", ())))
+    name = topic.lower()
+    path = pages().get(name.removeprefix("docs/").removesuffix(".md"))
+    stems = unique_stems()
+    if path is not None:
+        note = f"\nRun `{args.prog} {name} --help` for the options of the command.\n"
+        _show_file(path, args.prog, note if name in commands.parsers else "")
     elif name in commands.parsers:
         say(commands.parsers[name].format_help().rstrip())
         if name in TERM_NAMES:
             say(f"\n{_glossary_text(name, args.prog, ())}")
+        if name in stems:
+            say(f"\nManual: {args.prog} help {stems[name]}")
+    elif name in stems and name not in GLOSSARY and look_up(name) is None:
+        _show_file(page_files()[stems[name]], args.prog)
     else:
-        say(_glossary_text(asked, args.prog, (*pages(), *commands.parsers)))
+        say(_glossary_text(topic, args.prog, (*pages(), *stems, *commands.parsers)))
     return FINE
+
+
+def _list_topics(commands: Commands, prog: str) -> None:
+    say(commands.top.format_help())
+    say(f"manual pages (run `{prog} help PAGE` to read one):")
+    files = page_files()
+    width = max(map(len, files), default=0) + 2
+    for name, path in files.items():
+        with path.open(encoding="utf-8") as page:
+            title = page.readline().strip("# \n")
+        say(f"  {name:<{width}}{title}")
+    say(
+        f"\nRun `{prog} help TERM` to define a term such as quorum, or `{prog} help terms` to list the terms."
+    )
+
+
+def _show_file(path: Path, prog: str, note: str = "") -> None:
+    name = next(name for name, file in page_files().items() if file == path)
+    show_page(path.read_text(encoding="utf-8") + note, prog, name)
 
 
 def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
@@ -145,8 +158,8 @@ def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
     return "\n\n".join((term.name, *paragraphs, "\n".join(references)))
 
 
-def show_page(text: str, prog: str) -> None:
-    """Markdown, a screen at a time where that is possible."""
+def show_page(text: str, prog: str, name: str = "") -> None:
+    """Render the Markdown of the page `name`, through a pager if the output is a terminal."""
     from contextlib import nullcontext
 
     from rich.console import Console, ConsoleOptions, RenderResult
@@ -156,7 +169,7 @@ def show_page(text: str, prog: str) -> None:
     from tui.terminal import can_draw
 
     class WholeLines(CodeBlock):
-        """Commands, which are copied: the terminal may wrap them, and nothing else."""
+        """A code block without inserted line breaks, so that its commands can be copied."""
 
         def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
             style = console.get_style("markdown.code_block")
@@ -169,27 +182,31 @@ def show_page(text: str, prog: str) -> None:
 
     console = Console(no_color=None if can_draw() else True)
     console.width = min(console.width, WIDTH_MAX)
-    os.environ.setdefault("LESS", "-RFX")  # colours are shown, and a page that fits needs no key
-    page = Page(as_called(text, prog), hyperlinks=False)
+    os.environ.setdefault("LESS", "-RFX")  # Show colors, and exit if the page fits on the screen.
+    page = Page(as_called(text, prog, name), hyperlinks=False)
     with console.pager(styles=True) if can_draw() else nullcontext():
         console.print(page, crop=False)
 
 
-def as_called(text: str, prog: str) -> str:
-    """A page as it reads in a terminal: links lead to other pages, commands are called as here."""
+def as_called(text: str, prog: str, name: str = "") -> str:
+    """Adapt the page `name` to a terminal: replace links with `help` commands, and ./demo.sh with `prog`."""
 
-    def follow(link: re.Match[str]) -> str:
-        name = Path(link[2]).stem.lower()
-        return f"{link[1]} (`{prog} help {name}`)" if name in pages() else link[1]
+    def replace_link(link: re.Match[str]) -> str:
+        is_image, label, target = link.groups()
+        if is_image:
+            return f"(Image: {label})"
+        page = linked_page(name, target)
+        return f"{label} (`{prog} help {page}`)" if page else label
 
-    return re.sub(LINK, follow, text).replace("./demo.sh", prog)
+    text = re.sub(r"^<!--.*?-->$", "", text, flags=re.MULTILINE)
+    return re.sub(LINK, replace_link, text).replace("./demo.sh", prog)
 
 
 # --- completion ------------------------------------------------------------------------------------
 
 
 def called_from_anywhere() -> str:
-    """This command as shells find it from every folder."""
+    """Return the command line that runs this program from any directory."""
     script = str(ROOT / "demo.sh")
     if "MASTERLESS_PROG" not in os.environ:
         return "masterless"
@@ -219,7 +236,7 @@ def completion(args: argparse.Namespace) -> int:
 
 
 def _with_whole_words(script: str) -> str:
-    """shtab's function for bash, called with the words that a user sees."""
+    """Wrap shtab's bash function, so that a colon in an address does not split the word."""
     registration = "complete -o bashdefault -F "  # verbatim
     functions, registered, name = script.rstrip().rpartition(registration)
     function, _, command = name.partition(" ")
@@ -228,7 +245,7 @@ def _with_whole_words(script: str) -> str:
 
 
 def _mark(actions: Iterable[Any], addresses: object) -> None:
-    """Tell shtab what an argument is, by what reads it or by what help calls it."""
+    """Set the shtab completer of each argument, based on its type or its metavar."""
     import shtab
 
     for action in actions:
@@ -244,7 +261,7 @@ def _mark(actions: Iterable[Any], addresses: object) -> None:
 
 
 def known_addresses() -> list[str]:
-    """Names in the settings, and windows of clusters that `demo` and `up` run on this machine."""
+    """Return the cluster names in the settings, and the HTTP addresses of local clusters."""
     from cluster.lab.directory import running_windows
     from tui.cli.settings import settings
 

@@ -1,0 +1,78 @@
+"""Finds the pages of the manual by name, in a checkout and in an installed copy.
+
+The name of a page is its path under docs/ without the extension, such as `concepts/rooms`.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections import Counter
+from pathlib import Path
+from typing import Final
+
+ROOT: Final = Path(__file__).resolve().parents[2]
+PACKAGES: Final = ("cluster", "tui", "talk")
+INSTALLED_DOCS: Final = Path(__file__).with_name("manual")
+"""The folder into which the build copies docs/."""
+INDEX: Final = "index"
+"""The name of docs/README.md."""
+ALIASES: Final = {
+    "access": "operations/security",
+    "applications": "applications/client",
+    "architectures": "concepts/architectures",
+    "compiled": "install",
+    "hosts": "operations/deploy",
+    "limits": "reference/limits",
+    "maelstrom": "contributing/testing",
+    "majority": "operations/majority",
+    "measured": "reference/benchmarks",
+    "metrics": "operations/monitoring",
+    "operating": "operations/maintenance",
+    "pipelines": "applications/pipelines",
+    "presenting": "talk",
+    "python-api": "reference/python-api",
+    "rooms": "applications/rooms",
+    "systems": "inspect/redis",
+    "testing": "contributing/testing",
+    "topics": "applications/topics",
+    "values": "applications/keys",
+    "writing": "writing-decks",
+}
+"""Short names of pages. Like a full name, an alias takes precedence over a command or a term."""
+
+
+def page_name(relative_path: str) -> str:
+    """Return the name of the page at a path relative to docs/."""
+    folder, stem = posixpath.split(posixpath.normpath(relative_path).removesuffix(".md"))
+    return (folder or INDEX) if stem == "README" else posixpath.join(folder, stem)
+
+
+def page_files() -> dict[str, Path]:
+    """Return the file of each page by its full name, with the top-level pages first."""
+    docs = INSTALLED_DOCS if INSTALLED_DOCS.is_dir() else ROOT / "docs"
+    paths = sorted(docs.rglob("*.md"), key=lambda path: (path.parent, path.name))
+    files = {page_name(path.relative_to(docs).as_posix()): path for path in paths}
+    beside_code = (path for package in PACKAGES for path in (ROOT / package).rglob("[A-Z]*.md"))
+    return {path.stem.lower(): path for path in sorted(beside_code) if path.stem.isupper()} | files
+
+
+def pages() -> dict[str, Path]:
+    """Return the file of each page by its full name and by its aliases."""
+    files = page_files()
+    return {alias: files[name] for alias, name in ALIASES.items() if name in files} | files
+
+
+def unique_stems() -> dict[str, str]:
+    """Map the last part of each page name to the full name, unless several pages share that part."""
+    stems = {name: posixpath.basename(name) for name in page_files()}
+    counts = Counter(stems.values())
+    return {stem: name for name, stem in stems.items() if counts[stem] == 1}
+
+
+def linked_page(source: str, target: str) -> str | None:
+    """Return the name of the page that a link in the page `source` leads to, or None for another file."""
+    files = page_files()
+    is_folder_index = source != INDEX and source in files and files[source].stem == "README"
+    folder = source if is_folder_index else posixpath.dirname(source)
+    name = page_name(posixpath.join(folder, target))
+    return name if target.endswith(".md") and name in files else None
