@@ -301,7 +301,8 @@ if [ "${1:-}" = test ]; then
     case "${1:-}" in
         -h | --help)
             echo "usage: ./demo.sh test [--slow] [PYTEST ARGS...]"
-            echo "Checks format, lint, types and layers, then runs the tests; --slow: all of them."
+            echo "Check formatting, lint rules, types and import layers, then run the quick tests."
+            echo "With --slow, also run the slow tests. Other arguments are passed to pytest."
             exit 0
             ;;
     esac

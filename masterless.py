@@ -226,13 +226,15 @@ _ADD_OF_CLIENT_COMMAND = {
 OWN_OPTIONS = ("-h", "--h", "-V", "--v")
 """How `--help` and `--version` begin; other options without a command are the demo's."""
 DESCRIPTION = """\
-See a masterless cluster think: real nodes on this machine, or a running cluster to look at.
+Run, inspect and simulate masterless clusters.
 
-  %(prog)s demo                      five nodes, a quiz show, and keys that hurt them
-  %(prog)s up 3                      nodes without a dashboard
-  %(prog)s inspect 127.0.0.1:7400    look at a running cluster through one node's window
+examples:
+  %(prog)s demo                    Run a five-node demo in the dashboard
+  %(prog)s up 3                    Start a local three-node cluster
+  %(prog)s inspect 127.0.0.1:7500  Open the dashboard for a running cluster
 
-Without a command it is the demo. %(prog)s help lists the pages of the manual.
+The default command is demo. Run '%(prog)s COMMAND --help' for the options of
+a command, or '%(prog)s help' to list the pages of the manual.
 """
 
 
@@ -307,7 +309,9 @@ def parser(called: list[str], prog: str) -> Parser:
     )
     top.set_defaults(prog=prog)
     version = f"masterless {VERSION}"  # verbatim
-    top.add_argument("-V", "--version", action="version", version=version)
+    top.add_argument(
+        "-V", "--version", action="version", version=version, help="Print the version and exit"
+    )
     if called[0] in ("-V", "--version"):
         return top
     commands = Commands(top, called)

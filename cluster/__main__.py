@@ -43,7 +43,7 @@ PREFIX: Final = "masterless: "  # verbatim
 """The start of every line on standard error."""
 PARTITIONS_MAX: Final = 4_096
 REPLICAS_MAX: Final = 9
-QUEUE_HELP: Final = "requests that may wait for the one process of `primary`; 0 is no limit"
+QUEUE_HELP: Final = "Maximum number of queued requests at the master in the primary architecture; 0 means no limit (default: %(default)s)"
 LEAVE_S: Final = 5.0
 """How long a farewell may take beyond its own linger before the process ends anyway."""
 FAREWELL_S: Final = 0.2
@@ -88,58 +88,150 @@ class WrongCallError(ClassifiedError[str]):
 
 
 def add_arguments(parser: ArgumentParser) -> None:
-    """The options of a node, for any command that starts one."""
+    """Add the options of a node to the parser of a command that starts one."""
     add = parser.add_argument
-    add("--name", required=True, help="the node's name, unique in its cluster")
-    add("--data", required=True, metavar="DIR", help="where its records live")
-    add("--gossip", default="127.0.0.1:0", metavar="HOST:PORT", help="UDP and TCP, for peers")
-    add("--window", default="127.0.0.1:0", metavar="HOST:PORT", help="HTTP and WebSocket")
-    add("--advertise", default="", metavar="HOST:PORT", help="where peers find it, if elsewhere")
-    add("--advertise-window", default="", metavar="HOST:PORT", help="the same for its window")
-    add("--join", nargs="+", action="extend", default=[], metavar="HOST:PORT", help="members")
-    add("--profile", choices=("demo", "lan"), default="demo", help="timing")
-    add("--cluster", default="masterless", metavar="NAME", help="the cluster's name")
-    add("--partitions", type=int, default=64, metavar="N", help="the same on all nodes, for ever")
-    add("--replicas", type=int, default=3, metavar="N", help="copies of each key")
+    add("--name", required=True, help="Name of the node; must be unique in the cluster")
+    add("--data", required=True, metavar="DIR", help="Data directory of the node")
+    add(
+        "--gossip",
+        default="127.0.0.1:0",
+        metavar="HOST:PORT",
+        help="Listen address for UDP and TCP traffic between nodes, such as 127.0.0.1:7400 (default: a free port on 127.0.0.1)",
+    )
+    add(
+        "--http",
+        "--window",
+        dest="window",
+        default="127.0.0.1:0",
+        metavar="HOST:PORT",
+        help="Listen address of the HTTP API, such as 127.0.0.1:7500 (default: a free port on 127.0.0.1)",
+    )
+    add(
+        "--advertise",
+        default="",
+        metavar="HOST:PORT",
+        help="Gossip address to advertise to other nodes, for example behind NAT (default: the --gossip address)",
+    )
+    add(
+        "--advertise-http",
+        "--advertise-window",
+        dest="advertise_window",
+        default="",
+        metavar="HOST:PORT",
+        help="HTTP address to advertise to clients (default: derived from --http and --advertise)",
+    )
+    add(
+        "--join",
+        nargs="+",
+        action="extend",
+        default=[],
+        metavar="HOST:PORT",
+        help="Gossip addresses of existing nodes of the cluster to join",
+    )
+    add(
+        "--profile",
+        choices=("demo", "lan"),
+        default="demo",
+        help="Timing profile: demo detects failures quickly, and lan has longer timeouts for real networks (default: demo)",
+    )
+    add(
+        "--cluster",
+        default="masterless",
+        metavar="NAME",
+        help="Cluster name; must match on all nodes (default: masterless)",
+    )
+    add(
+        "--partitions",
+        type=int,
+        default=64,
+        metavar="N",
+        help=f"Number of partitions, a power of two up to {PARTITIONS_MAX}; must match on all nodes and cannot be changed later (default: 64)",
+    )
+    add(
+        "--replicas",
+        type=int,
+        default=3,
+        metavar="N",
+        help=f"Number of replicas of each key, from 1 to {REPLICAS_MAX} (default: 3)",
+    )
+    architectures = get_args(ArchitectureName)
     add(
         "--architecture",
-        choices=get_args(ArchitectureName),
+        choices=architectures,
         default="masterless",
-        help="who decides",
+        metavar="NAME",
+        help=f"Cluster architecture: {', '.join(architectures)} (default: masterless)",
     )
-    add("--founders", metavar="NAME,NAME", default="", help="members that may be master or vote")
+    add(
+        "--founders",
+        metavar="NAME,NAME",
+        default="",
+        help="Comma-separated names of the initial members, which can vote or become master; required unless the architecture is masterless",
+    )
     add(
         "--restored",
         action="store_true",
-        help="Declare that --data was restored from a backup, so that the node catches up before it votes "
-        "(majority only)",
+        help="Declare that --data was restored from a backup, so that the node catches up before it votes (majority architecture only)",
     )
-    add("--queue", type=int, default=ArchitectureConfig().queue_max, help=QUEUE_HELP)
-    add("--allow-faults", action="store_true", help="let POST /fault hurt its transport")
-    add("--stdin-guard", action="store_true", help="end when standard input closes")
+    add("--queue", type=int, default=ArchitectureConfig().queue_max, metavar="N", help=QUEUE_HELP)
     add(
-        "--keep-places",
+        "--allow-faults",
         action="store_true",
-        help="SIGTERM ends it without leaving the cluster, for a restart",
+        help="Allow clients to inject network faults with POST /fault",
     )
-    add("--public", action="store_true", help="allow addresses that others can reach")
+    add(
+        "--exit-on-eof",
+        "--stdin-guard",
+        dest="stdin_guard",
+        action="store_true",
+        help="Exit when standard input is closed",
+    )
+    add(
+        "--no-leave",
+        "--keep-places",
+        dest="keep_places",
+        action="store_true",
+        help="On SIGTERM, exit without leaving the cluster, so that the node keeps its partitions across a restart",
+    )
+    add(
+        "--public",
+        action="store_true",
+        help="Allow listening on non-loopback addresses without authentication (insecure)",
+    )
     add(
         "--secret-file",
         metavar="FILE",
         default=os.environ.get("MASTERLESS_SECRET_FILE", ""),
-        help="what the nodes share and strangers do not know (or MASTERLESS_SECRET_FILE)",
+        help="File with the shared secret that encrypts and authenticates traffic between nodes (default: $MASTERLESS_SECRET_FILE)",
     )
     add(
         "--token-file",
         metavar="FILE",
         default=os.environ.get("MASTERLESS_TOKEN_FILE", ""),
-        help="who may read, write or hurt over HTTP (or MASTERLESS_TOKEN_FILE)",
+        help="File with access tokens for the HTTP API, each with the scope read, write or admin (default: $MASTERLESS_TOKEN_FILE)",
     )
-    add("--tls-cert", metavar="FILE", default="", help="speak HTTPS with this certificate chain")
-    add("--tls-key", metavar="FILE", default="", help="and its private key")
-    add("--seed", type=int, default=None, help="repeat its random choices")
-    add("--log", metavar="FILE", default="", help="also write down what happens, a line each")
-    add("--rooms", metavar="FILE", default="", help="your own kinds of rooms, in Python")
+    add(
+        "--tls-cert",
+        metavar="FILE",
+        default="",
+        help="Serve HTTPS with the PEM certificate chain in FILE",
+    )
+    add(
+        "--tls-key", metavar="FILE", default="", help="PEM file with the private key for --tls-cert"
+    )
+    add(
+        "--seed",
+        type=int,
+        default=None,
+        help="Random seed, for reproducible runs (default: random)",
+    )
+    add("--log", metavar="FILE", default="", help="Also write events to FILE, one per line")
+    add(
+        "--rooms",
+        metavar="FILE",
+        default="",
+        help="Python file that defines custom types of rooms (named, stateful actors)",
+    )
 
 
 def options_from(args: Namespace) -> NodeOptions:
@@ -565,19 +657,19 @@ def random_stream(seed: int | None, name: str, purpose: str) -> Random:
 
 
 def main() -> int:
-    from argparse import ArgumentParser
+    from cluster.option_parser import OptionParser
 
-    class Parser(ArgumentParser):
+    class Parser(OptionParser):
         def error(self, message: str) -> NoReturn:
             self.exit(2, f"{PREFIX}{message}; see --help.\n")
 
     command = "python -m cluster"  # verbatim
-    parser = Parser(prog=command, description="Run one node of a cluster.")
+    parser = Parser(prog=command, description="Run a single node in the foreground.")
     add_arguments(parser)
     parser.add_argument(
         "--json-errors",
         action="store_true",
-        help="Also print a fatal error as JSON on standard output, with a stable code",
+        help="Also print a fatal error as JSON on standard output, with a machine-readable error code",
     )
     try:
         args = parser.parse_args()

@@ -33,13 +33,13 @@ PORT_MAX: Final = 65_535
 def add_notes(word: argparse.ArgumentParser) -> None:
     word.add_argument(
         "--notes",
-        metavar="PORT|ADDRESS",
-        help="serve the presenter's view at this port (0: any); or look at one, by its address",
+        metavar="PORT|URL",
+        help="Serve the presenter view on PORT (0 selects a free port), or open the presenter view of a running talk at URL",
     )
     word.add_argument(
         "--notes-host",
         metavar="HOST",
-        help="serve the presenter's view to others than this machine too, a phone: 0.0.0.0",
+        help=f"Listen address for --notes; use 0.0.0.0 to allow other devices, such as a phone (default: {LOOPBACK})",
     )
 
 
@@ -121,12 +121,10 @@ def add_serve(word: argparse.ArgumentParser) -> None:
         "--serve",
         type=port,
         metavar="PORT",
-        help="the stage as a web page too, to look on (0: any port)",
+        help="Also serve the slides to the audience as a web page on PORT (0 selects a free port)",
     )
     word.add_argument(
-        "--serve-host",
-        metavar="HOST",
-        help="for whom that page is: the address to listen at (127.0.0.1: only this machine)",
+        "--serve-host", metavar="HOST", help=f"Listen address for --serve (default: {LOOPBACK})"
     )
 
 
@@ -153,47 +151,110 @@ SIZE: Final = (120, 36)
 """Columns and rows of exported pictures, and of a stage without a terminal."""
 STAGE_UNSEEN: Final = "the stage needs a terminal; --check does without, and so do --serve PORT and --notes PORT together"
 ENDS: Final = """\
-Space goes on: it shows what comes next, or waits for what the slide shows. Left goes back. N gives
-the slide a new cluster, B is black, S leaves the live part away, q ends the talk and its cluster.
+keyboard shortcuts:
+  Space  Go to the next step, or wait for the current live demo
+  Left   Go back
+  N      Start a new cluster for the current slide
+  B      Blank the screen
+  S      Skip the live demo on the current slide
+  q      Quit and stop the cluster
 
---check exits with 0 when every claim held, with 1 when one did not, with 2 when a cue came late, and
-with 3 when the deck has a mistake (said with its line). It also says what is poor about the deck;
---lint says only that, or all mistakes, and exits with 1 when there is anything poor.
-{prog} help writing shows how to write a deck.
+With --check, the exit status is 0 if every claim (an assertion on a slide)
+passes, 1 if a claim fails, 2 if a live demo step takes too long, and 3 if the
+deck has an error. --check also prints style warnings. With --lint, the exit
+status is 1 if there are any warnings.
+
+Run '{prog} help writing' to learn how to write a deck.
 """
 
 
 def add(words: Commands) -> None:
-    word = words.add("talk", talk, "the talk: slides beside a real cluster, every claim checked")
-    word.add_argument("deck", type=Path, nargs="?", metavar="DECK.md", help="your own deck")
-    word.add_argument("--check", action="store_true", help="tell it to nobody, judge every claim")
-    word.add_argument("--real", action="store_true", help="check on real processes")
-    word.add_argument("--junit", type=Path, metavar="FILE", help="what --check found, as JUnit XML")
-    word.add_argument("--json", type=Path, metavar="FILE", help="what --check found, as JSON")
-    word.add_argument(
+    word = words.add("talk", talk, "Present a slide deck with live demos on a real cluster")
+    add = word.add_argument
+    add(
+        "deck",
+        type=Path,
+        nargs="?",
+        metavar="DECK.md",
+        help="Markdown file with the slides (default: the bundled talk)",
+    )
+    add(
+        "--check",
+        action="store_true",
+        help="Run the talk without a display and verify the assertions on every slide",
+    )
+    add(
+        "--real",
+        action="store_true",
+        help="Run --check on real node processes instead of the simulator",
+    )
+    add(
+        "--junit",
+        type=Path,
+        metavar="FILE",
+        help="Write the results of --check to FILE as JUnit XML",
+    )
+    add("--json", type=Path, metavar="FILE", help="Write the results of --check to FILE as JSON")
+    add(
         "--export",
         type=Path,
-        metavar="FILE.html",
-        help="check, and make one page of it; of FILE.livemd, a Livebook notebook",
+        metavar="FILE",
+        help="Check the talk, and export it as a web page (.html) or a Livebook notebook (.livemd)",
     )
-    word.add_argument(
-        "--with-notes", action="store_true", help="the page of your own deck has its notes too"
+    add(
+        "--with-notes",
+        action="store_true",
+        help="Include the speaker notes when exporting your own deck",
     )
-    word.add_argument("--lint", action="store_true", help="only say what is poor about the deck")
-    word.add_argument("--words", action="store_true", help="every word that a deck may use")
-    word.add_argument("--stage", type=int, metavar="N", help="begin with this part of the talk")
-    word.add_argument("--slide", type=int, metavar="N", help="begin with this slide")
-    word.add_argument("--seed", type=int, default=1, metavar="N", help="of simulated worlds (1)")
-    word.add_argument("--simulated", action="store_true", help="on a simulated cluster")
-    word.add_argument("--rehearse", type=Path, metavar="FILE.rec", help="record it on the way")
-    word.add_argument(
-        "--from", type=Path, dest="recorded", metavar="FILE.rec", help="tell it out of a rehearsal"
+    add(
+        "--lint",
+        action="store_true",
+        help="Report errors and style warnings in the deck without running it",
     )
-    word.add_argument(
+    add(
+        "--keywords",
+        "--words",
+        dest="words",
+        action="store_true",
+        help="List all keywords of the deck format and exit",
+    )
+    add("--stage", type=int, metavar="N", help="Start at section N of the talk")
+    add(
+        "--slide",
+        type=int,
+        metavar="N",
+        help="Start at slide N. With --check, check only that slide",
+    )
+    add(
+        "--seed",
+        type=int,
+        default=1,
+        metavar="SEED",
+        help="Random seed for simulations (default: 1)",
+    )
+    add(
+        "--simulated",
+        action="store_true",
+        help="Present with a simulated cluster instead of real node processes",
+    )
+    add(
+        "--rehearse",
+        type=Path,
+        metavar="FILE.rec",
+        help="Record the live demos to a file for later use with --from",
+    )
+    add(
+        "--from",
+        type=Path,
+        dest="recorded",
+        metavar="FILE.rec",
+        help="Play the demos from a recording made with --rehearse, instead of running them live",
+    )
+    add(
         "--recorded",
         action="store_true",
         dest="shipped",
-        help="tell it out of the deck's own rehearsal",
+        help="Play the demos from the recording that comes with the deck",
     )
     add_notes(word)
     add_serve(word)
@@ -409,15 +470,21 @@ def _again(args: argparse.Namespace) -> str:
 
 OVERLAY_SEED: Final = 1
 OVERLAY_ENDS: Final = """\
-Four broadcasts: over every link, along a tree, while three in ten peers die, and after the repair.
-Space holds still, 1 to 4 choose one, r begins it again, q ends. `pair full-mesh` has the numbers.
+The animation shows four broadcasts: flooding over every link, along a spanning
+tree, while 30% of the peers fail, and after the tree is repaired. Press Space
+to pause, 1 to 4 to select a broadcast, r to restart it, and q to quit.
+For measurements, run the command 'pair full-mesh'.
 """
 
 
 def add_overlay(words: Commands) -> None:
-    word = words.add("overlay", overlay, "a broadcast through a thousand simulated peers, watched")
+    word = words.add("overlay", overlay, "Animate a gossip broadcast through 1,000 simulated peers")
     word.add_argument(
-        "--seed", type=int, default=OVERLAY_SEED, metavar="S", help=f"which world ({OVERLAY_SEED})"
+        "--seed",
+        type=int,
+        default=OVERLAY_SEED,
+        metavar="SEED",
+        help=f"Random seed of the simulation (default: {OVERLAY_SEED})",
     )
     word.epilog = OVERLAY_ENDS
     word.formatter_class = argparse.RawDescriptionHelpFormatter

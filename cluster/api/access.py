@@ -1,10 +1,12 @@
-"""Access tokens of a node's HTTP interface: reading, writing and hurting are allowed apart.
+"""Access tokens for a node's HTTP API.
 
-A file of tokens has one a line, after what it allows:
+A token file has one token per line, preceded by its scope:
 
-    read 3q2-7wEjRkZUdE9uZVRva2Vu      keys, rooms, topics, and everything that is told of the cluster
-    write 9Yx0c2VjcmV0LXRva2VuLXR3bw    that, and changes them
-    hurt pX1hbm90aGVyLXRva2VuLTMhIQ     that, and makes nodes leave, drain, join, or suffer faults
+    read 3q2-7wEjRkZUdE9uZVRva2Vu       read keys, rooms, topics and the cluster's status
+    write 9Yx0c2VjcmV0LXRva2VuLXR3bw    also change keys, rooms and topics
+    admin pX1hbm90aGVyLXRva2VuLTMhIQ    also make nodes leave, drain or join, and inject faults
+
+`hurt` is the original name of the `admin` scope. Token files may use either name.
 """
 
 from __future__ import annotations
@@ -21,7 +23,9 @@ from cluster.text_files import SecretError, SecretFile
 LOG: Final = logging.getLogger("masterless.http")
 Right = Literal["read", "write", "hurt"]
 RIGHTS: Final[tuple[Right, ...]] = get_args(Right)
-"""Each includes those before it."""
+"""The scopes in ascending order. Each scope includes the preceding ones."""
+SCOPE_NAMES: Final = ("read", "write", "admin")
+"""The standard name of each scope in `RIGHTS`."""
 TOKEN_CHARACTERS_MIN: Final = 16
 RECHECK_S: Final = 0.5
 """Seconds between two checks of the token file while a feed is open."""
@@ -40,15 +44,17 @@ class Tokens:
         self._recheck: asyncio.TimerHandle | None = None
 
     def _read(self) -> list[tuple[bytes, int]]:
-        """Each token, and the place of its right in `RIGHTS`."""
+        """Return each token with the index of its scope in `RIGHTS`."""
         found: list[tuple[bytes, int]] = []
         for line in self._file.lines():
             right, _, token = line.partition(b" ")
             name = right.decode("ascii", "replace")
-            if name not in RIGHTS or not token.strip():
-                rule = f"write one a line, after {', '.join(RIGHTS[:-1])} or {RIGHTS[-1]}"
+            names = SCOPE_NAMES if name in SCOPE_NAMES else RIGHTS
+            if name not in names or not token.strip():
                 raise SecretError(
-                    f"{self._file.path} is no list of tokens; {rule}.", kind="bad-token-list"
+                    f"{self._file.path} is not a valid token file. Write each line as SCOPE TOKEN, "
+                    "where SCOPE is read, write or admin.",
+                    kind="bad-token-list",
                 )
             if len(token.strip()) < TOKEN_CHARACTERS_MIN:
                 rule = f"less than {TOKEN_CHARACTERS_MIN} characters can be guessed"
@@ -56,7 +62,7 @@ class Tokens:
                     f"{self._file.path} holds a token that is too short: {rule}.",
                     kind="token-too-short",
                 )
-            found.append((token.strip(), RIGHTS.index(name)))
+            found.append((token.strip(), names.index(name)))
         if not found:
             raise SecretError(
                 f"{self._file.path} holds no token; write one as: read TOKEN", kind="no-token"
@@ -135,4 +141,6 @@ class Tokens:
                 way = "the one shown is not in this node's --token-file, or does not follow Bearer"
             raise HttpError(401, "no token", way, {"WWW-Authenticate": "Bearer"})
         if given < RIGHTS.index(right):
-            raise HttpError(403, "not allowed", f"this token may {RIGHTS[given]}, not {right}")
+            required = SCOPE_NAMES[RIGHTS.index(right)]
+            detail = f"the request requires the {required} scope, but the token has the {SCOPE_NAMES[given]} scope"
+            raise HttpError(403, "not allowed", detail)

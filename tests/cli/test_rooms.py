@@ -248,14 +248,14 @@ def test_every_example_of_the_help_is_json_that_a_quiz_understands() -> None:
     at = CallbackContext(0, "friday", "1.n1.a")
     state = quiz.init(b"{}", at).state
     spoken = 0
-    for example in ROOM_ENDS.split("%(prog)s 7400 friday")[1:]:
+    for example in ROOM_ENDS.partition("\n\n")[0].split("%(prog)s 7500 friday")[1:]:
         act, quoted, rest = example.strip().partition("'")
         if not quoted:
             continue
         message = rest.partition("'")[0].encode()
         spoken += 1
         try:
-            match act.strip():
+            match act.split()[0]:
                 case "open":
                     quiz.init(message, at)
                 case "cast":

@@ -16,7 +16,7 @@ from cluster.experiments import PAIR_NAMES
 from tui.cli.argument_types import new_file, seconds
 from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
 from tui.cli.interrupts import end_politely
-from tui.cli.options import ARCHITECTURES, THEMES
+from tui.cli.options import ARCHITECTURES, JSON_HELP, THEMES
 from tui.cli.output import show, warn
 from tui.cli.parser import Commands, Parser, run_async
 from tui.cli.progress import ProgressBar
@@ -36,37 +36,55 @@ JOBS: Final = 2
 PAPER: Final = 118
 """Columns where there is no terminal to ask."""
 ENDS: Final = """\
-The same schedule, seed and time give the same table. Exits with 1 when majority or masterless lost
-an acknowledged write, or broke another promise.
+Simulated results are deterministic for a given schedule, seed and duration. The exit status is 1 if the
+majority or masterless architecture loses an acknowledged write or violates another guarantee.
 """
 
 
+_SEED_HELP: Final = f"Random seed of the simulation (default: {SEED})"
+
+
 def add(words: Commands) -> None:
-    word = words.add("compare", compare, "five architectures under the same faults, one table")
+    word = words.add(
+        "compare", compare, "Compare five cluster architectures under the same faults and workload"
+    )
     word.epilog = ENDS
-    names = ", ".join(SCHEDULES)
-    word.add_argument("--faults", choices=SCHEDULES, metavar="NAME", help=f"{names} (all of them)")
-    word.add_argument(
+    add = word.add_argument
+    add(
+        "--faults",
+        choices=SCHEDULES,
+        metavar="NAME",
+        help=f"Fault schedule to run: {', '.join(SCHEDULES)} (default: all)",
+    )
+    add(
         "--architecture",
         nargs="+",
         choices=ARCHITECTURES,
         default=ARCHITECTURES,
         metavar="NAME",
-        help=f"{', '.join(ARCHITECTURES)} (all of them)",
+        help=f"Architectures to compare: {', '.join(ARCHITECTURES)} (default: all)",
     )
-    word.add_argument("--seed", type=seed, default=SEED, metavar="S", help=f"which world ({SEED})")
-    word.add_argument(
+    add("--seed", type=seed, default=SEED, metavar="SEED", help=_SEED_HELP)
+    add(
         "--for",
         type=seconds,
         dest="lasting",
         metavar="SECONDS",
-        help="how long the clients ask, at least 14s (18s; churn 32s)",
+        help="Duration of the client workload in seconds, at least 14 (default: 18, or 32 for the churn schedule)",
     )
-    word.add_argument("--jobs", type=jobs, default=JOBS, metavar="J", help="processes at once (2)")
-    word.add_argument(
-        "--real", action="store_true", help="on real processes, one schedule after the other"
+    add(
+        "--jobs",
+        type=jobs,
+        default=JOBS,
+        metavar="N",
+        help=f"Number of simulations to run in parallel (default: {JOBS})",
     )
-    word.add_argument("--json", action="store_true", help="one document with stable names")
+    add(
+        "--real",
+        action="store_true",
+        help="Use real node processes instead of the simulator, and run the schedules one at a time",
+    )
+    add("--json", action="store_true", help=JSON_HELP)
     _add_export(word)
 
 
@@ -75,10 +93,13 @@ def _add_export(word: Parser) -> None:
         "--export",
         type=_picture_file,
         metavar="FILE",
-        help="also as a picture for slides (.svg), or as a page (.html)",
+        help="Also save the results as an image (.svg) or a web page (.html)",
     )
     word.add_argument(
-        "--theme", choices=THEMES, metavar="NAME", help=f"{', '.join(THEMES)}: of --export (dark)"
+        "--theme",
+        choices=THEMES,
+        metavar="NAME",
+        help=f"Colour theme for --export: {', '.join(THEMES)} (default: dark)",
     )
 
 
@@ -200,20 +221,24 @@ def _lasting_us(args: argparse.Namespace) -> int:
 
 ALL_PAIRS: Final = "all"
 PAIR_ENDS: Final = """\
-Without NAME: what there is. `all` plays every one. Each is played by real nodes in a simulated
-world; the same seed gives the same numbers. Exits with 1 when a claim did not hold.
+Each experiment runs the real node code in the simulator, so the same seed always produces the same results.
+The exit status is 1 if the measurements do not confirm an expected result.
 """
 
 
 def add_pair(words: Commands) -> None:
-    word = words.add("pair", pair, "what not to do and what to do instead, played and counted")
+    word = words.add("pair", pair, "Run an experiment that compares a design mistake with its fix")
     word.epilog = PAIR_ENDS
-    names = ", ".join((*PAIR_NAMES, ALL_PAIRS))
+    names = ", ".join(PAIR_NAMES)
     word.add_argument(
-        "name", nargs="?", choices=(*PAIR_NAMES, ALL_PAIRS), metavar="NAME", help=names
+        "name",
+        nargs="?",
+        choices=(*PAIR_NAMES, ALL_PAIRS),
+        metavar="NAME",
+        help=f"Experiment to run: {names}, or {ALL_PAIRS} (default: list the experiments)",
     )
-    word.add_argument("--seed", type=seed, default=SEED, metavar="S", help=f"which world ({SEED})")
-    word.add_argument("--json", action="store_true", help="one document with stable names")
+    word.add_argument("--seed", type=seed, default=SEED, metavar="SEED", help=_SEED_HELP)
+    word.add_argument("--json", action="store_true", help=JSON_HELP)
     _add_export(word)
 
 

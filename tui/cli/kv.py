@@ -13,6 +13,7 @@ from cluster.input_limits import parse_json
 from tui.cli.argument_types import address, header_text, standard_input
 from tui.cli.asking import connect
 from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError, NotANodeError
+from tui.cli.options import ADDRESS_HELP
 from tui.cli.output import even_unread, show, warn
 from tui.cli.parser import Commands, Parser
 from tui.terminal import harmless_bytes
@@ -22,39 +23,51 @@ if TYPE_CHECKING:
     from cluster.store.crdt import ChangeArgument
 
 VALUES: Final = """\
-A value that is a whole number is a number, as in the JSON of the window; anything else is text.
-Double quotes that reach the program make text of a number: --add '"5"'.
+An argument that looks like an integer is stored as a number, and any other argument is stored as a string.
+To store digits as a string, include double quotes in the argument: --add '"5"'.
 """
 
 
+_SUBCOMMAND_HELP: Final = {
+    "get": "Print the value of a key",
+    "put": "Write a value to a key",
+    "delete": "Delete a key",
+    "update": "Update a CRDT value, such as a counter, set or map",
+}
+
+
 def add(words: Commands) -> None:
-    word = words.add("kv", None, "read and write keys")
+    word = words.add("kv", None, "Read, write and delete keys in the key-value store")
     verbs = word.add_subparsers(metavar="get|put|delete|update", required=True, parser_class=Parser)
-    for verb in ("get", "put", "delete", "update"):
-        sub = verbs.add_parser(verb, help=f"{verb} one key")
-        sub.add_argument("key", metavar="KEY")
+    for verb, summary in _SUBCOMMAND_HELP.items():
+        sub = verbs.add_parser(verb, help=summary, description=f"{summary}.")
+        sub.add_argument("key", metavar="KEY", help="Name of the key")
         if verb == "put":
-            sub.add_argument("value", metavar="VALUE", help="the value; - reads standard input")
+            sub.add_argument(
+                "value", metavar="VALUE", help="Value to store, or - to read it from standard input"
+            )
             sub.add_argument(
                 "--type",
                 type=header_text,
                 default="text/plain",
-                help="its content type (text/plain)",
+                help="Content type of the value (default: text/plain)",
             )
-        if verb == "update" and words.called[:2] == [
-            "kv",
-            "update",
-        ]:  # the types take a moment to import
+        # The CRDT types are slow to import.
+        if verb == "update" and words.called[:2] == ["kv", "update"]:
             _add_change(sub)
-        sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help="any node")
+        sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=ADDRESS_HELP)
         if verb in ("put", "delete"):
             sub.add_argument(
                 "--context",
                 type=header_text,
                 default="",
-                help="what a read gave: replaces what it saw",
+                help="Causal context printed by an earlier get. The write replaces only the versions that this get returned (default: keep all existing versions)",
             )
-        sub.add_argument("--json", action="store_true", help="the answer and its proof as JSON")
+        sub.add_argument(
+            "--json",
+            action="store_true",
+            help="Print the response as JSON, including the replicas that responded",
+        )
         sub.set_defaults(run=kv, verb=verb)
 
 
@@ -62,17 +75,25 @@ def _add_change(sub: argparse.ArgumentParser) -> None:
     from cluster.store.crdt import FIELD_TYPES, TYPES
 
     sub.epilog = VALUES
-    sub.add_argument("--type", choices=tuple(TYPES), required=True, help="what the key holds")
-    sub.add_argument("--field", metavar="NAME", help="of a map: which of its fields")
+    sub.add_argument("--type", choices=tuple(TYPES), required=True, help="CRDT type of the key")
+    sub.add_argument("--field", metavar="NAME", help="Name of the field to update (maps only)")
     sub.add_argument(
-        "--field-type",
-        choices=FIELD_TYPES,
-        help="of a map: what the field holds (counter)",
+        "--field-type", choices=FIELD_TYPES, help="CRDT type of the map field (default: counter)"
     )
-    what = sub.add_mutually_exclusive_group(required=True)
-    what.add_argument("--add", nargs="+", metavar="X", help="a number, or elements of a set")
-    what.add_argument("--remove", nargs="*", metavar="X", help="elements; without any: the field")
-    what.add_argument("--set", metavar="X", help="what a register is to hold")
+    operation = sub.add_mutually_exclusive_group(required=True)
+    operation.add_argument(
+        "--add",
+        nargs="+",
+        metavar="VALUE",
+        help="Amount to add to a counter, or elements to add to a set",
+    )
+    operation.add_argument(
+        "--remove",
+        nargs="*",
+        metavar="VALUE",
+        help="Elements to remove from a set. With no elements, remove the map field given by --field",
+    )
+    operation.add_argument("--set", metavar="VALUE", help="New value of a register")
 
 
 def plain(text: str) -> int | str:

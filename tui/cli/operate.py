@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from tui.cli.argument_types import address, milliseconds, share, whole_number
 from tui.cli.asking import ask, cluster_view, order
 from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
-from tui.cli.options import add_address
+from tui.cli.options import ADDRESS_HELP, add_address
 from tui.cli.output import discard, say, show
 from tui.cli.parser import Commands, Parser, run_async
 
@@ -25,14 +25,19 @@ if TYPE_CHECKING:
 # `partition` and `heal --everywhere` find every node through one window, and send each its part.
 
 
-LINK_FAULT_HELP = {"loss": "lose so many of all packets", "delay": "hold up all it sends"}
-"""Help for the faults whose general description mentions the syntax of the dashboard."""
+LINK_FAULT_HELP = {
+    "cut": "Block traffic between a node and its peers",
+    "heal": "Remove injected network faults",
+    "loss": "Drop a fraction of a node's packets",
+    "delay": "Delay the packets that a node sends",
+}
+"""Help for the subcommands that act on the links of one node."""
 
 
 def add_fault(words: Commands) -> None:
     from cluster.faults import offered
 
-    word = words.add("fault", None, "hurt one node's links (started with --allow-faults)")
+    word = words.add("fault", None, "Inject network faults into nodes that run with --allow-faults")
     faults = offered("shell")
     verbs = word.add_subparsers(
         metavar="|".join(each.kind for each in faults), required=True, parser_class=Parser
@@ -40,23 +45,61 @@ def add_fault(words: Commands) -> None:
     for each in faults:
         if "node" not in each.by:
             continue
-        sub = verbs.add_parser(each.kind, help=LINK_FAULT_HELP.get(each.kind, each.help))
-        sub.add_argument("peers", nargs="*", metavar="NODE", help="to whom (none: everyone)")
-        sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help="whose links")
+        summary = LINK_FAULT_HELP.get(each.kind, each.help)
+        sub = verbs.add_parser(each.kind, help=summary, description=f"{summary}.")
+        add = sub.add_argument
+        add(
+            "peers",
+            nargs="*",
+            metavar="NODE",
+            help="Names of the peers whose links are affected (default: all peers)",
+        )
+        add(
+            "--at",
+            type=address,
+            required=True,
+            metavar="ADDRESS",
+            help="HTTP address of the target node, as HOST:PORT",
+        )
         if each.kind == "cut":
-            sub.add_argument("--direction", choices=("both", "in", "out"), default="both")
+            add(
+                "--direction",
+                choices=("both", "in", "out"),
+                default="both",
+                help="Direction of the traffic to block (default: both)",
+            )
         if each.takes == "share":
-            sub.add_argument("--fraction", type=share, required=True, metavar="0..1")
+            add(
+                "--fraction",
+                type=share,
+                required=True,
+                metavar="0..1",
+                help="Fraction of packets to drop, from 0 to 1",
+            )
         if each.takes == "node and time":
-            sub.add_argument(
-                "--ms", type=milliseconds, required=True, metavar="MS", dest="delay_ms"
+            add(
+                "--ms",
+                type=milliseconds,
+                required=True,
+                metavar="MS",
+                dest="delay_ms",
+                help="Delay in milliseconds, from 0 to 60000",
             )
         if each.kind == "heal":
-            sub.add_argument("--everywhere", action="store_true", help="at every node")
+            add(
+                "--everywhere",
+                action="store_true",
+                help="Remove the faults on every node of the cluster",
+            )
         sub.set_defaults(run=fault, verb=each.kind)
-    sub = verbs.add_parser("partition", help="cut these nodes off from all others")
-    sub.add_argument("side", metavar="NODE,NODE…", help="one side; the other is everybody else")
-    sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help="any window")
+    summary = "Create a network partition between the listed nodes and the rest of the cluster"
+    sub = verbs.add_parser("partition", help=summary, description=f"{summary}.")
+    sub.add_argument(
+        "side",
+        metavar="NODE,NODE…",
+        help="Comma-separated names of the nodes on one side of the network partition",
+    )
+    sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=ADDRESS_HELP)
     sub.set_defaults(run=partition)
 
 
@@ -114,30 +157,66 @@ def _inject(
 
 
 def add_partitions(words: Commands) -> None:
-    word = words.add("transfers", transfers, "what is being filled, and what it waits for")
+    word = words.add(
+        "transfers", transfers, "List, cancel or resume partition transfers between nodes"
+    )
     add_address(word, json=True)
-    word.add_argument("act", nargs="?", choices=("cancel", "resume"), help="one of that node's")
     word.add_argument(
-        "partition", nargs="?", type=whole_number, metavar="PARTITION", help="which one"
+        "act",
+        nargs="?",
+        choices=("cancel", "resume"),
+        help="Cancel or resume a transfer to the node at ADDRESS (default: list all transfers)",
+    )
+    word.add_argument(
+        "partition",
+        nargs="?",
+        type=whole_number,
+        metavar="PARTITION",
+        help="Number of the partition whose transfer to cancel or resume",
     )
 
-    word = words.add("plan", plan, "what joins and drains would move, before they do")
+    word = words.add(
+        "plan", plan, "Preview the data movement that adding or draining nodes would cause"
+    )
     add_address(word, json=True)
-    for name, text in (("--join", "a node that would come"), ("--drain", "one that would go")):
+    for name, text in (
+        ("--join", "Name of a node to add; can be repeated"),
+        ("--drain", "Name of a node to drain; can be repeated"),
+    ):
         word.add_argument(name, action="append", default=[], metavar="NODE", help=text)
 
-    word = words.add("drain", drain, "have one node give up its places and stay")
-    add_address(word)
-    word.add_argument("--undo", action="store_true", help="it takes places again")
+    word = words.add("drain", drain, "Move a node's partitions to other nodes without stopping it")
+    word.add_argument(
+        "address",
+        type=address,
+        metavar="ADDRESS",
+        help="HTTP address of the node to drain, as HOST:PORT",
+    )
+    word.add_argument(
+        "--undo",
+        action="store_true",
+        help="Cancel the drain, so that the node owns partitions again",
+    )
 
-    word = words.add("forget", forget, "go on without nodes that are lost for good")
-    word.add_argument("nodes", nargs="+", metavar="NODE", help="a node that will never return")
-    word.add_argument("--at", type=address, required=True, metavar="ADDRESS", help="any other node")
-    word.add_argument("--yes", action="store_true", help="do it without asking")
+    word = words.add("forget", forget, "Permanently remove failed nodes from the cluster")
+    word.add_argument(
+        "nodes",
+        nargs="+",
+        metavar="NODE",
+        help="Name of a failed node that will never be restarted",
+    )
+    word.add_argument(
+        "--at",
+        type=address,
+        required=True,
+        metavar="ADDRESS",
+        help="HTTP address of any running node, as HOST:PORT",
+    )
+    word.add_argument("--yes", action="store_true", help="Do not prompt for confirmation")
     word.add_argument(
         "--json",
         action="store_true",
-        help="what it does as JSON; without --yes only what it would do",
+        help="Print the result as JSON. Without --yes, this is a dry run",
     )
 
 

@@ -32,16 +32,25 @@ MOTIONS: Final = ("full", "reduced")
 """As `tui.draw.themes.MOTION`."""
 
 
-WHERE: Final = f"a node's window; also {', '.join(examples())}"
-"""The address that words take which look at other engines too."""
+WHERE: Final = (
+    "HTTP address of a node as HOST:PORT, a cluster name from config.toml, or the URL of an external "
+    f"system ({', '.join(examples())})"
+)
+"""Help for the address argument of the commands that also support external systems."""
+ADDRESS_HELP: Final = "HTTP address of any node as HOST:PORT, or a cluster name from config.toml"
+JSON_HELP: Final = "Print the result as JSON"
+ARCHITECTURE_HELP: Final = f"Cluster architecture: {', '.join(ARCHITECTURES)} (default: masterless)"
+DURATION_HELP: Final = "Stop after this many seconds (default: run until interrupted)"
+PLAIN_HELP: Final = "Print events as plain text instead of opening the dashboard"
 
 
 def add_address(word: Parser, *, json: bool = False, engines: bool = False) -> None:
-    """A node's window, and perhaps `--json`. `engines`: or one of another engine."""
-    where = WHERE if engines else "a node's window"
-    word.add_argument("address", type=address, metavar="ADDRESS", help=where)
+    """Add the ADDRESS argument, and optionally `--json`. With `engines`, it can be an external system."""
+    word.add_argument(
+        "address", type=address, metavar="ADDRESS", help=WHERE if engines else ADDRESS_HELP
+    )
     if json:
-        word.add_argument("--json", action="store_true", help="one document with stable names")
+        word.add_argument("--json", action="store_true", help=JSON_HELP)
 
 
 def add_engine_files(word: Parser) -> None:
@@ -51,8 +60,9 @@ def add_engine_files(word: Parser) -> None:
         if engine.file is not None and not engine.same_as:
             files.setdefault(engine.file.option, {})[scheme] = engine.file
     for option, by in files.items():
-        text = "; ".join(f"for {_example(scheme)}: {file.text}" for scheme, file in by.items())
-        word.add_argument(f"--{option}", metavar="FILE", help=text)
+        text = ". ".join(f"{scheme}:// addresses: {file.text}" for scheme, file in by.items())
+        names = dict.fromkeys((f"--{next(iter(by.values())).query}", f"--{option}"))
+        word.add_argument(*names, dest=option.replace("-", "_"), metavar="FILE", help=text)
     run: Run = word.get_default("run")
 
     def with_files(args: argparse.Namespace) -> int:
@@ -79,13 +89,23 @@ def _example(scheme: str) -> str:
 
 
 def add_appearance(word: Parser) -> None:
-    """`--theme`, `--glyphs` and `--reduced-motion`, for every command that opens a dashboard."""
-    word.add_argument("--theme", choices=THEMES, metavar="NAME", help=f"{', '.join(THEMES)} (dark)")
+    """Add `--theme`, `--glyphs` and `--reduced-motion` to a command that opens a dashboard."""
     word.add_argument(
-        "--glyphs", choices=GLYPHS, metavar="SET", help=f"{', '.join(GLYPHS)} (unicode)"
+        "--theme",
+        choices=THEMES,
+        metavar="NAME",
+        help=f"Colour theme: {', '.join(THEMES)} (default: dark, or light on a light terminal)",
     )
     word.add_argument(
-        "--reduced-motion", action="store_true", help="nothing flies, figures change once a second"
+        "--glyphs",
+        choices=GLYPHS,
+        metavar="SET",
+        help=f"Character set for charts and symbols: {', '.join(GLYPHS)} (default: unicode)",
+    )
+    word.add_argument(
+        "--reduced-motion",
+        action="store_true",
+        help="Disable animations and update metrics only once per second",
     )
 
 
@@ -116,7 +136,7 @@ def appearance_of(args: argparse.Namespace, *, here: bool = True) -> AppearanceO
 
 def add_log(word: Parser) -> None:
     word.add_argument(
-        "--log", type=new_file, metavar="FILE", help="also write down what happens, a line each"
+        "--log", type=new_file, metavar="FILE", help="Also write events to FILE, one per line"
     )
 
 
@@ -148,12 +168,13 @@ HERE: Final = "127.0.0.1"
 
 def add_serve(word: Parser) -> None:
     word.add_argument(
-        "--serve", type=port, metavar="PORT", help="also as a web page, to look on (0: any port)"
+        "--serve",
+        type=port,
+        metavar="PORT",
+        help="Also serve the dashboard as a web page on PORT (0 selects a free port)",
     )
     word.add_argument(
-        "--host",
-        metavar="HOST",
-        help=f"for whom the page is: the address to listen at ({HERE}: only this machine)",
+        "--host", metavar="HOST", help=f"Listen address for --serve (default: {HERE})"
     )
 
 

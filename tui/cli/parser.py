@@ -12,6 +12,7 @@ import argparse
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from typing import Any, Final, Never
 
+from cluster.option_parser import OptionParser
 from tui.cli.errors import WRONG_CALL
 from tui.cli.output import warn
 
@@ -31,7 +32,7 @@ FREE: Final = "\0"
 """Marks each word after `--` while it is parsed, so that it is taken for no option. No argument can hold it."""
 
 
-class Parser(argparse.ArgumentParser):
+class Parser(OptionParser):
     """Says what is wrong in one sentence, without a page of usage."""
 
     _mixes = False
@@ -85,7 +86,7 @@ class Commands:
         self.top = top
         self.parsers: dict[str, Parser] = {}
         self._commands: Any = top.add_subparsers(
-            metavar="COMMAND", required=True, parser_class=Parser
+            title="commands", metavar="COMMAND", required=True, parser_class=Parser
         )
 
     def add(self, name: str, run: Run | None, text: str) -> Parser:

@@ -7,7 +7,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any, Final
 
-from tui.cli.argument_types import address, room_name, standard_input
+from tui.cli.argument_types import room_name, standard_input
 from tui.cli.asking import ask, connect
 from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError, NotANodeError
 from tui.cli.options import add_address
@@ -20,27 +20,32 @@ if TYPE_CHECKING:
     from cluster.client.sync_client import Client
 
 ROOMS_END: Final = """\
-Exits with 1 when a name runs twice, when a room was given up after too many crashes, when a node
-did not answer, when a room waits for disks that its node cannot reach, or when one that is believed dead could not be asked: cut off, it may run rooms too.
-One that was removed is named, and counts no more.
+The exit status is 1 if a room is running on more than one node, was stopped after too many crashes,
+or is waiting for unreachable replicas. It is also 1 if a node did not respond or is marked as dead, because
+that node might still be running rooms behind a network partition. Removed nodes are listed, but do not
+affect the exit status.
 """
 
 ROOM_ENDS: Final = """\
-examples (rooms are quizzes, and messages are JSON):
-  %(prog)s 7400 friday open '{"title": "Friday"}'
-  %(prog)s 7400 friday call '{"join": {"player": "ada"}}'
-  %(prog)s 7400 friday call '{"ask": {"number": 1, "question": "2+2?",
+examples (for the built-in quiz room):
+  %(prog)s 7500 friday open '{"title": "Friday"}'
+  %(prog)s 7500 friday call '{"join": {"player": "ada"}}'
+  %(prog)s 7500 friday call '{"ask": {"number": 1, "question": "2+2?",
       "choices": ["3", "4"], "right": 1, "closes_ms": 60000}}'
-  %(prog)s 7400 friday call '{"answer": {"player": "ada", "question": 1, "choice": 1}}' --again
-  %(prog)s 7400 friday cast '{"cheer": {"player": "ada"}}'
-  %(prog)s 7400 friday                      the scores
-  %(prog)s 7400 friday call '{"crash": {}}' its supervisor starts it again
-  %(prog)s 7400 friday close                its state is forgotten
+  %(prog)s 7500 friday call --idempotent \\
+      '{"answer": {"player": "ada", "question": 1, "choice": 1}}'
+  %(prog)s 7500 friday cast '{"cheer": {"player": "ada"}}'
+  %(prog)s 7500 friday                       # print the scores
+  %(prog)s 7500 friday call '{"crash": {}}'  # crash and restart the room
+  %(prog)s 7500 friday close                 # close it and delete its state
 
-Any node will do, wherever the room runs. The reply goes to stdout, who gave it to stderr. Exits with
-1 when the room is not open, was given up after too many crashes, has crashed of it or could not be
-reached (the sentence says whether it was done), with 2 when it does not understand the message, with
-3 when no node answers.
+You can send the request to any node, which forwards it to the room. The reply is
+printed on standard output, and the name of the room's node on standard error.
+
+The exit status is 1 if the room is not open, is unreachable, crashed while
+handling the message, or was stopped after too many crashes. The error message
+states whether the message was processed. The exit status is 2 if the room
+rejects the message as invalid, and 3 if no node responds.
 """
 
 SCORES: Final = '{"scores": {}}'
@@ -53,30 +58,53 @@ AGAIN_S: Final = 0.5
 
 
 def add(words: Commands) -> None:
-    word = words.add("rooms", rooms, "which rooms run where, and whether each runs once")
+    word = words.add(
+        "rooms", rooms, "List the rooms (named, stateful actors) and the nodes that run them"
+    )
     add_address(word, json=True)
-    word.add_argument("--node", default="", metavar="NODE", help="only the rooms of this node")
+    word.add_argument(
+        "--node", default="", metavar="NODE", help="List only the rooms that run on NODE"
+    )
     word.epilog = ROOMS_END
 
-    word = words.add("room", room, "speak to one room, wherever it runs")
+    word = words.add(
+        "room", room, "Open or close a room (a named, stateful actor), or send it a message"
+    )
     word.formatter_class = argparse.RawDescriptionHelpFormatter
     word.epilog = ROOM_ENDS
-    word.add_argument("address", type=address, metavar="ADDRESS", help="any node's window")
-    word.add_argument("name", type=room_name, metavar="NAME", help="the room")
-    word.add_argument(
-        "act", nargs="?", choices=("open", "call", "cast", "close"), help="what to do (call)"
+    add_address(word)
+    add = word.add_argument
+    add("name", type=room_name, metavar="NAME", help="Name of the room")
+    add(
+        "act",
+        nargs="?",
+        choices=("open", "call", "cast", "close"),
+        help="Action to perform. 'call' sends a message and waits for the reply, and 'cast' sends it without waiting (default: call)",
     )
-    word.add_argument(
-        "message", nargs="?", metavar="MESSAGE", help="JSON; - reads standard input (scores)"
+    add(
+        "message",
+        nargs="?",
+        metavar="MESSAGE",
+        help="Message as JSON, or - to read it from standard input (default for call: request the quiz scores)",
     )
-    word.add_argument(
+    add(
         "--keep",
         choices=("memory", "heir", "checkpoint"),
-        help="open: what its state outlives: nothing, a crash, or the node (checkpoint)",
+        help="Durability of a new room's state: 'memory' loses it on a crash, 'heir' survives a crash of the room, and 'checkpoint' also survives a node failure (default: checkpoint)",
     )
-    word.add_argument("--behaviour", metavar="KIND", help="open: what the room is to be (quiz)")
-    word.add_argument("--again", action="store_true", help="call: doing it twice is as once")
-    word.add_argument("--json", action="store_true", help="the answer and who gave it as JSON")
+    add("--behaviour", metavar="TYPE", help="Type of room to open (default: quiz)")
+    add(
+        "--idempotent",
+        "--again",
+        dest="again",
+        action="store_true",
+        help="Mark the message as idempotent, so that it can be retried safely",
+    )
+    add(
+        "--json",
+        action="store_true",
+        help="Print the reply and the name of the room's node as JSON",
+    )
 
 
 def rooms(args: argparse.Namespace) -> int:

@@ -9,7 +9,10 @@ import os
 from tui.cli.argument_types import milliseconds, node_count, seconds
 from tui.cli.errors import NOT_FINE, CommandError
 from tui.cli.options import (
+    ARCHITECTURE_HELP,
     ARCHITECTURES,
+    DURATION_HELP,
+    PLAIN_HELP,
     add_appearance,
     add_log,
     add_serve,
@@ -23,53 +26,83 @@ from tui.cli.output import stream, warn
 from tui.cli.parser import Commands, Parser, run_async
 from tui.terminal import can_draw
 
+NODES_HELP = "Number of nodes, from 1 to 30 (default: 5)"
+
 
 def add(words: Commands) -> None:
     word = words.add(
-        "demo", demo, "five real nodes, a quiz show, a dashboard and keys to hurt them"
+        "demo", demo, "Run a demo cluster in the dashboard and inject faults from the keyboard"
     )
-    word.add_argument("--nodes", type=node_count, default=5, metavar="N", help="how many (5)")
+    word.add_argument("--nodes", type=node_count, default=5, metavar="N", help=NODES_HELP)
     _add_profile(word)
     _add_architecture(word)
-    word.add_argument("--seed", type=int, metavar="S", help="choose the quiz's answers")
+    word.add_argument(
+        "--seed",
+        type=int,
+        metavar="SEED",
+        help="Random seed for the demo workload (default: random)",
+    )
     add_serve(word)
     add_appearance(word)
-    word.add_argument("--plain", action="store_true", help="lines of text instead of a dashboard")
-    word.add_argument("--for", type=seconds, dest="lasting", metavar="SECONDS", help="then stop")
+    word.add_argument("--plain", action="store_true", help=PLAIN_HELP)
+    word.add_argument("--for", type=seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP)
     add_log(word)
 
-    word = words.add("up", up, "nodes without a dashboard, until Ctrl-C")
-    word.add_argument(
-        "nodes", nargs="?", type=node_count, default=5, metavar="N", help="how many (5)"
+    word = words.add(
+        "up", up, "Start a local cluster without the dashboard, and run it until Ctrl-C"
     )
-    word.add_argument("--data", default="", metavar="DIR", help="keep the disks there")
+    add = word.add_argument
+    add("nodes", nargs="?", type=node_count, default=5, metavar="N", help=NODES_HELP)
+    add(
+        "--data",
+        default="",
+        metavar="DIR",
+        help="Directory for the nodes' data (default: a temporary directory that is deleted on exit)",
+    )
     _add_profile(word)
     _add_architecture(word)
-    word.add_argument("--cluster", default="", metavar="NAME", help="the cluster's name")
-    word.add_argument("--seed", type=int, metavar="S", help="seed of what nodes choose at random")
-    word.add_argument("--json", action="store_true", help="one JSON line a node")
-    word.add_argument("--allow-faults", action="store_true", help="obey the fault command")
-    word.add_argument("--stdin-guard", action="store_true", help="stop when standard input ends")
-    word.add_argument(
-        "--rooms", default="", metavar="FILE", help="your own kinds of rooms, in Python"
+    add("--cluster", default="", metavar="NAME", help="Cluster name (default: a generated name)")
+    add("--seed", type=int, metavar="SEED", help="Random seed for the nodes (default: random)")
+    add("--json", action="store_true", help="Print one line of JSON for each node that starts")
+    add(
+        "--allow-faults",
+        action="store_true",
+        help="Allow the fault command to inject network faults",
+    )
+    add(
+        "--exit-on-eof",
+        "--stdin-guard",
+        dest="stdin_guard",
+        action="store_true",
+        help="Stop the cluster when standard input is closed",
+    )
+    add(
+        "--rooms",
+        default="",
+        metavar="FILE",
+        help="Python file that defines custom types of rooms (named, stateful actors)",
     )
     add_log(word)
 
-    word = words.add("node", node, "one node, for a real host")
-    if {"node", "completion"} & set(words.called[:2]):  # its arguments need the cluster's defaults
+    word = words.add("node", node, "Run a single node in the foreground")
+    if {"node", "completion"} & set(words.called[:2]):  # The defaults of a node are slow to import.
         from cluster.__main__ import add_arguments
 
         add_arguments(word)
 
 
 def _add_profile(word: Parser) -> None:
-    word.add_argument("--profile", choices=("demo", "lan"), default="demo", help="timing (demo)")
+    text = "Timing profile: demo detects failures quickly, and lan has longer timeouts for real networks (default: demo)"
+    word.add_argument("--profile", choices=("demo", "lan"), default="demo", help=text)
 
 
 def _add_architecture(word: Parser) -> None:
-    text = f"who decides: {', '.join(ARCHITECTURES)} (masterless)"
     word.add_argument(
-        "--architecture", choices=ARCHITECTURES, default="masterless", metavar="NAME", help=text
+        "--architecture",
+        choices=ARCHITECTURES,
+        default="masterless",
+        metavar="NAME",
+        help=ARCHITECTURE_HELP,
     )
 
 
@@ -162,20 +195,20 @@ WORKLOADS = ("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counte
 
 
 def add_maelstrom(words: Commands) -> None:
-    word = words.add("maelstrom", maelstrom, "a node that speaks Maelstrom's protocol")
-    word.add_argument("workload", choices=WORKLOADS, help="what `read` and `add` mean")
+    word = words.add("maelstrom", maelstrom, "Run a node under Jepsen's Maelstrom test harness")
+    word.add_argument("workload", choices=WORKLOADS, help="Maelstrom workload to serve")
     word.add_argument(
         "--flush",
         type=milliseconds,
         default=20,
         metavar="MS",
-        help="a link carries broadcasts at most this often (20)",
+        help="Minimum interval between broadcast batches to one peer, in milliseconds (default: 20)",
     )
     word.add_argument(
         "--topology",
         choices=("own", "given"),
         default="own",
-        help="broadcast along our own tree, or along the links that Maelstrom gives (own)",
+        help="Broadcast topology: 'own' builds a spanning tree, and 'given' uses the topology that Maelstrom supplies (default: own)",
     )
 
 

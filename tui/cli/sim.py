@@ -13,7 +13,16 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from tui.cli.argument_types import new_file, new_folder, seconds
 from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
-from tui.cli.options import ARCHITECTURES, add_appearance, add_serve, appearance_of, page_of, served
+from tui.cli.options import (
+    ARCHITECTURE_HELP,
+    ARCHITECTURES,
+    JSON_HELP,
+    add_appearance,
+    add_serve,
+    appearance_of,
+    page_of,
+    served,
+)
 from tui.cli.parser import Commands, Parser
 from tui.terminal import can_draw
 
@@ -52,81 +61,137 @@ WATCHED_ALL: Final = 40
 """As in `cluster.sim.watch`."""
 SEEDS_MAX: Final = 1_000_000
 ENDS: Final = """\
-Faults vanish, multiply, forget, stuck and twins retell what users of Horde and Swarm reported of
-their process registries, under the reports' conditions: processes gone after a split (horde#186),
-one become eight as nodes are removed (horde#207), state lost with the loser of a split or with its
-node (horde#161, swarm#47), names that nobody synchronises any more after many crashes (swarm#130),
-both copies running on after a split (swarm#86).
-The same seed, nodes, faults and time give the same world, byte for byte: every seed is played
-twice, the second time in a process with another hash seed. Exits with 1 when a promise was broken.
+A simulation is deterministic: the same seed and options produce exactly the same run. To verify this,
+--check runs each seed a second time in a process with a different Python hash seed. The exit status is 1
+if an invariant is violated or the two runs differ.
+Five fault schedules reproduce the conditions of bug reports about the Elixir process registries Horde and Swarm:
+vanish (processes disappear after a network partition, horde#186), multiply (a process is duplicated as
+nodes are removed, horde#207), forget (state is lost after a network partition or a node failure, horde#161
+and swarm#47), stuck (the registry stops synchronising after many crashes, swarm#130) and twins (two copies of
+a process keep running after a network partition, swarm#86).
 """
 
 
 def add(words: Commands) -> None:
-    word = words.add("sim", sim, "a simulated cluster to watch and hurt, or (--check) to judge")
-    word.epilog = ENDS
-    word.add_argument("--check", action="store_true", help="judge it, without a picture")
-    word.add_argument(
-        "--seed", type=world_seed, metavar="S", help="which world (drawn, and printed)"
+    word = words.add(
+        "sim", sim, "Run a simulated cluster in the dashboard, or test it under faults"
     )
-    word.add_argument("--seeds", type=seed_range, metavar="A..B", help="many worlds, one summary")
-    word.add_argument("--nodes", type=world_size, metavar="N", help="how many (5 to 9, drawn)")
-    word.add_argument(
+    word.epilog = ENDS
+    add = word.add_argument
+    add(
+        "--check",
+        action="store_true",
+        help="Run the simulation without the dashboard and verify its invariants",
+    )
+    add(
+        "--seed",
+        type=world_seed,
+        metavar="SEED",
+        help="Random seed of the simulation (default: random)",
+    )
+    add(
+        "--seeds",
+        type=seed_range,
+        metavar="A..B",
+        help="Run every seed from A to B and print a summary (requires --check)",
+    )
+    add(
+        "--nodes",
+        type=world_size,
+        metavar="N",
+        help="Number of nodes, from 3 to 1000 (default: 5, or a random number from 5 to 9 with --check)",
+    )
+    add(
         "--rooms",
         type=room_count,
         metavar="N",
-        help="how many (0 or 10 to 60, drawn; to look at: 8)",
+        help="Number of rooms (stateful actors) to open (default: 8, or a random number up to 60 with --check)",
     )
-    word.add_argument(
+    add(
         "--faults",
         choices=SCHEDULES,
         metavar="NAME",
-        help=f"{', '.join(SCHEDULES)} (hell; to look at: calm)",
+        help=f"Fault schedule: {', '.join(SCHEDULES)} (default: calm, or hell with --check)",
     )
-    word.add_argument(
+    add(
         "--for",
         type=seconds,
         dest="lasting",
         metavar="SECONDS",
-        help="virtual time under faults (60s; to look at: 600s), or recorded (60s)",
+        help="Duration of the fault schedule or the recording, in simulated seconds (default: 600, or 60 with --check or --record)",
     )
-    word.add_argument("--speed", type=speed, default=1.0, metavar="X", help="0.1 to 100 (1)")
-    word.add_argument(
-        "--architecture",
-        choices=ARCHITECTURES,
-        metavar="NAME",
-        help=f"who decides: {', '.join(ARCHITECTURES)} (masterless)",
+    add(
+        "--speed",
+        type=speed,
+        default=1.0,
+        metavar="FACTOR",
+        help="Simulation speed relative to real time, from 0.1 to 100 (default: 1)",
     )
+    add("--architecture", choices=ARCHITECTURES, metavar="NAME", help=ARCHITECTURE_HELP)
     add_serve(word)
-    word.add_argument(
-        "--record", type=Path, metavar="FILE.rec", help="play it into a new file, for replay"
+    add(
+        "--record",
+        type=Path,
+        metavar="FILE.rec",
+        help="Record the simulation to a new file instead of opening the dashboard",
     )
-    word.add_argument(
+    add(
+        "--inject",
         "--do",
+        dest="do",
         action="append",
         nargs="+",
         metavar=("SECOND", "FAULT"),
-        help="with --record, as often as you like: 5 kill n3, 9 start n3, 5 partition n1,n2, 15 heal, "
-        "5 lose 20%%, 5 slow n1 200ms",
+        help="Inject a fault at the given second of the recording. Requires --record, and can be repeated. "
+        "Examples: '5 kill n3', '9 start n3', '5 partition n1,n2', '15 heal', '5 lose 20%%', '5 slow n1 200ms'",
     )
-    word.add_argument("--only", type=numbers, metavar="I,J", help="play only these episodes")
-    word.add_argument("--once", action="store_true", help="do not play each seed twice")
-    word.add_argument("--jobs", type=jobs, default=0, metavar="J", help="processes for --seeds")
-    word.add_argument(
-        "--no-shrink", action="store_true", help="do not look for a shorter trace of a failure"
+    add(
+        "--episodes",
+        "--only",
+        dest="only",
+        type=numbers,
+        metavar="I,J",
+        help="Inject only the faults with these episode numbers, or 'none' (requires --check; default: all)",
     )
-    word.add_argument("--json", action="store_true", help="one document with stable names")
+    add(
+        "--once",
+        action="store_true",
+        help="Run each seed only once, which skips the determinism check",
+    )
+    add(
+        "--jobs",
+        type=jobs,
+        default=0,
+        metavar="N",
+        help="Number of worker processes for --seeds (default: the number of CPUs)",
+    )
+    add(
+        "--no-shrink",
+        action="store_true",
+        help="Do not search for a smaller set of faults that reproduces a failure",
+    )
+    add("--json", action="store_true", help=f"{JSON_HELP} (requires --check)")
     _add_files(word)
     add_appearance(word)
 
 
 def _add_files(word: Parser) -> None:
     for name, type_, metavar, text in (
-        ("--history", new_file, "FILE", "write what clients did, a line each end"),
-        ("--elle", new_folder, "DIR", "write what clients did, as elle-cli reads it"),
-        ("--shiviz", new_file, "FILE", "write messages, as ShiViz reads them"),
+        ("--history", new_file, "FILE", "Write the history of client operations to FILE"),
+        (
+            "--elle",
+            new_folder,
+            "DIR",
+            "Write the history of client operations to DIR, in the format of Jepsen's elle-cli",
+        ),
+        (
+            "--shiviz",
+            new_file,
+            "FILE",
+            "Write the messages between nodes to FILE, in ShiViz log format",
+        ),
     ):
-        word.add_argument(name, type=type_, metavar=metavar, help=text)
+        word.add_argument(name, type=type_, metavar=metavar, help=f"{text} (requires --check)")
 
 
 class Files(NamedTuple):

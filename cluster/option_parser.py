@@ -1,0 +1,31 @@
+"""An argument parser in which a new option name never breaks an abbreviation that scripts use."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any, Final
+
+NEWER_OPTIONS: Final = ("--restored", "--json-errors")
+"""Options that share a prefix with an option of an earlier release."""
+
+
+class OptionParser(argparse.ArgumentParser):
+    """Resolves an ambiguous abbreviation in favour of the older option.
+
+    An option with two names lists its standard name first and its original name last. For example,
+    `--n` still means `--name`, although `--no-leave` is the standard name of `--keep-places`.
+    """
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        if self.add_help:
+            self._option_string_actions["--help"].help = "Show this help message and exit"
+
+    def _get_option_tuples(self, option_string: str) -> Any:
+        matches = super()._get_option_tuples(option_string)
+        older = [
+            match
+            for match in matches
+            if match[1] == match[0].option_strings[-1] and match[1] not in NEWER_OPTIONS
+        ]
+        return older or matches
