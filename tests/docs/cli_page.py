@@ -1,0 +1,131 @@
+"""Generates docs/reference/cli.md from the argument parser."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import textwrap
+from collections.abc import Iterator
+from unittest import mock
+
+import masterless
+from tests.docs.markdown import anchor, code_list, fenced, page, sentence, table
+from tui.cli.guide import called_from_anywhere
+
+PROG = "./demo.sh"
+INTRODUCTION = """
+This page lists every command and option. In a clone of the repository, run the commands with
+`./demo.sh`. If you [install](../install.md) the package, the `masterless` command takes the same arguments.
+
+Without a command, `./demo.sh` runs `demo`. Every command accepts `-h` or `--help`, and
+`./demo.sh --version` prints the version. Options can appear before, between or after the other
+arguments. If an argument starts with a hyphen, put `--` before it.
+
+[Status codes](status.md#exit-statuses) explains the exit statuses, and [Configuration](configuration.md)
+describes the environment variables. The `./demo.sh test` command exists only in a clone, and is
+described in [Testing](../contributing/testing.md).
+"""
+
+
+def render() -> str:
+    environment = {k: v for k, v in os.environ.items() if not k.startswith("MASTERLESS_")}
+    with mock.patch.dict(os.environ, {**environment, "MASTERLESS_PROG": PROG}, clear=True):
+        commands = _subcommands(masterless.parser(["--help"], PROG))
+        overview = [(f"[`{name}`](#{anchor(name)})", sentence(commands[name])) for name in commands]
+        sections = [block for name in commands for block in _section([name], commands[name])]
+        text = page(
+            "Command-line reference",
+            INTRODUCTION,
+            table(("Command", "Purpose"), overview),
+            *sections,
+        )
+        return text.replace(called_from_anywhere(), "/path/to/demo.sh")
+
+
+def _subparsers(parser: argparse.ArgumentParser) -> argparse._SubParsersAction | None:
+    return next((a for a in parser._actions if isinstance(a, argparse._SubParsersAction)), None)
+
+
+def _subcommands(parser: argparse.ArgumentParser) -> dict[str, str]:
+    """Return the help string of each subcommand by its name."""
+    action = _subparsers(parser)
+    if action is None:
+        return {}
+    summaries = {each.dest: each.help or "" for each in action._choices_actions}
+    return {name: summaries.get(name, "") for name in action.choices}
+
+
+def find_parser(path: list[str]) -> argparse.ArgumentParser:
+    """Build the parser of one command. Some commands add their options only when they are called."""
+    parser = masterless.parser(path, PROG)
+    for name in path:
+        parser = _subparsers(parser).choices[name]
+    return parser
+
+
+def _section(path: list[str], summary: str) -> Iterator[str]:
+    parser = find_parser(path)
+    verbs = _subcommands(parser)
+    hidden = (argparse._HelpAction, argparse._SubParsersAction)
+    actions = [
+        a for a in parser._actions if a.help != argparse.SUPPRESS and not isinstance(a, hidden)
+    ]
+    actions.sort(key=lambda action: bool(action.option_strings))
+    yield f"{'#' * (len(path) + 1)} {' '.join(path)}"
+    yield _paragraphs(parser, parser.description) or sentence(summary)
+    yield fenced(_usage(path, actions, has_verbs=bool(verbs)))
+    yield table(("Argument", "Description"), [(_names(a), _help(parser, a)) for a in actions])
+    yield _paragraphs(parser, parser.epilog)
+    for verb, text in verbs.items():
+        yield from _section([*path, verb], text)
+
+
+def _usage(path: list[str], actions: list[argparse.Action], *, has_verbs: bool) -> str:
+    parts = [PROG, *path, *(["SUBCOMMAND ..."] if has_verbs else [])]
+    for action in actions:
+        if not action.option_strings:
+            parts.append(_values(action))
+        elif action.required:
+            parts.append(f"{action.option_strings[0]} {_values(action)}")
+    if any(action.option_strings and not action.required for action in actions):
+        parts.append("[OPTIONS]")
+    return " ".join(parts)
+
+
+def _metavar(action: argparse.Action) -> str:
+    if isinstance(action.metavar, tuple):
+        return " ".join(action.metavar)
+    if action.metavar is None and action.choices:
+        return "{" + ",".join(map(str, action.choices)) + "}"
+    return action.metavar or action.dest.upper()
+
+
+def _values(action: argparse.Action) -> str:
+    """Return the placeholders for the values of an argument."""
+    name = _metavar(action)
+    if isinstance(action.metavar, tuple):
+        return f"{name} ..." if action.nargs in ("+", "*") else name
+    forms = {0: "", "?": f"[{name}]", "*": f"[{name} ...]", "+": f"{name} ..."}
+    return forms.get(action.nargs, name)
+
+
+def _names(action: argparse.Action) -> str:
+    if not action.option_strings:
+        return f"`{_metavar(action)}`"
+    first, *aliases = action.option_strings
+    return code_list((f"{first} {_values(action)}".strip(), *aliases))
+
+
+def _help(parser: argparse.ArgumentParser, action: argparse.Action) -> str:
+    return sentence((action.help or "") % {**vars(action), "prog": parser.prog})
+
+
+def _paragraphs(parser: argparse.ArgumentParser, text: str | None) -> str:
+    """Convert a description or an epilog. A paragraph with indented or aligned lines becomes a code block."""
+    text = text or ""
+    if "%(prog)" in text:
+        text %= {"prog": parser.prog}
+    return "\n\n".join(
+        fenced(textwrap.dedent(block)) if "  " in block else block
+        for block in text.strip("\n").split("\n\n")
+    )

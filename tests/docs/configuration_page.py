@@ -1,0 +1,147 @@
+"""Generates docs/reference/configuration.md from the settings, the environment variables and the profiles."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from cluster.config import DEMO, LAN
+from tests.docs import source
+from tests.docs.markdown import code_list, page, table
+from tui.cli.settings import CHOICES
+
+SETTINGS = {
+    "theme": "Selects the color theme. The default is `light` in a light terminal, and `dark` otherwise.",
+    "glyphs": "Selects the characters that diagrams are drawn with. The default is `unicode` in a UTF-8 locale, and `ascii` otherwise.",
+    "motion": "Controls animations. The default is `full`.",
+}
+CLUSTER_SETTINGS = {
+    "address": "The HTTP address of a masterless node, or the URL of an external system. This key is required.",
+    "token-file": "The file that contains the access token of a masterless cluster.",
+    "secret-file": "The file that contains the password, key or cookie of an external system. For a masterless cluster, this key is a synonym of `token-file`.",
+}
+VARIABLES = {
+    "MASTERLESS_TOKEN": "The access token that commands send to nodes. It takes precedence over `MASTERLESS_TOKEN_FILE`.",
+    "MASTERLESS_TOKEN_FILE": "For the `node` command, the default of `--token-file`. Other commands send the last token in this file to the nodes.",
+    "MASTERLESS_SECRET_FILE": "The default of the `--secret-file` option of the `node` command.",
+    "MASTERLESS_TLS": "If this variable is not empty, commands connect to all nodes with HTTPS. An `https://` address has the same effect.",
+    "SSL_CERT_FILE": "A file with the CA certificates that commands and clients trust.",
+    **{f"MASTERLESS_{key.upper()}": f"Overrides `{key}` in the configuration file." for key in CHOICES},
+    "XDG_CONFIG_HOME": "The directory that contains `masterless/config.toml`.",
+    "NO_COLOR": "If this variable is set, the output has no colors.",
+    "TERM": "The terminal type. If it is `dumb`, commands print lines of text instead of opening the dashboard.",
+    "COLORTERM": "If this variable is `truecolor` or `24bit`, the dashboard uses 24-bit colors.",
+    "COLORFGBG": "The terminal's colors. The dashboard uses them to choose a theme if the terminal doesn't report its background color.",
+    "TEXTUAL_ANIMATIONS": "If this variable is `none`, the dashboard reduces its animations.",
+    "PAGER": "The program that `help` uses to display long pages.",
+    "REDISCLI_AUTH": "The password for Redis Cluster or Valkey, if you don't pass `--password-file`.",
+    "ETCDCTL_USER": "The etcd user name, optionally followed by a colon and the password.",
+    "ETCDCTL_PASSWORD": "The password for etcd, if you don't pass `--password-file`.",
+    "ETCDCTL_CACERT": "The file with the CA certificate of an etcd cluster.",
+    "ETCDCTL_CERT": "The file with the client certificate for etcd.",
+    "ETCDCTL_KEY": "The file with the private key of the client certificate for etcd.",
+    "ERL_EPMD_PORT": "The port of the Erlang port mapper, epmd (default: 4369).",
+}  # fmt: skip
+INTERNAL_VARIABLES = ("MASTERLESS_PROG", "MASTERLESS_MISSING", "MASTERLESS_REPAIRED")
+"""Variables through which demo.sh and masterless.py communicate."""
+
+INTRODUCTION = """
+This page describes the configuration file, the environment variables and the timing profiles of a node.
+A command-line option overrides an environment variable, and an environment variable overrides the file.
+The [command-line reference](cli.md) lists the options.
+
+## Configuration file
+
+The optional configuration file stores your display preferences and short names for clusters. Nodes
+don't read this file.
+
+| System | Path |
+|---|---|
+| Linux | `~/.config/masterless/config.toml` |
+| macOS | `~/Library/Application Support/masterless/config.toml` |
+| Either system, if `XDG_CONFIG_HOME` is set | `$XDG_CONFIG_HOME/masterless/config.toml` |
+
+```toml
+theme = "light"
+motion = "reduced"
+
+[clusters.prod]
+address = "redis://ops@10.0.0.5:6379"
+secret-file = "prod.password"
+```
+"""
+CLUSTERS = """
+Each `[clusters.NAME]` table defines a name that you can use instead of an address, as in
+`./demo.sh inspect prod`. A name consists of letters, digits, hyphens and underscores. File paths are
+relative to the configuration file.
+"""
+ENVIRONMENT = """
+## Environment variables
+
+The Python clients don't read the `MASTERLESS_` variables, so pass the token to their constructors.
+The nodes that `demo` and `up` start don't inherit these variables either.
+"""
+PROFILES = """
+## Profiles
+
+A profile is a complete set of node parameters. Select one with `--profile`.
+
+- The `demo` profile detects failures quickly enough for a live demonstration on one machine.
+- The `lan` profile is for real networks. It tolerates longer delays, so it detects failures more slowly. Its
+  membership parameters follow the LAN defaults of HashiCorp's memberlist library.
+
+The tables below list the value of every parameter in both profiles. On a real node, you can change only the
+parameters that have an [option of the `node` command](cli.md#node). In a simulation, you can change any parameter by
+passing a [`Config`](../applications/python.md#simulate-a-cluster). A parameter whose name ends in `_us`
+is stored in microseconds.
+"""
+
+
+def render() -> str:
+    settings = [(f"`{key}`", code_list(CHOICES[key]), SETTINGS[key]) for key in CHOICES]
+    return page(
+        "Configuration reference",
+        INTRODUCTION,
+        table(("Key", "Values", "Description"), settings),
+        CLUSTERS,
+        table(("Key", "Description"), [(f"`{k}`", text) for k, text in CLUSTER_SETTINGS.items()]),
+        ENVIRONMENT,
+        table(("Variable", "Description"), [(f"`{k}`", text) for k, text in VARIABLES.items()]),
+        PROFILES,
+        _parameters(DEMO, LAN),
+        *_groups(),
+    )
+
+
+def _groups() -> Iterator[str]:
+    for name in DEMO.__struct_fields__:
+        group = getattr(DEMO, name)
+        if isinstance(group, Struct):
+            yield f"### `{name}` parameters"
+            yield ast.get_docstring(source.definition(type(group))) or ""
+            yield _parameters(group, getattr(LAN, name))
+
+
+def _parameters(demo: Struct, lan: Struct) -> str:
+    docs = {each.name: each.doc for each in source.attributes(source.definition(type(demo)))}
+    rows = [
+        (f"`{name}`", *(format_value(name, getattr(p, name)) for p in (demo, lan)), docs[name])
+        for name in demo.__struct_fields__
+        if not isinstance(getattr(demo, name), Struct)
+    ]
+    return table(("Parameter", "`demo`", "`lan`", "Description"), rows)
+
+
+def format_value(name: str, value: object) -> str:
+    """Format a parameter in the largest unit that represents it exactly."""
+    if not isinstance(value, int) or isinstance(value, bool):
+        return f"`{value!r}`"
+    units: dict[str, int] = {}
+    if name.endswith("_us"):
+        units = {"h": 3_600_000_000, "min": 60_000_000, "s": 1_000_000, "ms": 1_000, "µs": 1}
+    elif "bytes" in name:
+        units = {"MiB": 1 << 20, "KiB": 1 << 10, "bytes": 1}
+    unit = next((unit for unit, size in units.items() if value and value % size == 0), None)
+    return f"{value // units[unit]:,} {unit}" if unit else f"{value:,}"

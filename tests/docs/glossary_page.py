@@ -1,0 +1,35 @@
+"""Generates docs/reference/glossary.md from the terms that `help TERM` defines."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from tests.docs.markdown import anchor, page
+from tui.cli.manual_pages import ALIASES
+from tui.names import SCREEN_TITLES
+from tui.terms import TERMS, Term
+
+INTRODUCTION = """
+This page defines the terms that the manual and the dashboard use. Most entries give the general
+meaning first, and then explain how masterless applies it. To read a definition in a terminal, run
+`./demo.sh help TERM`. In the dashboard, type `:explain TERM`.
+"""
+
+
+def render() -> str:
+    terms = sorted(TERMS, key=lambda term: term.name.lower())
+    return page("Glossary", INTRODUCTION, *(block for term in terms for block in _entry(term)))
+
+
+def _entry(term: Term) -> Iterator[str]:
+    yield f"## {term.name}"
+    yield f"{term.definition} {term.application}".strip()
+    references = [
+        "See also " + ", ".join(f"[{name}](#{anchor(name)})" for name in term.related) + "."
+    ]
+    if term.screen is not None:
+        references.append(f"The dashboard shows this on the {SCREEN_TITLES[term.screen]} screen.")
+    if term.page:
+        name = ALIASES.get(term.page, term.page)
+        references.append(f"For details, read [{name}](../{name}.md).")
+    yield " ".join(references)

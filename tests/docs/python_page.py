@@ -1,0 +1,85 @@
+"""Generates docs/reference/python-api.md from `masterless.__all__` and the docstrings."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import re
+import textwrap
+from collections.abc import Iterator
+from typing import Any
+
+import masterless
+from cluster.client.results import Message, RoomResult
+from tests.docs import source
+from tests.docs.markdown import anchor, fenced, page, table
+
+RESULT_TYPES = (Message, RoomResult)
+"""Classes that public methods return, but that `masterless` doesn't export."""
+INTRODUCTION = """
+This page lists every name that `import masterless` provides. For examples, read
+[Use the Python API](../applications/python.md).
+
+These names, and the objects that their methods return, are the public API. All other names are
+internal, including everything in the packages `cluster`, `tui` and `talk`. An internal name can change
+in any release. The names of version 0.1 still work, but a name that has moved issues a `DeprecationWarning`.
+"""
+
+
+def render() -> str:
+    targets = [*(getattr(masterless, name) for name in masterless.__all__), *RESULT_TYPES]
+    overview = [(f"[`{t.__name__}`](#{anchor(t.__name__)})", _summary(t)) for t in targets]
+    sections = (block for target in targets for block in _section(target))
+    return page(
+        "Python API reference", INTRODUCTION, table(("Name", "Summary"), overview), *sections
+    )
+
+
+def _summary(target: Any) -> str:
+    return re.split(r"(?<=\.)\s", ast.get_docstring(source.definition(target)) or "")[0]
+
+
+def _doc(node: Any) -> str:
+    """Convert a docstring. An indented paragraph becomes a code block."""
+    blocks = (ast.get_docstring(node) or "").split("\n\n")
+    return "\n\n".join(fenced(textwrap.dedent(b)) if b.startswith("    ") else b for b in blocks)
+
+
+def _section(target: Any) -> Iterator[str]:
+    name, node = target.__name__, source.definition(target)
+    yield f"## {name}"
+    if not inspect.isclass(target):
+        yield fenced(source.signature(node, name))
+        yield _doc(node)
+        return
+    bases = [c for c in target.__mro__ if c.__module__.startswith(("cluster.", "tui."))]
+    nodes = [source.definition(each) for each in reversed(bases)]
+    methods = {method.name: method for each in nodes for method in source.methods(each)}
+    yield _doc(node)
+    if target in RESULT_TYPES:
+        yield "Client methods return this class. You can't import it from `masterless`."
+    elif "__init__" in methods and _is_constructed_by_users(target):
+        yield fenced(source.signature(methods["__init__"], name))
+        yield _doc(methods["__init__"])
+    yield from _attributes([each for node in nodes for each in source.attributes(node)])
+    for method in methods.values():
+        if not method.name.startswith("_") and not source.is_property(method):
+            yield f"### {name}.{method.name}"
+            yield fenced(source.signature(method, method.name))
+            yield _doc(method)
+
+
+def _is_constructed_by_users(target: type) -> bool:
+    results = (masterless.ReadResult, masterless.WriteResult, masterless.Status)
+    return not issubclass(target, (Exception, masterless.RoomContext, *results))
+
+
+def _attributes(attributes: list[source.Attribute]) -> Iterator[str]:
+    def label(attribute: source.Attribute) -> str:
+        annotation = f": {attribute.annotation}" if attribute.annotation else ""
+        return f"`{attribute.name}{annotation}`"
+
+    documented = [(label(each), each.doc) for each in attributes if each.doc]
+    yield table(("Attribute", "Description"), documented)
+    if others := [label(each) for each in attributes if not each.doc]:
+        yield f"{'Other attributes' if documented else 'Attributes'}: {', '.join(others)}."

@@ -1,0 +1,139 @@
+"""Generates docs/reference/status.md from the exit statuses, the reason codes and the JSON types."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import get_args
+
+import msgspec
+from msgspec import inspect as types
+
+from cluster.findings import AlarmCode, NoticeCode, StatementCode
+from tests.docs.markdown import page, table
+from tui.cli import errors, status_text
+from tui.status.causes import Cause
+
+TEXT = tomllib.loads(Path(__file__).with_name("status_text.toml").read_text("utf-8"))
+JSON_TYPES = {
+    types.StrType: "string", types.LiteralType: "string", types.IntType: "integer",
+    types.FloatType: "number", types.BoolType: "boolean", types.NoneType: "null",
+    types.ListType: "array", types.VarTupleType: "array", types.DictType: "object",
+    types.StructType: "object",
+}  # fmt: skip
+OBJECT_NAMES = {
+    "nodes": "node", "incidents": "incident", "ring": "ring", "reasons": "finding",
+    "notices": "finding", "rule": "master", "processes": "process", "applications": "application",
+    "stages": "stage", "milestones": "milestone",
+}  # fmt: skip
+"""The name of the object type in each field that contains objects."""
+
+INTRODUCTION = """
+This page lists the values that scripts can rely on: exit statuses, reason codes and the fields of
+`./demo.sh status --json`. These values stay the same between releases, although a release can add new ones.
+Don't parse messages, because their wording can change. To fix a reported problem, read
+[Troubleshooting](../operations/troubleshooting.md).
+
+## Exit statuses
+"""
+EXIT_NOTES = """
+An injected fault makes `status` exit with 1 only if the fault causes a problem.
+
+Closing a pipe doesn't change the exit status, so `status` reports the same result when you pipe it to `head -1`.
+A command that runs until it is interrupted, such as `status --watch`, exits with 0 when its output is closed.
+
+## Reason codes
+
+A *finding* is one conclusion about the health of a cluster. Each finding has a reason code, which is the
+`word` field in JSON and `Finding.code` in Python. masterless clusters and external systems use the same codes.
+
+### Alarms
+
+An alarm is a finding that requires action. Alarms appear in `reasons` and make `status` exit with 1.
+"""
+UNREACHABLE = """
+### Connection failures
+
+If no node responds, `status` exits with 3. In the JSON output, `nodes` is empty, `fine` is false, and
+`reasons` contains one finding with one of the following codes.
+"""
+SUBCODES = """
+### Subcodes
+
+If masterless can diagnose the cause of an alarm in a masterless cluster, the finding has one of the following subcodes.
+"""
+NOTICES = """
+### Notices
+
+A notice is an informational finding. Notices appear in `notices` and don't affect the exit status.
+"""
+FIELDS = """
+## JSON fields
+
+The `status --json` command prints one status object. Times are in microseconds since the Unix epoch.
+If a node isn't reporting, the fields that only the node itself can supply are null.
+"""
+
+
+def render() -> str:
+    statuses = (
+        errors.FINE,
+        errors.NOT_FINE,
+        errors.WRONG_CALL,
+        errors.NO_ANSWER,
+        errors.INTERRUPTED,
+    )
+    return page(
+        "Exit statuses, reason codes and JSON fields",
+        INTRODUCTION,
+        _codes("Exit status", "exit", map(str, statuses)),
+        EXIT_NOTES,
+        _codes("Code", "alarm", get_args(AlarmCode)),
+        UNREACHABLE,
+        _codes("Code", "unreachable", status_text.UNANSWERED),
+        SUBCODES,
+        _codes("Subcode", "subcode", get_args(Cause)),
+        NOTICES,
+        _codes("Code", "notice", sorted((*get_args(NoticeCode), *get_args(StatementCode)))),
+        FIELDS,
+        *_objects("status", msgspec.inspect.type_info(status_text.Status), set()),
+    )
+
+
+def _descriptions(descriptions: dict[str, str], names: Iterable[str]) -> dict[str, str]:
+    """Return the descriptions in the order of `names`. Fail if one is missing or unused."""
+    names = list(names)
+    if mismatch := set(names) ^ set(descriptions):
+        raise LookupError(f"status_text.toml doesn't match the source for {sorted(mismatch)}")
+    return {name: descriptions[name] for name in names}
+
+
+def _codes(heading: str, section: str, codes: Iterable[str]) -> str:
+    descriptions = _descriptions(TEXT[section], codes)
+    return table((heading, "Meaning"), [(f"`{code}`", text) for code, text in descriptions.items()])
+
+
+def _objects(name: str, struct: types.StructType, listed: set[str]) -> Iterator[str]:
+    """Yield the section of an object type, followed by those of the types that it contains."""
+    if name in listed:
+        return
+    listed.add(name)
+    fields = {field.encode_name: field.type for field in struct.fields}
+    descriptions = _descriptions(TEXT["field"][name], fields)
+    yield f"### {name.capitalize()} object"
+    rows = [(f"`{key}`", _json_type(fields[key]), text) for key, text in descriptions.items()]
+    yield table(("Field", "Type", "Description"), rows)
+    for key, field_type in fields.items():
+        inner = getattr(field_type, "item_type", None) or _variants(field_type)[0]
+        if isinstance(inner, types.StructType) and not inner.array_like:
+            inner_name = "supervised process" if name == "application" else OBJECT_NAMES[key]
+            yield from _objects(inner_name, inner, listed)
+
+
+def _variants(field_type: types.Type) -> tuple[types.Type, ...]:
+    return field_type.types if isinstance(field_type, types.UnionType) else (field_type,)
+
+
+def _json_type(field_type: types.Type) -> str:
+    return " or ".join(JSON_TYPES[type(each)] for each in _variants(field_type))
