@@ -1,6 +1,6 @@
 """Reads files, streams and JSON within limits, so that bad input can't exhaust memory or hang a command.
 
-docs/limits.md lists the limit of every kind of input.
+docs/reference/limits.md lists the limit of every kind of input.
 """
 
 from __future__ import annotations

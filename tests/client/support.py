@@ -21,7 +21,7 @@ ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT)}
 
 def examples() -> list[str]:
     """Return the code blocks of the API reference."""
-    page = (ROOT / "docs/python-api.md").read_text("utf-8")
+    page = (ROOT / "docs/applications/python.md").read_text("utf-8")
     return re.findall(r"```python\n(.*?)```", page, re.DOTALL)
 
 

@@ -50,7 +50,7 @@ def test_each_public_name_is_importable_typed_and_documented() -> None:
         if isinstance(node, ast.ImportFrom)
         for alias in node.names
     }
-    page = (ROOT / "docs/python-api.md").read_text()
+    page = (ROOT / "docs/applications/python.md").read_text()
     for name in masterless.__all__:
         assert getattr(masterless, name) is getattr(import_module(str(modules[name])), name)
         assert name in dir(masterless)

@@ -61,21 +61,21 @@ FUNCTION_words() {
 
 def add(words: Commands) -> None:
     word = words.add(
-        "help", show_help, "show a manual page, a command's options, or a term's definition"
+        "help", show_help, "Show a manual page, a command's options, or a term's definition"
     )
     word.add_argument(
-        "word", nargs="?", metavar="PAGE|COMMAND|TERM", help="manual page, command or term to show"
+        "word", nargs="?", metavar="PAGE|COMMAND|TERM", help="Manual page, command or term to show"
     )
     word.add_argument("rest", nargs="*", help=argparse.SUPPRESS)  # A term can have several words.
     word.epilog = HELP_ENDS
     word.set_defaults(commands=words)
 
-    word = words.add("completion", completion, "print a shell script that enables tab completion")
+    word = words.add("completion", completion, "Print a shell script that enables tab completion")
     word.add_argument(
         "shell",
         choices=(*SHELLS, "addresses"),
         metavar="SHELL",
-        help="shell to print the script for: bash, zsh or fish",
+        help="Shell to print the script for: bash, zsh or fish",
     )
     word.epilog = COMPLETION_ENDS.format(called_from_anywhere())
     word.formatter_class = argparse.RawDescriptionHelpFormatter

@@ -1,0 +1,37 @@
+"""The structure of the manual. tests/policy/test_tidy.py checks links, anchors and images."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from tui.cli.manual_pages import ALIASES, page_files
+
+ROOT = Path(__file__).parents[2]
+DOCS = ROOT / "docs"
+
+
+def test_every_table_row_has_as_many_cells_as_its_header() -> None:
+    wrong = []
+    for page in (*ROOT.glob("*.md"), *DOCS.rglob("*.md")):
+        text = re.sub(r"(?ms)^ *```.*?^ *```", "", page.read_text("utf-8"))
+        for table in re.findall(r"(?m)(?:^\|.*\n)+", text):
+            rows = table.replace(r"\|", "").splitlines()
+            wrong += [(page.name, row) for row in rows if row.count("|") != rows[0].count("|")]
+    assert wrong == []
+
+
+def test_index_lists_every_page() -> None:
+    listed = re.findall(r"\]\(([^)#]+)", (DOCS / "README.md").read_text("utf-8"))
+    pages = {page.relative_to(DOCS).as_posix() for page in DOCS.rglob("*.md")}
+    assert pages - {"README.md", *listed} == set()
+
+
+def test_every_alias_names_a_page() -> None:
+    assert set(ALIASES.values()) - set(page_files()) == set()
+
+
+def test_no_manual_page_is_beside_the_source() -> None:
+    folders = ("cluster", "tui", "talk", "tests")
+    pages = [p.relative_to(ROOT).as_posix() for f in folders for p in (ROOT / f).rglob("*.md")]
+    assert [page for page in pages if Path(page).stem.isupper()] == []
