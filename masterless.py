@@ -142,10 +142,10 @@ def _import_own_package(name: str) -> None:
 
     own = PathFinder.find_spec(name, [ROOT])
     loaded = sys.modules.get(name)
-    found = find_spec(name) if loaded is None else loaded.__spec__
+    spec = find_spec(name) if loaded is None else loaded.__spec__
     if own is None or own.loader is None or own.origin is None:
         return
-    if found is not None and os.path.realpath(found.origin or "") == os.path.realpath(own.origin):
+    if spec is not None and os.path.realpath(spec.origin or "") == os.path.realpath(own.origin):
         return
     if loaded is not None:
         raise ImportError(f"{loaded!r} hides the package {name} of masterless; rename that module")
@@ -161,7 +161,7 @@ def __dir__() -> list[str]:
     return sorted({*globals(), *_MODULE_OF})
 
 
-# --- the command ---------------------------------------------------------------------------------
+# --- Command-line entry point --------------------------------------------------------------------
 
 
 def _find_own_packages() -> None:
@@ -169,24 +169,26 @@ def _find_own_packages() -> None:
     from importlib.machinery import PathFinder
 
     for name in PACKAGES:
-        found = PathFinder.find_spec(name)
-        places = (found and found.submodule_search_locations) or ()
-        if os.path.join(ROOT, name) not in places:
+        spec = PathFinder.find_spec(name)
+        locations = (spec and spec.submodule_search_locations) or ()
+        if os.path.join(ROOT, name) not in locations:
             sys.path.insert(0, ROOT)
-            theirs = os.environ.get("PYTHONPATH")  # for the processes that we start
-            os.environ["PYTHONPATH"] = f"{ROOT}{os.pathsep}{theirs}" if theirs else ROOT
+            inherited = os.environ.get("PYTHONPATH")  # Child processes need the same path.
+            os.environ["PYTHONPATH"] = f"{ROOT}{os.pathsep}{inherited}" if inherited else ROOT
             return
 
 
 def _cannot_import(error: ImportError) -> Never:
-    """Say what is wrong with the installation. One that demo.sh made is set up anew, then we start again."""
+    """Report a broken installation and exit. If demo.sh created the environment, rebuild it and
+    retry instead.
+    """
     name = (error.name or "").partition(".")[0]
     if name in PACKAGES:
         from importlib.metadata import packages_distributions
 
         others = set(packages_distributions().get(name, ())) - {"masterless"}
         if not others:
-            raise error  # a mistake of ours
+            raise error  # No other distribution conflicts, so this is a bug in masterless.
         reason = f"{min(others)} has put a package named {name} into {ROOT} too; {APART}"
     else:
         reason = f"the package {name} is missing or damaged ({error}); {APART}"
@@ -215,16 +217,22 @@ ADD = (
     "tui.cli.run:add_maelstrom",
     "tui.cli.guide:add",
 )
-"""What adds commands, in the order of `--help`. Imported one by one until the word that was called is there."""
+"""Functions that register commands, in `--help` order. They are imported only until the requested
+command is found.
+"""
 _ADD_OF_CLIENT_COMMAND = {
     **dict.fromkeys(("status", "members", "ring", "incidents"), ("tui.cli.look:add",)),
     "kv": ("tui.cli.kv:add",),
     **dict.fromkeys(("rooms", "room"), ("tui.cli.rooms:add",)),
 }
-"""Commands that scripts call often skip the modules that precede theirs in `ADD`."""
+"""Modules for the commands that scripts call often. These commands start faster by skipping the
+rest of `ADD`.
+"""
 
 OWN_OPTIONS = ("-h", "--h", "-V", "--v")
-"""How `--help` and `--version` begin; other options without a command are the demo's."""
+"""Prefixes of `--help` and `--version`. Any other option that is given without a command belongs to
+`demo`.
+"""
 DESCRIPTION = """\
 Run, inspect and simulate masterless clusters.
 
@@ -261,28 +269,29 @@ def _run_command(argv: list[str] | None) -> int:
     from tui.cli.output import discard, warn
     from tui.terminal import write_plainly
 
-    # Started with closed streams: there is nothing to read, what is said goes nowhere, and nothing breaks on it.
-    # Standard input first, so that it gets its own number back and no other file does.
+    # Replace closed standard streams with the null device, so that reads and writes don't fail.
+    # Standard input is opened first, so that it gets file descriptor 0.
     sys.stdin = sys.stdin or open(os.devnull)  # noqa: SIM115
     sys.stdout = sys.stdout or open(os.devnull, "w")  # noqa: SIM115
     sys.stderr = sys.stderr or open(os.devnull, "w")  # noqa: SIM115
     write_plainly()
-    words = sys.argv[1:] if argv is None else argv
-    if not words or (words[0][:1] == "-" and not words[0].startswith(OWN_OPTIONS)):
-        words = ["demo", *words]
+    arguments = sys.argv[1:] if argv is None else argv
+    if not arguments or (arguments[0][:1] == "-" and not arguments[0].startswith(OWN_OPTIONS)):
+        arguments = ["demo", *arguments]
     prog = os.environ.get("MASTERLESS_PROG") or "masterless"
     try:
-        args = parser(words, prog).parse_args(words)
+        args = parser(arguments, prog).parse_args(arguments)
         raise_on_interrupt()
         return args.run(args)
     except CommandError as error:
-        end_on_interrupt()  # Ctrl-C while an error is printed ends us without a traceback
+        end_on_interrupt()  # Avoid a traceback if Ctrl-C interrupts the error message.
         warn(f"{prog}: {error}")
         return error.code
     except KeyboardInterrupt:
         return INTERRUPTED
     except BrokenPipeError:
-        # Whoever read us has gone (`| head`), and the exit code is no answer (see `even_unread`).
+        # The reader closed the pipe, as `| head` does. Commands whose exit status is a result
+        # handle this case themselves, with `ignore_broken_pipe`.
         discard(sys.stdout)
         return FINE
     except OSError as error:
@@ -295,7 +304,9 @@ def _run_command(argv: list[str] | None) -> int:
 
 
 def parser(called: list[str], prog: str) -> Parser:
-    """Every word of the command. `called`: only the word that is used needs what it imports."""
+    """Build the argument parser, importing only the command modules that the arguments in `called`
+    need.
+    """
     import argparse
     from importlib import import_module
 
@@ -315,11 +326,11 @@ def parser(called: list[str], prog: str) -> Parser:
     if called[0] in ("-V", "--version"):
         return top
     commands = Commands(top, called)
-    for place in _ADD_OF_CLIENT_COMMAND.get(called[0], ADD):
-        module, _, add = place.partition(":")
+    for entry in _ADD_OF_CLIENT_COMMAND.get(called[0], ADD):
+        module, _, add = entry.partition(":")
         getattr(import_module(module), add)(commands)
         if called[0] in commands.parsers:
-            break  # the others are there for --help, and for who misspells one
+            break  # The remaining commands are needed only for --help and spelling suggestions.
     return top
 
 

@@ -1,9 +1,9 @@
-"""One node as a process: `python -m cluster --name n1 --data DIR`.
+"""Entry point of a node process: `python -m cluster --name n1 --data DIR`.
 
-Connects the core with a disk, sockets and the HTTP API, prints one line when it is ready, and ends
-politely. Everything that can be wrong with how it was called is one sentence on standard error.
-Imports are late, so that a wrong call answers at once and others may take the options from here
-cheaply.
+This module connects the core to storage, sockets and the HTTP API, prints one line of JSON when the
+node is ready, and shuts it down gracefully. An invalid option is reported as one line on standard
+error. Most imports are deferred, so that usage errors appear immediately and other commands can
+import the options cheaply.
 """
 
 from __future__ import annotations
@@ -45,16 +45,21 @@ PARTITIONS_MAX: Final = 4_096
 REPLICAS_MAX: Final = 9
 QUEUE_HELP: Final = "Maximum number of queued requests at the master in the primary architecture; 0 means no limit (default: %(default)s)"
 LEAVE_S: Final = 5.0
-"""How long a farewell may take beyond its own linger before the process ends anyway."""
+"""Extra seconds that a graceful leave may take, beyond its configured time limits, before the
+process exits.
+"""
 FAREWELL_S: Final = 0.2
-"""How long observers and peers get to read the last words."""
+"""Seconds that observers and peers get to receive the node's final messages before it exits."""
 
 
 class NodeOptions(Struct, frozen=True):
+    """Command-line options of a node. `add_arguments` describes each field."""
+
     name: str
     data: str
     gossip: str = "127.0.0.1:0"
     window: str = "127.0.0.1:0"
+    """Listen address of the HTTP API (`--http`)."""
     join: tuple[str, ...] = ()
     advertise: str = ""
     advertise_window: str = ""
@@ -75,15 +80,16 @@ class NodeOptions(Struct, frozen=True):
     queue: int = ArchitectureConfig().queue_max
     log: str = ""
     keep_places: bool = False
+    """Whether SIGTERM stops the node without leaving the cluster (`--no-leave`)."""
     rooms: str = ""
     restored: bool = False
 
 
 class WrongCallError(ClassifiedError[str]):
-    """The options are invalid. The message is one sentence that says what to do.
+    """Raised when the node's options are invalid.
 
-    If a file that an option specifies is at fault, the kind is that of the `SecretError` or
-    `RoomFileError`.
+    If the problem is in a file that an option specifies, the kind is that of the underlying
+    `SecretError` or `RoomFileError`.
     """
 
 
@@ -290,11 +296,14 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
     if options.stdin_guard:
         die_with_parent()
     try:
-        config = _checked(options)
-        whole = replace(options, data=str(Path(options.data).absolute()))
-        with node_log(options.name, _log_file(options.log)):
+        config = _build_config(options)
+        absolute_options = replace(options, data=str(Path(options.data).absolute()))
+        with node_log(options.name, _open_log_file(options.log)):
             try:
-                return run(_run_with_rooms(whole, config, json_errors=json_errors), new_event_loop)
+                return run(
+                    _run_with_rooms(absolute_options, config, json_errors=json_errors),
+                    new_event_loop,
+                )
             except (WrongCallError, BindError, StoreError) as error:
                 LOG.info("did not start: %s", error)
                 raise
@@ -305,19 +314,19 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
         return 2 if isinstance(error, WrongCallError) else 1
 
 
-# --- what was asked for --------------------------------------------------------------------------
+# --- Option validation ---------------------------------------------------------------------------
 
 
-def _checked(options: NodeOptions) -> Config:
-    """The node's config, or what is wrong with the call."""
+def _build_config(options: NodeOptions) -> Config:
+    """Validate the options and return the node's configuration, or raise `WrongCallError`."""
     from msgspec.structs import replace
 
     from cluster.config import PROFILES
 
-    for word, what in ((options.name, "--name"), (options.cluster, "--cluster")):
-        if not NAME.match(word):
-            rule = "letters, digits, dots, dashes and underscores, at most 64"
-            raise WrongCallError(f"{what} {word!r} will not do; use {rule}.", kind="bad-name")
+    for name, option in ((options.name, "--name"), (options.cluster, "--cluster")):
+        if not NAME.match(name):
+            advice = "letters, digits, dots, dashes and underscores, at most 64"
+            raise WrongCallError(f"{option} {name!r} will not do; use {advice}.", kind="bad-name")
     profile = next((p for p in PROFILES.values() if p.profile == options.profile), None)
     if profile is None:
         raise WrongCallError(
@@ -332,12 +341,12 @@ def _checked(options: NodeOptions) -> Config:
         raise WrongCallError(f"--replicas is 1 to {REPLICAS_MAX}.", kind="bad-replicas")
     _check_bind("--gossip", options.gossip, public=options.public or bool(options.secret_file))
     _check_bind("--window", options.window, public=options.public or bool(options.token_file))
-    _check_told(options)
+    _check_remote_addresses(options)
     if bool(options.tls_cert) != bool(options.tls_key):
         raise WrongCallError(
             "--tls-cert and --tls-key go together: name both files.", kind="incomplete-tls"
         )
-    architecture = _architecture(options)
+    architecture = _build_architecture(options)
     majority = options.replicas // 2 + 1
     return replace(
         profile,
@@ -349,7 +358,7 @@ def _checked(options: NodeOptions) -> Config:
     )
 
 
-def _log_file(path: str) -> LineFile | None:
+def _open_log_file(path: str) -> LineFile | None:
     from cluster.runtime.node_log import LineFile
 
     try:
@@ -360,7 +369,7 @@ def _log_file(path: str) -> LineFile | None:
         ) from None
 
 
-def _architecture(options: NodeOptions) -> ArchitectureConfig:
+def _build_architecture(options: NodeOptions) -> ArchitectureConfig:
     kind, founders = options.architecture, options.founders
     if kind not in get_args(ArchitectureName):
         names = ", ".join(get_args(ArchitectureName))
@@ -368,10 +377,12 @@ def _architecture(options: NodeOptions) -> ArchitectureConfig:
             f"There is no architecture {kind!r}; there are {names}.", kind="bad-architecture"
         )
     if kind != "masterless" and not founders:
-        rule = "name the cluster's first members, the same on every node: --founders n1,n2,n3"
-        raise WrongCallError(f"--architecture {kind} needs --founders; {rule}.", kind="no-founders")
-    if wrong := [name for name in founders if not NAME.match(name)]:
-        raise WrongCallError(f"--founders {wrong[0]!r} is no name of a node.", kind="bad-name")
+        advice = "name the cluster's first members, the same on every node: --founders n1,n2,n3"
+        raise WrongCallError(
+            f"--architecture {kind} needs --founders; {advice}.", kind="no-founders"
+        )
+    if invalid := [name for name in founders if not NAME.match(name)]:
+        raise WrongCallError(f"--founders {invalid[0]!r} is no name of a node.", kind="bad-name")
     if len(set(founders)) != len(founders):
         raise WrongCallError("--founders names somebody twice.", kind="duplicate-founder")
     if options.restored and kind != "majority":
@@ -387,48 +398,53 @@ def _architecture(options: NodeOptions) -> ArchitectureConfig:
     )
 
 
-def _check_bind(what: str, address: str, *, public: bool) -> None:
+def _check_bind(option: str, address: str, *, public: bool) -> None:
     from cluster.runtime.addresses import is_loopback, parse_address, resolve_address
 
     numeric = resolve_address(address)
-    place = None if numeric is None else parse_address(numeric)
-    if place is None:
+    endpoint = None if numeric is None else parse_address(numeric)
+    if endpoint is None:
         raise WrongCallError(
-            f"{what} {address} is not an address; write it as 127.0.0.1:7400.", kind="bad-address"
+            f"{option} {address} is not an address; write it as 127.0.0.1:7400.", kind="bad-address"
         )
-    if not public and not is_loopback(place[0]):
-        file = "--secret-file" if what == "--gossip" else "--token-file"
-        way = f"give all nodes a {file}, or add --public if everybody may come in"
+    if not public and not is_loopback(endpoint[0]):
+        file = "--secret-file" if option == "--gossip" else "--token-file"
+        advice = f"give all nodes a {file}, or add --public if everybody may come in"
         raise WrongCallError(
-            f"{what} {address} can be reached by others; {way}.", kind="unprotected-address"
+            f"{option} {address} can be reached by others; {advice}.", kind="unprotected-address"
         )
 
 
-def _check_told(options: NodeOptions) -> None:
-    """Checks the addresses that others are told and that this node is given: names may be unknown as yet."""
+def _check_remote_addresses(options: NodeOptions) -> None:
+    """Validate the syntax of the join and advertised addresses. Their host names need not resolve
+    yet.
+    """
     from cluster.runtime.addresses import is_wildcard, split_name
 
-    told = [("--join", address) for address in options.join]
-    told += [("--advertise", options.advertise), ("--advertise-window", options.advertise_window)]
-    for what, address in told:
-        place = split_name(address)
-        if address and (place is None or (what == "--join" and not place[1])):
+    addresses = [("--join", address) for address in options.join]
+    addresses += [
+        ("--advertise", options.advertise),
+        ("--advertise-window", options.advertise_window),
+    ]
+    for option, address in addresses:
+        endpoint = split_name(address)
+        if address and (endpoint is None or (option == "--join" and not endpoint[1])):
             raise WrongCallError(
-                f"{what} {address} is not an address; write it as HOST:PORT.", kind="bad-address"
+                f"{option} {address} is not an address; write it as HOST:PORT.", kind="bad-address"
             )
-    where = options.advertise or options.gossip
-    if is_wildcard((split_name(where) or ("", 0))[0]):
-        way = "say with --advertise HOST:PORT where others find this node"
+    advertised = options.advertise or options.gossip
+    if is_wildcard((split_name(advertised) or ("", 0))[0]):
+        advice = "say with --advertise HOST:PORT where others find this node"
         raise WrongCallError(
-            f"{where} is no address to be found at; {way}.", kind="wildcard-address"
+            f"{advertised} is no address to be found at; {advice}.", kind="wildcard-address"
         )
 
 
-# --- the node and its surroundings ---------------------------------------------------------------
+# --- Startup and shutdown ------------------------------------------------------------------------
 
 
 class _Security(Struct, frozen=True):
-    """The secret and the access rules that keep strangers out, as far as there are any."""
+    """The node's keyring, access tokens and TLS certificate. Each is None if it isn't configured."""
 
     ring: Keyring | None
     tokens: Tokens | None
@@ -439,14 +455,14 @@ class _Security(Struct, frozen=True):
         return None if self.certificate is None else self.certificate.context
 
     async def follow(self) -> None:
-        """Until cancelled: take renewed files into force that nobody else looks at."""
+        """Reload the TLS certificate whenever its files change, until the task is cancelled."""
         from cluster.runtime import clock
 
         if self.certificate is not None:
             await self.certificate.follow(clock.wall_ms)
 
 
-def _security(options: NodeOptions) -> _Security:
+def _load_security(options: NodeOptions) -> _Security:
     from cluster.text_files import SecretError
 
     ring = tokens = certificate = None
@@ -469,27 +485,35 @@ def _security(options: NodeOptions) -> _Security:
 
 
 def warn_if_open(options: NodeOptions) -> None:
-    """Say once what it means that everybody may come in."""
+    """Log a warning if the node listens on a non-loopback address without authentication."""
     from cluster.runtime.addresses import is_loopback, parse_address, resolve_address
     from cluster.runtime.node_log import LOG
 
-    def reached(address: str) -> bool:
-        place = parse_address(resolve_address(address) or "")
-        return place is not None and not is_loopback(place[0])
+    def is_exposed(address: str) -> bool:
+        endpoint = parse_address(resolve_address(address) or "")
+        return endpoint is not None and not is_loopback(endpoint[0])
 
-    ways = (
+    listeners = (
         ("--secret-file", options.secret_file, options.gossip),
         ("--token-file", options.token_file, options.window),
     )
-    missing = [(word, address) for word, file, address in ways if not file and reached(address)]
+    missing = [
+        (flag, address) for flag, file, address in listeners if not file and is_exposed(address)
+    ]
     if missing:
-        words, places = (" and ".join(dict.fromkeys(each)) for each in zip(*missing, strict=True))
-        what = f"without {words} whoever reaches {places} can read, change and stop everything"
-        LOG.warning(what)
+        flags, addresses = (
+            " and ".join(dict.fromkeys(item)) for item in zip(*missing, strict=True)
+        )
+        warning = (
+            f"without {flags} whoever reaches {addresses} can read, change and stop everything"
+        )
+        LOG.warning(warning)
 
 
 def _open_store(options: NodeOptions, config: Config) -> Store:
-    """Open the data directory. `--restored` accepts one that was rejected as an older copy."""
+    """Open the data directory. With `--restored`, accept a directory that was previously rejected
+    as outdated.
+    """
     from cluster.runtime.datadir import unmark_older_copy
     from cluster.runtime.disk import Store
 
@@ -524,7 +548,7 @@ async def _run(
     json_errors: bool = False,
     rooms: RoomHost | None = None,
 ) -> int:
-    """Everything of one node, from bound sockets to the last word."""
+    """Bind the sockets, start the node, run it until shutdown and return the exit status."""
     import asyncio
 
     from cluster.api.server import HttpApi
@@ -537,53 +561,53 @@ async def _run(
     from cluster.runtime.node_log import LOG, keep_log
     from cluster.runtime.process import Ready, ShutdownRequests
 
-    name, security = NodeId(options.name), _security(options)
-    with ExitStack() as held:
+    name, security = NodeId(options.name), _load_security(options)
+    with ExitStack() as cleanup:
         udp, tcp = addresses.bind_pair(options.gossip)
-        held.callback(udp.close)
-        held.callback(tcp.close)
+        cleanup.callback(udp.close)
+        cleanup.callback(tcp.close)
         listener = addresses.bind_listener(options.window)
-        held.callback(listener.close)
+        cleanup.callback(listener.close)
         store = _open_store(options, config)
-        held.callback(store.close)
+        cleanup.callback(store.close)
         bound = addresses.bound_address(udp), addresses.bound_address(listener)
         names = told_names(*bound, options.advertise, options.advertise_window, options.join)
-        found = await own_addresses(names, LOG.warning)
-        gossip, window_at = found.gossip, found.window
+        resolved = await own_addresses(names, LOG.warning)
+        gossip, http_address = resolved.gossip, resolved.window
         faults = random_stream(options.seed, name, "faults")
         driver = Driver(name, config, store, faults, security.ring)
         rng = random_stream(options.seed, name, "node")
-        node = Node(name, store.epoch, gossip, window_at, config, store, rng)
+        node = Node(name, store.epoch, gossip, http_address, config, store, rng)
         shutdown = ShutdownRequests(driver.defect)
         api = HttpApi(driver, security.tokens, security.tls)
-        await driver.start(node, udp, tcp, gossip, window_at)
+        await driver.start(node, udp, tcp, gossip, http_address)
         await api.open(listener)
-        held.pop_all()
-    _log_start(options, gossip, window_at)
-    following = [
-        asyncio.create_task(each)
-        for each in (
+        cleanup.pop_all()
+    _log_start(options, gossip, http_address)
+    tasks = [
+        asyncio.create_task(item)
+        for item in (
             keep_log(driver, facts=bool(options.log)),
             security.follow(),
             *([rooms.serve(driver)] if rooms else []),
         )
     ]
-    chance, last_epoch = os.urandom(4).hex(), store.identity.last_epoch
+    boot_id, last_epoch = os.urandom(4).hex(), store.identity.last_epoch
     joins, commits = bool(options.join), store.commits
     driver.feed(
-        Booted(found.seeds, os.getpid(), chance, last_epoch, joins, commits, options.restored)
+        Booted(resolved.seeds, os.getpid(), boot_id, last_epoch, joins, commits, options.restored)
     )
-    ready = Ready(name, os.getpid(), gossip, window_at, options.data)
+    ready = Ready(name, os.getpid(), gossip, http_address, options.data)
     warn_if_open(options)
     shutdown.settle(guarded=options.stdin_guard)
-    _tell_ready(ready)
+    _print_ready(ready)
     if not names.numeric:
-        following += [asyncio.create_task(follow_names(names, found, driver.names_changed))]
-    failed = await _until_the_end(
+        tasks += [asyncio.create_task(follow_names(names, resolved, driver.names_changed))]
+    failed = await _wait_for_shutdown(
         driver, shutdown, config, leaves=not options.keep_places, json_errors=json_errors
     )
     await driver.farewell(FAREWELL_S)
-    for task in following:
+    for task in tasks:
         task.cancel()
     await api.close()
     await driver.stop()
@@ -598,27 +622,29 @@ def _print_failure(kind: str, message: str) -> None:
     print(msgspec.json.encode(NodeFailure(kind, detail)).decode(), flush=True)  # noqa: T201
 
 
-def _tell_ready(ready: Ready) -> None:
-    """The one line on standard output."""
+def _print_ready(ready: Ready) -> None:
+    """Print the node's addresses as one line of JSON on standard output, to signal that it is
+    ready.
+    """
     sys.stdout.write(msgspec.json.encode(ready).decode() + "\n")
     sys.stdout.flush()
 
 
-def _log_start(options: NodeOptions, gossip: str, window: str) -> None:
+def _log_start(options: NodeOptions, gossip: str, http_address: str) -> None:
     from cluster.runtime.node_log import LOG
 
-    where = f"gossip {gossip}, window {window}, data {options.data}"
-    LOG.info("started as process %d of cluster %s: %s", os.getpid(), options.cluster, where)
+    details = f"gossip {gossip}, window {http_address}, data {options.data}"
+    LOG.info("started as process %d of cluster %s: %s", os.getpid(), options.cluster, details)
     if options.join:
         LOG.info("joins through %s", ", ".join(options.join))
 
 
-async def _until_the_end(
+async def _wait_for_shutdown(
     driver: Driver, shutdown: ShutdownRequests, config: Config, *, leaves: bool, json_errors: bool
 ) -> bool:
-    """Wait until the node halts or somebody wants it to end; whether it went wrong.
+    """Wait until the node halts or a shutdown is requested, and return whether the node failed.
 
-    `leaves`: a signal has it leave the cluster first.
+    If `leaves` is true, a signal makes the node leave the cluster gracefully before it stops.
     """
     import asyncio
 
@@ -626,13 +652,13 @@ async def _until_the_end(
     from cluster.runtime.node_log import LOG
 
     await asyncio.wait((driver.halted, shutdown.reason), return_when=asyncio.FIRST_COMPLETED)
-    why = ""
+    reason = ""
     if driver.halted.done():
         pass
     elif shutdown.reason.result() == "stdin":
-        why = "whoever started it is gone"
+        reason = "whoever started it is gone"
     elif not leaves:
-        why = f"{shutdown.reason.result()} stops it, and it keeps its places"
+        reason = f"{shutdown.reason.result()} stops it, and it keeps its places"
     else:
         LOG.info("is told to end by %s: leaves the cluster", shutdown.reason.result())
         leaving = asyncio.create_task(driver.request(LeaveCommand()))
@@ -640,9 +666,9 @@ async def _until_the_end(
         linger_s = longest_us / 1e6 + LEAVE_S
         await asyncio.wait((driver.halted,), timeout=linger_s)
         leaving.cancel()
-        why = "nobody heard its farewell"
+        reason = "nobody heard its farewell"
     if not driver.halted.done():
-        LOG.info("ended: %s", why)
+        LOG.info("ended: %s", reason)
         return False
     halt = driver.halted.result()
     LOG.log(logging.ERROR if halt.failed else logging.INFO, "ended: %s", halt.reason)
@@ -652,7 +678,9 @@ async def _until_the_end(
 
 
 def random_stream(seed: int | None, name: str, purpose: str) -> Random:
-    """A `Random` of its own for each purpose, so that one's draws do not shift the other's."""
+    """Return a separate random generator for each purpose, so that using one doesn't affect the
+    others.
+    """
     return Random() if seed is None else Random(f"{seed}/{name}/{purpose}")
 
 

@@ -1,4 +1,4 @@
-"""The commands `talk` (with `--check`, `--lint` and `--words`) and `overlay`: options, and what each runs."""
+"""The `talk` and `overlay` commands."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from talk.stage.performance import PerformanceListener
 
 
-# --- --notes: the presenter's view -----------------------------------------------------------------
+# --- notes: the presenter view ---------------------------------------------------------------------
 
 LOOPBACK: Final = "127.0.0.1"
 PORT_MAX: Final = 65_535
@@ -44,7 +44,9 @@ def add_notes(word: argparse.ArgumentParser) -> None:
 
 
 def looks(args: argparse.Namespace) -> bool:
-    """Whether an address was given, to look at. Raises CommandError for what is neither that nor a port."""
+    """Return whether `--notes` is a URL rather than a port. Raises `CommandError` if the port is
+    out of range.
+    """
     if args.notes is None or not args.notes.isdecimal():
         return args.notes is not None
     if not (args.notes.isascii() and int(args.notes[:9]) <= PORT_MAX):
@@ -53,7 +55,7 @@ def looks(args: argparse.Namespace) -> bool:
 
 
 def look(args: argparse.Namespace) -> int:
-    """The presenter's view in this terminal."""
+    """Open the presenter view of a running talk in this terminal."""
     from talk.presenter.server import NotesError
     from talk.presenter.terminal import PresenterApp, line_of
 
@@ -83,15 +85,15 @@ async def serve_notes(app: StageApp, args: argparse.Namespace) -> Notes | None:
     except (NotesError, TimingError) as error:
         raise CommandError(str(error), WRONG_CALL) from None
     app.on_tick.append(notes.changed)
-    whose = "" if host == LOOPBACK else " Whoever has this address can lead the talk."
+    warning = "" if host == LOOPBACK else " Whoever has this address can lead the talk."
     say(f"the presenter's view: {notes.address}")
-    say(f"  in a browser, or in another terminal: talk --notes ADDRESS.{whose}")
+    say(f"  in a browser, or in another terminal: talk --notes ADDRESS.{warning}")
     say("  the audience should not see this address")
     return notes
 
 
 async def enter() -> None:
-    """Wait for Enter on the terminal while pages are served."""
+    """Wait for the user to press Enter, without blocking the web servers."""
     import asyncio
 
     say("enter begins the talk")
@@ -113,7 +115,7 @@ async def enter() -> None:
         loop.remove_reader(sys.stdin.fileno())
 
 
-# --- --serve: the stage in browsers ----------------------------------------------------------------
+# --- serve: the slides as a web page ---------------------------------------------------------------
 
 
 def add_serve(word: argparse.ArgumentParser) -> None:
@@ -144,11 +146,11 @@ async def serve_hall(app: StageApp, args: argparse.Namespace) -> HallPage | None
     return hall_page
 
 
-# --- the command -----------------------------------------------------------------------------------
+# --- The talk command ------------------------------------------------------------------------------
 
 BUNDLED: Final = Path(__file__).resolve().parent / "slides" / "road.md"
 SIZE: Final = (120, 36)
-"""Columns and rows of exported pictures, and of a stage without a terminal."""
+"""Size of exported slides and of a talk without a terminal, in columns and rows."""
 STAGE_UNSEEN: Final = "the stage needs a terminal; --check does without, and so do --serve PORT and --notes PORT together"
 ENDS: Final = """\
 keyboard shortcuts:
@@ -169,8 +171,8 @@ Run '{prog} help writing' to learn how to write a deck.
 
 
 def add(words: Commands) -> None:
-    word = words.add("talk", talk, "Present a slide deck with live demos on a real cluster")
-    add = word.add_argument
+    command = words.add("talk", talk, "Present a slide deck with live demos on a real cluster")
+    add = command.add_argument
     add(
         "deck",
         type=Path,
@@ -256,11 +258,11 @@ def add(words: Commands) -> None:
         dest="shipped",
         help="Play the demos from the recording that comes with the deck",
     )
-    add_notes(word)
-    add_serve(word)
-    add_appearance(word)
-    word.epilog = ENDS.format(prog=words.top.prog)
-    word.formatter_class = argparse.RawDescriptionHelpFormatter
+    add_notes(command)
+    add_serve(command)
+    add_appearance(command)
+    command.epilog = ENDS.format(prog=words.top.prog)
+    command.formatter_class = argparse.RawDescriptionHelpFormatter
 
 
 def talk(args: argparse.Namespace) -> int:
@@ -270,10 +272,10 @@ def talk(args: argparse.Namespace) -> int:
         return cli_files.words()
     if args.lint:
         return cli_files.lint(args.deck or BUNDLED)
-    _sensible(args)
+    _validate_options(args)
     if looks(args):
         return look(args)
-    deck = _read(args.deck or BUNDLED)
+    deck = _load_deck(args.deck or BUNDLED)
     if args.shipped:
         args.recorded = cli_files.shipped(deck)
     cli_files.tried(args, deck)
@@ -282,7 +284,7 @@ def talk(args: argparse.Namespace) -> int:
     return run_async(_present(deck, args))
 
 
-def _read(path: Path) -> Deck:
+def _load_deck(path: Path) -> Deck:
     from cluster.experiments.pair_record import PAIRS
     from talk.cli_files import DECK_WRONG
     from talk.deck.model import DeckError
@@ -298,8 +300,8 @@ def _read(path: Path) -> Deck:
         raise CommandError(f"{error}{hint}", DECK_WRONG) from None
 
 
-def _sensible(args: argparse.Namespace) -> None:
-    """Raises CommandError for options that would be passed over in silence."""
+def _validate_options(args: argparse.Namespace) -> None:
+    """Raise `CommandError` if options conflict or would have no effect."""
     if args.real and args.simulated:
         raise CommandError("--real and --simulated exclude each other", WRONG_CALL)
     if args.check and args.stage is not None:
@@ -329,13 +331,14 @@ def _sensible(args: argparse.Namespace) -> None:
         raise CommandError("--json and --junit say what --check found: add --check", WRONG_CALL)
 
 
-def _start(deck: Deck, args: argparse.Namespace) -> int:
+def _first_slide_index(deck: Deck, args: argparse.Namespace) -> int:
+    """Return the index of the first slide to show."""
     if args.slide is not None:
         if not 1 <= args.slide <= len(deck.slides):
             raise CommandError(f"there are slides 1 to {len(deck.slides)}", WRONG_CALL)
         return args.slide - 1
     if args.stage is not None:
-        stages = {slide.stage: place for place, slide in enumerate(deck.slides) if slide.stage}
+        stages = {slide.stage: index for index, slide in enumerate(deck.slides) if slide.stage}
         if args.stage not in stages:
             known = ", ".join(map(str, sorted(stages))) or "none"
             raise CommandError(f"the stages of this deck are: {known}", WRONG_CALL)
@@ -355,21 +358,21 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
     from tui.dashboard import calm_collector
     from tui.terminal import can_draw
 
-    start = _start(deck, args)
-    seen = can_draw()
-    if not seen and args.serve is None and args.notes is None and args.rehearse is None:
+    start = _first_slide_index(deck, args)
+    has_terminal = can_draw()
+    if not has_terminal and args.serve is None and args.notes is None and args.rehearse is None:
         return cli_files.read_out(deck, start)
-    if not seen and (args.serve is None or args.notes is None):
+    if not has_terminal and (args.serve is None or args.notes is None):
         raise CommandError(STAGE_UNSEEN, WRONG_CALL)
     if args.recorded is not None:
         backend = cli_files.recorded(deck, args.recorded, real=True)
     else:
-        players = PairWorkers(args.seed)
-        players.know(cli_files.played_before(deck))
+        workers = PairWorkers(args.seed)
+        workers.know(cli_files.played_before(deck))
         backend = (
-            PacedBackend(SimulatedBackend(args.seed, players))
+            PacedBackend(SimulatedBackend(args.seed, workers))
             if args.simulated
-            else LiveBackend(args.seed, players)
+            else LiveBackend(args.seed, workers)
         )
     performance = Performance(deck, backend)
     cli_files.fallback(deck, performance)
@@ -377,25 +380,27 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
     leave_on_signal(app.leave)
     notes = await serve_notes(app, args)
     hall_page = None
-    with ExitStack() as ending:
+    with ExitStack() as cleanup:
         try:
             hall_page = await serve_hall(app, args)
             if notes is not None or hall_page is not None:
                 await enter()
             calm_collector()
             if args.rehearse is not None:
-                rehearsal = ending.enter_context(
+                rehearsal = cleanup.enter_context(
                     cli_files.rehearsed(deck, args.rehearse, args.prog, paced=True)
                 )
                 rehearsal.complain = performance.noticed
                 performance.listeners.append(rehearsal)
-            code = await app.run_async(headless=not seen, size=None if seen else SIZE)
+            code = await app.run_async(
+                headless=not has_terminal, size=None if has_terminal else SIZE
+            )
         finally:
             ignore_suspend()
             for page in (notes, hall_page):
                 if page is not None:
                     await page.stop()
-            await app.films.stop()  # however the stage was left
+            await app.films.stop()  # Stop the workers even if the app crashed.
             await performance.stop()
     if app.failure is not None:
         raise app.failure
@@ -411,28 +416,31 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
     from talk.stage.pair_worker import PairWorkers
     from talk.stage.simulated import SimulatedBackend
 
-    only = None if args.slide is None else _start(deck, args)
-    players = PairWorkers(args.seed)
+    only = None if args.slide is None else _first_slide_index(deck, args)
+    workers = PairWorkers(args.seed)
     if args.recorded is None:
-        players.ahead(pairs_of(deck, only))
-    where = "real processes" if args.real else "simulated nodes"
+        workers.ahead(pairs_of(deck, only))
+    backend_name = "real processes" if args.real else "simulated nodes"
     if args.recorded is not None:
-        backend, where = cli_files.recorded(deck, args.recorded, real=False), str(args.recorded)
+        backend, backend_name = (
+            cli_files.recorded(deck, args.recorded, real=False),
+            str(args.recorded),
+        )
     else:
         backend = (
-            LiveBackend(args.seed, players) if args.real else SimulatedBackend(args.seed, players)
+            LiveBackend(args.seed, workers) if args.real else SimulatedBackend(args.seed, workers)
         )
 
     def on_slide(slide: SlideReport) -> None:
         show([reporting.slide_line(slide)])
 
-    show([f"{deck.title}, on {where}, seed {args.seed}"])
-    with ExitStack() as ending:
+    show([f"{deck.title}, on {backend_name}, seed {args.seed}"])
+    with ExitStack() as cleanup:
         listeners: list[PerformanceListener] = []
         rehearsal = None
         if args.rehearse is not None:
             recording = cli_files.rehearsed(deck, args.rehearse, args.prog, paced=False)
-            rehearsal = ending.enter_context(recording)
+            rehearsal = cleanup.enter_context(recording)
             listeners.append(rehearsal)
         export = PageExport(deck, args)
         try:
@@ -442,31 +450,31 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
             await export.ready()
         finally:
             await export.stop()
-    for line in reporting.troubles(report, _again(args)):
+    for line in reporting.troubles(report, _rerun_command(args)):
         show([line])
     for complaint in cli_files.complaints(deck):
         show([str(complaint)])
     show([reporting.total(report)])
-    # The notes of our own deck are no secret, and who was not there needs them.
+    # The bundled deck's notes are public, and readers who missed the talk need them.
     export.save(report, seed=args.seed, notes=args.with_notes or args.deck is None)
     if args.junit is not None:
         cli_files.save(args.junit, reporting.as_junit(report))
     if args.json is not None:
         cli_files.save(args.json, json.dumps(reporting.as_json(report, args.seed), indent=1) + "\n")
     if rehearsal is not None and rehearsal.trouble:
-        return report.code or NOT_FINE  # the file that was asked for is not whole
+        return report.code or NOT_FINE  # The requested recording is incomplete.
     return report.code
 
 
-def _again(args: argparse.Namespace) -> str:
-    """The command that checks this deck again in the same way."""
+def _rerun_command(args: argparse.Namespace) -> str:
+    """Return the command line that repeats this check."""
     deck = [] if args.deck is None else [str(args.deck)]
     real = ["--real"] if args.real else []
     real += ["--from", str(args.recorded)] if args.recorded is not None else []
     return " ".join([args.prog, "talk", *deck, "--check", *real, "--seed", str(args.seed)])
 
 
-# --- overlay: a broadcast through a thousand peers -------------------------------------------------
+# --- The overlay command ---------------------------------------------------------------------------
 
 OVERLAY_SEED: Final = 1
 OVERLAY_ENDS: Final = """\
@@ -478,17 +486,19 @@ For measurements, run the command 'pair full-mesh'.
 
 
 def add_overlay(words: Commands) -> None:
-    word = words.add("overlay", overlay, "Animate a gossip broadcast through 1,000 simulated peers")
-    word.add_argument(
+    command = words.add(
+        "overlay", overlay, "Animate a gossip broadcast through 1,000 simulated peers"
+    )
+    command.add_argument(
         "--seed",
         type=int,
         default=OVERLAY_SEED,
         metavar="SEED",
         help=f"Random seed of the simulation (default: {OVERLAY_SEED})",
     )
-    word.epilog = OVERLAY_ENDS
-    word.formatter_class = argparse.RawDescriptionHelpFormatter
-    add_appearance(word)
+    command.epilog = OVERLAY_ENDS
+    command.formatter_class = argparse.RawDescriptionHelpFormatter
+    add_appearance(command)
 
 
 def overlay(args: argparse.Namespace) -> int:

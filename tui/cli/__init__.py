@@ -1,1 +1,1 @@
-"""The commands of `masterless`, one module a group."""
+"""The subcommands of `masterless`, grouped into modules by topic."""

@@ -13,47 +13,50 @@ from tui.cli.errors import WRONG_CALL, CommandError
 from tui.engines.registry import ENGINES, examples
 
 ROOM_NAME: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
-"""As `cluster.rooms.behaviour.ROOM_NAME_PATTERN`, which `--help` has no time to import."""
+"""Copy of `cluster.rooms.behaviour.ROOM_NAME_PATTERN`, which is too slow to import for `--help`."""
 HOST = r"|\[[0-9A-Fa-f:.]+\]|[0-9A-Fa-f]*:[0-9A-Fa-f:.]*|[\w-]{1,63}(\.[\w-]{1,63})*"
 
 
 ERLANG: Final = re.compile(r"[\w.+~-]+@[\w.-]+(,[\w.+~-]+@[\w.-]+)*(\?\S*)?\Z", re.ASCII)
-"""Names of Erlang nodes: without a port, and so without a password, which stands behind a colon."""
+"""Pattern for a list of Erlang node names. It excludes colons, so a match cannot contain a
+password.
+"""
 
 
 def address(text: str) -> str:
-    """HOST:PORT, or only PORT for this machine; also as `up` prints it, http://HOST:PORT, or https://.
+    """Parse and normalise a cluster address.
 
-    With another scheme it names a cluster of another engine (`tui.sources.polled`). A word alone is the
-    name of a cluster in the settings.
+    A node's address is HOST:PORT, optionally with an http:// or https:// prefix, or only PORT for
+    this machine. Any other scheme selects an external system (see `tui.engines.registry`). A bare
+    name refers to a cluster in config.toml.
     """
     if re.fullmatch(r"[\w-]*[^\W\d][\w-]*", text):
         from tui.cli.settings import address_of_name, settings_path
 
-        if named := address_of_name(text):
+        if configured := address_of_name(text):
             try:
-                return _written_address(named)
+                return _parse_address(configured)
             except argparse.ArgumentTypeError as error:
                 raise CommandError(
                     f"{settings_path()}, cluster {text}: {error}", WRONG_CALL
                 ) from None
-    return _written_address(text)
+    return _parse_address(text)
 
 
-def _written_address(text: str) -> str:
-    scheme, mark, rest = text.partition("://")
+def _parse_address(text: str) -> str:
+    scheme, separator, rest = text.partition("://")
     scheme = scheme.lower()
-    if mark and scheme in ENGINES:
+    if separator and scheme in ENGINES:
         return f"{scheme}://{rest}"
-    if mark and scheme in ("http", "https"):
+    if separator and scheme in ("http", "https"):
         text = rest
     host, _, port = text.removesuffix("/").rpartition(":")
-    good_host = len(host) <= 253 and re.fullmatch(HOST, host)
-    if not mark and ERLANG.match(text):
+    valid_host = len(host) <= 253 and re.fullmatch(HOST, host)
+    if not separator and ERLANG.match(text):
         raise argparse.ArgumentTypeError(f"of Erlang nodes write erlang://{text}")
-    if not good_host or not (port.isascii() and port.isdigit() and 0 < int(port) < 65_536):
+    if not valid_host or not (port.isascii() and port.isdigit() and 0 < int(port) < 65_536):
         raise argparse.ArgumentTypeError(
-            # A password may stand before the last @.
+            # Omit everything before the last @, because it might contain a password.
             f"{text.rpartition('@')[2]!r} is not a node's window; write HOST:PORT, "
             f"or {', '.join(examples())}"
         )
@@ -68,13 +71,13 @@ def _written_address(text: str) -> str:
 
 def room_name(text: str) -> str:
     if not re.match(ROOM_NAME, text):
-        wanted = "1 to 64 letters, digits, - _ . ~, not beginning with a dot"
-        raise argparse.ArgumentTypeError(f"{text!r} is not a room's name: {wanted}")
+        advice = "1 to 64 letters, digits, - _ . ~, not beginning with a dot"
+        raise argparse.ArgumentTypeError(f"{text!r} is not a room's name: {advice}")
     return text
 
 
 def header_text(text: str) -> str:
-    """Checks text for a header: a context, a media type."""
+    """Validate a value for an HTTP header, such as a causal context or a content type."""
     if not (text.isascii() and text.isprintable()):
         raise argparse.ArgumentTypeError("this must be printable ASCII, as a read gave it")
     return text
@@ -87,14 +90,14 @@ def node_count(text: str) -> int:
 
 
 def port(text: str) -> int:
-    """A TCP port; 0 is any that is free."""
+    """Parse a TCP port number. Port 0 selects a free port."""
     if not (text.isascii() and text.isdigit() and int(text) <= 65_535):
         raise argparse.ArgumentTypeError(f"{text!r} is not a port from 0 to 65535")
     return int(text)
 
 
 def seconds(text: str) -> float:
-    """A positive duration; a trailing s is allowed."""
+    """Parse a positive duration in seconds, with an optional `s` suffix."""
     try:
         value = float(text.removesuffix("s"))
     except ValueError:
@@ -121,7 +124,7 @@ def whole_number(text: str) -> int:
 
 
 def milliseconds(text: str) -> int:
-    """A whole number of them, from 0 to a minute."""
+    """Parse an integer number of milliseconds between 0 and 60,000."""
     if not (text.isascii() and text.isdigit() and int(text) <= 60_000):
         raise argparse.ArgumentTypeError(
             f"{text!r} is not a number of milliseconds from 0 to 60000"
@@ -130,8 +133,8 @@ def milliseconds(text: str) -> int:
 
 
 def standard_input() -> bytes:
-    """All that can be read there, for a value given as `-`."""
-    if sys.stdin.name == os.devnull:  # see `masterless.main`
+    """Read all of standard input, for an argument that was given as `-`."""
+    if sys.stdin.name == os.devnull:  # `masterless.main` substitutes this for a closed stream.
         raise CommandError("standard input is closed: nothing can be read there", WRONG_CALL)
     try:
         return read_stream(sys.stdin.buffer, "standard input", STANDARD_INPUT_BYTES_MAX)
@@ -140,7 +143,7 @@ def standard_input() -> bytes:
 
 
 def new_file(text: str) -> str:
-    """A file that can be written; looked at before there is anything to write, and not made yet."""
+    """Check that an output file can be written, without creating it."""
     folder = os.path.dirname(text) or "."
     if os.path.isdir(text):
         raise argparse.ArgumentTypeError(f"{text!r} is a directory; name a file")
@@ -152,7 +155,7 @@ def new_file(text: str) -> str:
 
 
 def new_folder(text: str) -> str:
-    """A directory in which files can be made; what is missing of it is made later."""
+    """Check that an output directory is writable or can be created, without creating it."""
     nearest = os.path.abspath(text)
     while not os.path.lexists(nearest):
         nearest = os.path.dirname(nearest)

@@ -1,7 +1,8 @@
-"""The commands `compare` (architectures under the same faults and load) and `pair` (a don't and its do).
+"""The `compare` and `pair` commands.
 
-Both play worlds, count, and exit with 1 when a promise was broken: by an architecture that promises to
-lose nothing, or a claim of a pair that did not hold.
+`compare` runs several architectures under the same faults and workload, and exits with status 1 if
+one of them violates its guarantees. `pair` runs an experiment that compares a design mistake with
+its fix, and exits with status 1 if an expected result isn't confirmed.
 """
 
 from __future__ import annotations
@@ -29,12 +30,14 @@ if TYPE_CHECKING:
 
 
 SCHEDULES: Final = ("kill-one", "kill-master", "pause-master", "split-2-3", "grow-5-to-6", "churn")
-"""As `cluster.experiments.compare_record` has them, which `--help` has no time to import."""
+"""Copy of the schedule names in `cluster.experiments.compare_record`, which is too slow to import
+for `--help`.
+"""
 SEED: Final = 1
-"""Played when none is named: what is shown to an audience should be the same every time."""
+"""Default seed. It is fixed so that a presentation shows the same results every time."""
 JOBS: Final = 2
 PAPER: Final = 118
-"""Columns where there is no terminal to ask."""
+"""Output width in columns when standard output is not a terminal."""
 ENDS: Final = """\
 Simulated results are deterministic for a given schedule, seed and duration. The exit status is 1 if the
 majority or masterless architecture loses an acknowledged write or violates another guarantee.
@@ -45,11 +48,11 @@ _SEED_HELP: Final = f"Random seed of the simulation (default: {SEED})"
 
 
 def add(words: Commands) -> None:
-    word = words.add(
+    command = words.add(
         "compare", compare, "Compare five cluster architectures under the same faults and workload"
     )
-    word.epilog = ENDS
-    add = word.add_argument
+    command.epilog = ENDS
+    add = command.add_argument
     add(
         "--faults",
         choices=SCHEDULES,
@@ -85,17 +88,17 @@ def add(words: Commands) -> None:
         help="Use real node processes instead of the simulator, and run the schedules one at a time",
     )
     add("--json", action="store_true", help=JSON_HELP)
-    _add_export(word)
+    _add_export(command)
 
 
-def _add_export(word: Parser) -> None:
-    word.add_argument(
+def _add_export(command: Parser) -> None:
+    command.add_argument(
         "--export",
-        type=_picture_file,
+        type=_export_file,
         metavar="FILE",
         help="Also save the results as an image (.svg) or a web page (.html)",
     )
-    word.add_argument(
+    command.add_argument(
         "--theme",
         choices=THEMES,
         metavar="NAME",
@@ -103,7 +106,7 @@ def _add_export(word: Parser) -> None:
     )
 
 
-def _picture_file(text: str) -> str:
+def _export_file(text: str) -> str:
     if not text.lower().endswith((".svg", ".html")):
         raise argparse.ArgumentTypeError(
             f"{text!r} ends in neither .svg nor .html, which say what it becomes"
@@ -111,22 +114,22 @@ def _picture_file(text: str) -> str:
     return new_file(text)
 
 
-def _refuse_theme_alone(args: argparse.Namespace) -> None:
+def _check_theme_option(args: argparse.Namespace) -> None:
     if args.export is None and args.theme is not None:
         raise CommandError("--theme is for a file: add --export FILE", WRONG_CALL)
 
 
 def compare(args: argparse.Namespace) -> int:
-    _refuse_theme_alone(args)
+    _check_theme_option(args)
     schedules: tuple[ScheduleName, ...] = (args.faults,) if args.faults else SCHEDULES
     names: list[ArchitectureName] = [a for a in ARCHITECTURES if a in args.architecture]
-    wanted = _Wanted(schedules, names, args.seed, _lasting_us(args))
+    request = _ComparisonRequest(schedules, names, args.seed, _lasting_us(args))
     output = _ComparisonOutput(ProgressBar("s" if args.real else "worlds"), json=args.json)
     try:
         if args.real:
-            run_async(_on_processes(wanted, output))
+            run_async(_run_on_processes(request, output))
         else:
-            _simulated(wanted, output, args.jobs)
+            _run_simulated(request, output, args.jobs)
     finally:
         output.bar.clear()
     if args.export is not None:
@@ -136,40 +139,40 @@ def compare(args: argparse.Namespace) -> int:
     return output.end()
 
 
-class _Wanted(NamedTuple):
+class _ComparisonRequest(NamedTuple):
     schedules: tuple[ScheduleName, ...]
     names: list[ArchitectureName]
     seed: int
     lasting_us: int
 
 
-def _simulated(wanted: _Wanted, output: _ComparisonOutput, jobs: int) -> None:
+def _run_simulated(request: _ComparisonRequest, output: _ComparisonOutput, jobs: int) -> None:
     from cluster.experiments.compare import compare_all
     from cluster.sim.workers import WorkerDiedError
 
-    schedules, names, seed, lasting_us = wanted
+    schedules, names, seed, lasting_us = request
     try:
-        for each in compare_all(schedules, seed, names, output.bar.show, lasting_us, jobs):
-            output.add(each)
+        for comparison in compare_all(schedules, seed, names, output.bar.show, lasting_us, jobs):
+            output.add(comparison)
     except WorkerDiedError as error:
         output.bar.clear()
-        sentence = "a process that played a world died; its own message is above"
-        raise CommandError(sentence, NOT_FINE) from error
+        message = "a process that played a world died; its own message is above"
+        raise CommandError(message, NOT_FINE) from error
 
 
-async def _on_processes(wanted: _Wanted, output: _ComparisonOutput) -> int:
+async def _run_on_processes(request: _ComparisonRequest, output: _ComparisonOutput) -> int:
     from contextlib import aclosing
 
     from cluster.experiments.compare_real import compare_real
     from cluster.lab.lab_facts import LabError
 
     end_politely()
-    schedules, names, seed, lasting_us = wanted
+    schedules, names, seed, lasting_us = request
     rows = compare_real(schedules, seed, names, output.bar.show, lasting_us)
     try:
         async with aclosing(rows):
-            async for each in rows:
-                output.add(each)
+            async for comparison in rows:
+                output.add(comparison)
     except LabError as error:
         output.bar.clear()
         raise CommandError(str(error), NOT_FINE) from error
@@ -177,7 +180,7 @@ async def _on_processes(wanted: _Wanted, output: _ComparisonOutput) -> int:
 
 
 class _ComparisonOutput:
-    """Prints each comparison as soon as it is there, and what follows from all of them at the end."""
+    """Prints each comparison as soon as it completes, and a summary at the end."""
 
     def __init__(self, bar: ProgressBar, *, json: bool) -> None:
         self.bar = bar
@@ -193,22 +196,22 @@ class _ComparisonOutput:
         self.found.append(found)
 
     def _width(self) -> int:
-        paper = shutil.get_terminal_size((PAPER, 36)).columns
-        return paper if sys.stdout.isatty() else PAPER
+        columns = shutil.get_terminal_size((PAPER, 36)).columns
+        return columns if sys.stdout.isatty() else PAPER
 
     def end(self) -> int:
-        """Print the whole answer; returns the exit code."""
+        """Print the legend or the JSON document, report any violations and return the exit status."""
         from tui.cli.compare_text import document, legend
 
-        answer = document(self.found)
-        show(json.dumps(answer, indent=2) if self._json else "\n" + legend(self._width()))
-        for sentence in answer["broken"]:
-            warn(f"broken: {sentence}")
-        return FINE if answer["fine"] else NOT_FINE
+        report = document(self.found)
+        show(json.dumps(report, indent=2) if self._json else "\n" + legend(self._width()))
+        for message in report["broken"]:
+            warn(f"broken: {message}")
+        return FINE if report["fine"] else NOT_FINE
 
 
 def _lasting_us(args: argparse.Namespace) -> int:
-    """The `--lasting` option in microseconds; 0: as long as each schedule needs."""
+    """Return the `--for` duration in microseconds, or 0 to use each schedule's default."""
     from cluster.experiments.compare_schedules import plan
 
     lasting_us = int((args.lasting or 0) * 1_000_000)
@@ -227,19 +230,21 @@ The exit status is 1 if the measurements do not confirm an expected result.
 
 
 def add_pair(words: Commands) -> None:
-    word = words.add("pair", pair, "Run an experiment that compares a design mistake with its fix")
-    word.epilog = PAIR_ENDS
+    command = words.add(
+        "pair", pair, "Run an experiment that compares a design mistake with its fix"
+    )
+    command.epilog = PAIR_ENDS
     names = ", ".join(PAIR_NAMES)
-    word.add_argument(
+    command.add_argument(
         "name",
         nargs="?",
         choices=(*PAIR_NAMES, ALL_PAIRS),
         metavar="NAME",
         help=f"Experiment to run: {names}, or {ALL_PAIRS} (default: list the experiments)",
     )
-    word.add_argument("--seed", type=seed, default=SEED, metavar="SEED", help=_SEED_HELP)
-    word.add_argument("--json", action="store_true", help=JSON_HELP)
-    _add_export(word)
+    command.add_argument("--seed", type=seed, default=SEED, metavar="SEED", help=_SEED_HELP)
+    command.add_argument("--json", action="store_true", help=JSON_HELP)
+    _add_export(command)
 
 
 def seed(text: str) -> int:
@@ -255,13 +260,13 @@ def pair(args: argparse.Namespace) -> int:
     from tui.cli.compare_text import listed, pair_document, pair_text
     from tui.cli.trials import TrialOutput
 
-    _refuse_theme_alone(args)
+    _check_theme_option(args)
     if args.name is None and args.export is not None:
         raise CommandError("--export draws what was played: name a pair, or all", WRONG_CALL)
     if args.name is None:
         rows = list(PAIRS.values())
-        found = [{"name": p.name, "number": p.number, "dont": p.dont, "do": p.do} for p in rows]
-        return show(json.dumps({"pairs": found}, indent=2) if args.json else listed(rows))
+        entries = [{"name": p.name, "number": p.number, "dont": p.dont, "do": p.do} for p in rows]
+        return show(json.dumps({"pairs": entries}, indent=2) if args.json else listed(rows))
     collect_rarely()
     output = TrialOutput(json=args.json, prog=args.prog)
     records: list[PairRecord] = []
@@ -269,8 +274,8 @@ def pair(args: argparse.Namespace) -> int:
         try:
             record = play(name, args.seed, lambda line, n=name: output.progress(f"{n}: {line}"))
         except NotReachedError as error:
-            sentence = f"{name} could not be played with seed {args.seed}: {error}"
-            raise CommandError(sentence, NOT_FINE) from error
+            message = f"{name} could not be played with seed {args.seed}: {error}"
+            raise CommandError(message, NOT_FINE) from error
         if not args.json:
             output.say(*([""] if records else []), *pair_text(record))
         records.append(record)

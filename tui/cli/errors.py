@@ -1,4 +1,4 @@
-"""Exit statuses, and the errors that end a command."""
+"""Exit statuses and exceptions of the commands."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from typing import Final, Literal
 
 FINE: Final = 0
 NOT_FINE: Final = 1
-"""What was asked about is not fine."""
+"""Exit status when a command fails or finds the cluster unhealthy."""
 WRONG_CALL: Final = 2
 NO_ANSWER: Final = 3
-"""Nothing answered there."""
+"""Exit status when no node responds at the given address."""
 INTERRUPTED: Final = 130
 
 
@@ -34,28 +34,34 @@ _KIND_OF_STATUS: Final[dict[int, CommandErrorKind]] = {WRONG_CALL: "usage", NO_A
 
 
 class CommandError(Exception):
-    """An error that ends a command. Logic reads `code` and `kind`, and only people read the text."""
+    """An error that terminates a command. Callers should check `code` and `kind` rather than the
+    message.
+    """
 
     def __init__(self, sentence: str, code: int, kind: CommandErrorKind | None = None) -> None:
-        """`code` is the exit status. By default, `kind` is the general kind for that status."""
+        """Create an error with the exit status `code`. If `kind` is omitted, it is derived from the
+        exit status.
+        """
         super().__init__(sentence)
         self.code = code
         self.kind: CommandErrorKind = kind or _KIND_OF_STATUS.get(code, "failed")
 
 
 class NoAnswerError(CommandError):
-    """No node responds at an address."""
+    """Raised when no node responds at an address."""
 
     def __init__(self, sentence: str, how: str = "", kind: CommandErrorKind | None = None) -> None:
-        """`how` is the value that facts store for the failure: `REFUSES`, `HANGS` or empty."""
+        """Create the error. `how` is the failure type to record in events: `REFUSES`, `HANGS` or an
+        empty string.
+        """
         super().__init__(sentence, NO_ANSWER, kind)
         self.how = how
 
 
 class NotANodeError(CommandError):
-    """The server at an address is not a masterless node."""
+    """Raised when the server at an address is not a masterless node."""
 
     def __init__(self, at: str) -> None:
-        where = "look for it in what `up` printed"
-        sentence = f"something answers at {at} that is no node's window; {where}"
-        super().__init__(sentence, NO_ANSWER, "no-node")
+        advice = "look for it in what `up` printed"
+        message = f"something answers at {at} that is no node's window; {advice}"
+        super().__init__(message, NO_ANSWER, "no-node")

@@ -15,42 +15,51 @@ import typing
 from types import FrameType
 from typing import Final
 
-_OURS: Final = signal.getsignal(signal.SIGINT) is signal.SIG_DFL
-"""Python itself never leaves it so: the command did."""
-_NOT_IN: Final = ("<frozen importlib._bootstrap>", enum.__file__, typing.__file__)
-"""Source files in which Ctrl-C is held back: in an import it could leave a class of msgspec's half made, which crashes
-Python. And msgspec asks a type for its attributes, and takes any exception there for a no."""
+_MANAGES_SIGINT: Final = signal.getsignal(signal.SIGINT) is signal.SIG_DFL
+"""Whether `masterless.py` has taken over SIGINT. Python itself never leaves the handler set to
+SIG_DFL.
+"""
+_UNINTERRUPTIBLE_FILES: Final = ("<frozen importlib._bootstrap>", enum.__file__, typing.__file__)
+"""Source files in which Ctrl-C is deferred.
+
+Interrupting an import can leave a msgspec class partly initialised, which crashes Python. msgspec
+also swallows any exception that is raised while it inspects an enum or a type annotation.
+"""
 AGAIN_S: Final = 0.01
 
 
 def raise_on_interrupt() -> None:
-    """From here on Ctrl-C is a `KeyboardInterrupt`, a moment later where it would do harm or be lost."""
-    if _OURS:
-        signal.signal(signal.SIGALRM, _as_interrupt)
-        signal.signal(signal.SIGINT, _interrupt)
+    """Make Ctrl-C raise `KeyboardInterrupt`, deferring it briefly where the exception would be
+    unsafe or lost.
+    """
+    if _MANAGES_SIGINT:
+        signal.signal(signal.SIGALRM, _send_sigint)
+        signal.signal(signal.SIGINT, _on_sigint)
 
 
 def end_on_interrupt() -> None:
-    """From here on Ctrl-C ends the program: there is nothing left to clean up."""
-    if _OURS:
+    """Make Ctrl-C terminate the process immediately. Call this when there is nothing left to clean
+    up.
+    """
+    if _MANAGES_SIGINT:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
 def end_politely() -> None:
-    """SIGTERM and a closed terminal end as Ctrl-C does: there are processes to stop."""
+    """Treat SIGTERM and SIGHUP like Ctrl-C, so that the command can stop its child processes."""
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is signal.SIG_DFL:
-            signal.signal(number, _as_interrupt)
+            signal.signal(number, _send_sigint)
 
 
-def _interrupt(_number: int, frame: FrameType | None) -> None:
+def _on_sigint(_number: int, frame: FrameType | None) -> None:
     while frame is not None:
-        if frame.f_code.co_filename in _NOT_IN:
+        if frame.f_code.co_filename in _UNINTERRUPTIBLE_FILES:
             signal.setitimer(signal.ITIMER_REAL, AGAIN_S)
             return
         frame = frame.f_back
     raise KeyboardInterrupt
 
 
-def _as_interrupt(_number: int, _frame: FrameType | None) -> None:
+def _send_sigint(_number: int, _frame: FrameType | None) -> None:
     os.kill(os.getpid(), signal.SIGINT)

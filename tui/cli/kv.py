@@ -1,4 +1,4 @@
-"""The command `kv get|put|delete|update`: the value goes to stdout, what is known of it to stderr."""
+"""The `kv` command. It writes values to standard output and metadata to standard error."""
 
 from __future__ import annotations
 
@@ -37,8 +37,10 @@ _SUBCOMMAND_HELP: Final = {
 
 
 def add(words: Commands) -> None:
-    word = words.add("kv", None, "Read, write and delete keys in the key-value store")
-    verbs = word.add_subparsers(metavar="get|put|delete|update", required=True, parser_class=Parser)
+    command = words.add("kv", None, "Read, write and delete keys in the key-value store")
+    verbs = command.add_subparsers(
+        metavar="get|put|delete|update", required=True, parser_class=Parser
+    )
     for verb, summary in _SUBCOMMAND_HELP.items():
         sub = verbs.add_parser(verb, help=summary, description=f"{summary}.")
         sub.add_argument("key", metavar="KEY", help="Name of the key")
@@ -97,7 +99,9 @@ def _add_change(sub: argparse.ArgumentParser) -> None:
 
 
 def plain(text: str) -> int | str:
-    """A value as it was typed: a number if it is a whole one, else text; quotes make text of it."""
+    """Parse a command-line value as an integer if possible, and otherwise as a string. Double
+    quotes force a string.
+    """
     if re.fullmatch(r"-?(0|[1-9]\d{0,15})", text, re.ASCII):
         return int(text)
     if len(text) > 1 and text[0] == text[-1] == '"':
@@ -109,46 +113,50 @@ def plain(text: str) -> int | str:
 
 
 def change(args: argparse.Namespace) -> bytes:
-    """The JSON of an update as `POST /kv` takes it. Raises CommandError when it makes no sense."""
+    """Build the JSON body of a CRDT update. Raises `CommandError` if the options don't match the
+    type.
+    """
     from cluster.store.crdt import TYPES
 
     if TYPES[args.type].takes != "field":
         if args.field is not None or args.field_type is not None:
-            sentence = f"only a map has fields; a {args.type} goes without --field and --field-type"
-            raise CommandError(sentence, WRONG_CALL)
+            message = f"only a map has fields; a {args.type} goes without --field and --field-type"
+            raise CommandError(message, WRONG_CALL)
         return json.dumps(_change_of(TYPES[args.type].takes, f"a {args.type}", args)).encode()
     if not args.field:
-        sentence = "which field of the map? Name it with --field; --field NAME --remove removes it"
-        raise CommandError(sentence, WRONG_CALL)
+        message = "which field of the map? Name it with --field; --field NAME --remove removes it"
+        raise CommandError(message, WRONG_CALL)
     if args.remove == []:
         return json.dumps({"remove": args.field}).encode()
     kind = args.field_type or "counter"
     body = {"field": args.field, "type": kind}
-    of = f"a field that holds a {kind} (--field-type)"
-    return json.dumps({**body, **_change_of(TYPES[kind].takes, of, args)}).encode()
+    target = f"a field that holds a {kind} (--field-type)"
+    return json.dumps({**body, **_change_of(TYPES[kind].takes, target, args)}).encode()
 
 
-def _change_of(takes: ChangeArgument, called: str, args: argparse.Namespace) -> dict[str, object]:
+def _change_of(takes: ChangeArgument, target: str, args: argparse.Namespace) -> dict[str, object]:
     match takes:
         case "number":
             amounts = [plain(text) for text in args.add or ()]
             if len(amounts) == 1 and isinstance(amounts[0], int):
                 return {"add": amounts[0]}
-            wanted = "--add and one whole number, like --add 5"
+            expected = "--add and one whole number, like --add 5"
         case "elements":
             if args.add or args.remove:
                 verb, texts = ("add", args.add) if args.add else ("remove", args.remove)
                 return {verb: [plain(text) for text in texts]}
-            wanted = "--add or --remove and its elements, like --add a b"
+            expected = "--add or --remove and its elements, like --add a b"
         case "value" | "field":
             if args.set is not None:
                 return {"set": plain(args.set)}
-            wanted = "--set and a value, like --set a"
-    raise CommandError(f"{called} is changed by {wanted}", WRONG_CALL)
+            expected = "--set and a value, like --set a"
+    raise CommandError(f"{target} is changed by {expected}", WRONG_CALL)
 
 
 def _send(args: argparse.Namespace) -> KeyResult:
-    """Send the request. A write without --context has the empty context, and replaces nothing."""
+    """Send the request. A write without `--context` uses an empty causal context, so it replaces no
+    existing version.
+    """
     key, body = os.fsencode(args.key), b""
     if args.verb == "put":
         body = standard_input() if args.value == "-" else os.fsencode(args.value)
@@ -168,33 +176,37 @@ def kv(args: argparse.Namespace) -> int:
     result = _send(args)
     try:
         return _print_result(args, result)
-    except (ValueError, KeyError, TypeError, AttributeError):  # The JSON is not that of a node.
+    # The response has an unexpected structure.
+    except (ValueError, KeyError, TypeError, AttributeError):
         raise NotANodeError(args.at) from None
 
 
 def _print_result(args: argparse.Namespace, result: KeyResult) -> int:
     from cluster.client.results import PROOF_HEADER
 
-    status, _, answer = result.response
-    said = KvAnswer(args.verb, status, result.response.header(PROOF_HEADER), result.context, answer)
+    status, _, body = result.response
+    response = KvAnswer(
+        args.verb, status, result.response.header(PROOF_HEADER), result.context, body
+    )
     if args.json:
-        show(kv_json(said))
+        show(kv_json(response))
     else:
         with even_unread():
-            sys.stdout.buffer.write(kv_value(said, for_eyes=sys.stdout.isatty()))
+            sys.stdout.buffer.write(kv_value(response, for_eyes=sys.stdout.isatty()))
             sys.stdout.flush()
-        warn("\n".join(kv_notes(said, args.prog, args.key, args.at)))
+        warn("\n".join(kv_notes(response, args.prog, args.key, args.at)))
     if status == 404:
-        warn(f"{args.prog}: {args.key!r} is absent: {parse_json(answer)['detail']}")
+        warn(f"{args.prog}: {args.key!r} is absent: {parse_json(body)['detail']}")
     return NOT_FINE if status == 404 else FINE
 
 
 class KvAnswer(NamedTuple):
-    """A node's answer about one key."""
+    """A node's HTTP response to a request for one key."""
 
     verb: str
     status: int
     proof: str
+    """JSON that lists the replicas that took part in the request."""
     context: str
     body: bytes
 
@@ -212,18 +224,22 @@ def kv_json(said: KvAnswer) -> str:
 
 
 def kv_value(said: KvAnswer, *, for_eyes: bool) -> bytes:
-    """The bytes for stdout; on a terminal they end like a line, and tell it nothing to do."""
+    """Return the bytes to write to standard output.
+
+    If `for_eyes` is true, the output is for a terminal, so control characters are escaped and a
+    final newline is added.
+    """
     if said.verb != "get" or said.status not in (200, 300):
         return b""
     if for_eyes and said.status == 300:
         return "".join(map(_sibling_line, parse_json(said.body)["siblings"])).encode()
     body = harmless_bytes(said.body) if for_eyes else said.body
-    ends = said.status == 200 and (not for_eyes or body.endswith(b"\n"))
-    return body if ends else body + b"\n"
+    is_complete = said.status == 200 and (not for_eyes or body.endswith(b"\n"))
+    return body if is_complete else body + b"\n"
 
 
 def _sibling_line(sibling: dict[str, Any]) -> str:
-    """One of several values, as text, after when and where it was written."""
+    """Format one sibling with its write time and the replica that wrote it."""
     from base64 import b64decode
     from datetime import datetime
 
@@ -237,12 +253,14 @@ def _sibling_line(sibling: dict[str, Any]) -> str:
 def kv_notes(
     said: KvAnswer, prog: str = "masterless", key: str = "KEY", at: str = "ADDRESS"
 ) -> list[str]:
-    """The lines for stderr: the proof, the context for `--context`, and what to do about several values."""
+    """Return the lines for standard error: the quorum details, the causal context and advice on
+    resolving siblings.
+    """
     from shlex import quote
 
-    def call(verb: str, words: str, options: str) -> str:
-        in_order = f"{options} -- {words}" if key.startswith("-") else f"{words} {options}"
-        return f"{prog} kv {verb} {in_order}"  # verbatim
+    def command_line(verb: str, words: str, options: str) -> str:
+        arguments = f"{options} -- {words}" if key.startswith("-") else f"{words} {options}"
+        return f"{prog} kv {verb} {arguments}"  # verbatim
 
     notes: list[str] = []
     if said.status == 300:
@@ -250,19 +268,19 @@ def kv_notes(
             "these values stand side by side: none replaced another. This keeps only VALUE:"
         )
         options = f"--at {at} --context {said.context}"
-        notes.append(call("put", f"{quote(key)} VALUE", options))
+        notes.append(command_line("put", f"{quote(key)} VALUE", options))
     if said.proof:
         notes.append(f"proof: {said.proof}")
     if said.context and said.status != 300:
         notes.append(f"context: {said.context}")
     if said.verb in ("put", "delete") and said.body:
-        kept = parse_json(said.body).get("siblings", 0) - (said.verb == "put")
-        if kept > 0:
-            stays = (
+        remaining = parse_json(said.body).get("siblings", 0) - (said.verb == "put")
+        if remaining > 0:
+            outcome = (
                 "it now stands beside the older value" if said.verb == "put" else "the value stays"
             )
             notes.append(
-                f"{stays}: a write replaces what its --context saw. What the key holds now:"
+                f"{outcome}: a write replaces what its --context saw. What the key holds now:"
             )
-            notes.append(call("get", quote(key), f"--at {at}"))
+            notes.append(command_line("get", quote(key), f"--at {at}"))
     return notes

@@ -1,4 +1,4 @@
-"""The commands that operate a running cluster: its partitions and members, and faults on its links."""
+"""Commands that manage a running cluster's partitions and members, and inject network faults."""
 
 from __future__ import annotations
 
@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
 # --- `fault cut|loss|delay|partition|heal`: the links of one node, or of all -----------------------
 
-# `partition` and `heal --everywhere` find every node through one window, and send each its part.
+# `partition` and `heal --everywhere` discover all nodes through one address, and send a request to
+# each.
 
 
 LINK_FAULT_HELP = {
@@ -37,9 +38,11 @@ LINK_FAULT_HELP = {
 def add_fault(words: Commands) -> None:
     from cluster.faults import offered
 
-    word = words.add("fault", None, "Inject network faults into nodes that run with --allow-faults")
+    command = words.add(
+        "fault", None, "Inject network faults into nodes that run with --allow-faults"
+    )
     faults = offered("shell")
-    verbs = word.add_subparsers(
+    verbs = command.add_subparsers(
         metavar="|".join(each.kind for each in faults), required=True, parser_class=Parser
     )
     for each in faults:
@@ -104,18 +107,18 @@ def add_fault(words: Commands) -> None:
 
 
 def fault(args: argparse.Namespace) -> int:
-    """Prints the faults that are in force now."""
+    """Inject or remove a network fault, and print the node's active faults."""
     from tui.cli.windows import unknown_peers
 
     if args.verb == "heal" and args.everywhere:
         return _inject(args, lambda faults, _: faults.heal())
-    if args.verb != "heal" and (why := unknown_peers(ask, args.at, args.peers)):
-        raise CommandError(why, WRONG_CALL)
-    what: dict[str, Any] = {"kind": args.verb, "peers": args.peers}
+    if args.verb != "heal" and (reason := unknown_peers(ask, args.at, args.peers)):
+        raise CommandError(reason, WRONG_CALL)
+    body: dict[str, Any] = {"kind": args.verb, "peers": args.peers}
     for name in ("direction", "fraction", "delay_ms"):
         if hasattr(args, name):
-            what[name] = getattr(args, name)
-    in_force = order(args.at, "POST", "/fault", what, proof="in_force")
+            body[name] = getattr(args, name)
+    in_force = order(args.at, "POST", "/fault", body, proof="in_force")
     return show(in_force or [f"no fault is in force at {args.at}"])
 
 
@@ -124,11 +127,11 @@ def partition(args: argparse.Namespace) -> int:
 
     def split(faults: LinkFaults, view: ClusterView) -> Awaitable[str]:
         try:
-            meant = understand(f"partition {args.side}", view)  # verbatim
+            parsed = understand(f"partition {args.side}", view)  # verbatim
         except NotUnderstoodError as wrong:
             raise CommandError(f"{wrong}.", WRONG_CALL) from None
-        assert isinstance(meant, InjectFault)
-        return faults.partition(meant.nodes)
+        assert isinstance(parsed, InjectFault)
+        return faults.partition(parsed.nodes)
 
     return _inject(args, split)
 
@@ -136,7 +139,9 @@ def partition(args: argparse.Namespace) -> int:
 def _inject(
     args: argparse.Namespace, do: Callable[[LinkFaults, ClusterView], Awaitable[str]]
 ) -> int:
-    """Read the cluster's view once, then act on every node in it. A refusal is exit code 2."""
+    """Fetch the cluster view and run a fault action on its nodes. A rejected action exits with
+    status 2.
+    """
     from cluster.lab.lab_facts import LabError
     from tui import actions
 
@@ -157,17 +162,17 @@ def _inject(
 
 
 def add_partitions(words: Commands) -> None:
-    word = words.add(
+    command = words.add(
         "transfers", transfers, "List, cancel or resume partition transfers between nodes"
     )
-    add_address(word, json=True)
-    word.add_argument(
+    add_address(command, json=True)
+    command.add_argument(
         "act",
         nargs="?",
         choices=("cancel", "resume"),
         help="Cancel or resume a transfer to the node at ADDRESS (default: list all transfers)",
     )
-    word.add_argument(
+    command.add_argument(
         "partition",
         nargs="?",
         type=whole_number,
@@ -175,45 +180,47 @@ def add_partitions(words: Commands) -> None:
         help="Number of the partition whose transfer to cancel or resume",
     )
 
-    word = words.add(
+    command = words.add(
         "plan", plan, "Preview the data movement that adding or draining nodes would cause"
     )
-    add_address(word, json=True)
+    add_address(command, json=True)
     for name, text in (
         ("--join", "Name of a node to add; can be repeated"),
         ("--drain", "Name of a node to drain; can be repeated"),
     ):
-        word.add_argument(name, action="append", default=[], metavar="NODE", help=text)
+        command.add_argument(name, action="append", default=[], metavar="NODE", help=text)
 
-    word = words.add("drain", drain, "Move a node's partitions to other nodes without stopping it")
-    word.add_argument(
+    command = words.add(
+        "drain", drain, "Move a node's partitions to other nodes without stopping it"
+    )
+    command.add_argument(
         "address",
         type=address,
         metavar="ADDRESS",
         help="HTTP address of the node to drain, as HOST:PORT",
     )
-    word.add_argument(
+    command.add_argument(
         "--undo",
         action="store_true",
         help="Cancel the drain, so that the node owns partitions again",
     )
 
-    word = words.add("forget", forget, "Permanently remove failed nodes from the cluster")
-    word.add_argument(
+    command = words.add("forget", forget, "Permanently remove failed nodes from the cluster")
+    command.add_argument(
         "nodes",
         nargs="+",
         metavar="NODE",
         help="Name of a failed node that will never be restarted",
     )
-    word.add_argument(
+    command.add_argument(
         "--at",
         type=address,
         required=True,
         metavar="ADDRESS",
         help="HTTP address of any running node, as HOST:PORT",
     )
-    word.add_argument("--yes", action="store_true", help="Do not prompt for confirmation")
-    word.add_argument(
+    command.add_argument("--yes", action="store_true", help="Do not prompt for confirmation")
+    command.add_argument(
         "--json",
         action="store_true",
         help="Print the result as JSON. Without --yes, this is a dry run",
@@ -229,17 +236,17 @@ def transfers(args: argparse.Namespace) -> int:
     if args.act:
         if args.partition is None:
             raise CommandError(f"{args.act} which partition? See `transfers`", WRONG_CALL)
-        what = {"command": "transfer", "partition": args.partition, "do": args.act}
-        order(args.address, "POST", "/command", what)
+        body = {"command": "transfer", "partition": args.partition, "do": args.act}
+        order(args.address, "POST", "/command", body)
         done = "is cancelled" if args.act == "cancel" else "goes on"
         say(f"the transfer of partition {args.partition} {done}")
         return FINE
-    found = pending(*cluster_view(args.address))
-    return show(to_json(found) if args.json else transfers_text(found))
+    result = pending(*cluster_view(args.address))
+    return show(to_json(result) if args.json else transfers_text(result))
 
 
 def plan(args: argparse.Namespace) -> int:
-    """Exit code 1: a partition would have fewer than N owners."""
+    """Print the planned data movement. Return 1 if more partitions would be under-replicated."""
     from cluster.membership.members import NodeId
     from cluster.store.ring import PlanError
     from tui.cli.places_text import plan_document, plan_for, plan_text
@@ -250,11 +257,11 @@ def plan(args: argparse.Namespace) -> int:
     view, now = cluster_view(args.address)
     try:
         joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
-        found = plan_for(view, now, joins, drains)
+        result = plan_for(view, now, joins, drains)
     except PlanError as error:
         raise CommandError(str(error), WRONG_CALL) from None
-    show(to_json(plan_document(found)) if args.json else plan_text(found))
-    return NOT_FINE if found.short_after > found.short_before else FINE
+    show(to_json(plan_document(result)) if args.json else plan_text(result))
+    return NOT_FINE if result.short_after > result.short_before else FINE
 
 
 def drain(args: argparse.Namespace) -> int:
@@ -264,7 +271,7 @@ def drain(args: argparse.Namespace) -> int:
 
 
 def forget(args: argparse.Namespace) -> int:
-    """Say what it costs, ask, and do it."""
+    """Show the effect of removing nodes permanently, ask for confirmation and remove them."""
     from cluster.membership.members import NodeId
     from cluster.store.ring import PlanError
     from tui.cli.places_text import farewell_for, farewell_text
@@ -273,35 +280,37 @@ def forget(args: argparse.Namespace) -> int:
     names = tuple(map(NodeId, dict.fromkeys(args.nodes)))
     view, now = cluster_view(args.at)
     try:
-        found = farewell_for(view, now, names)
+        result = farewell_for(view, now, names)
     except PlanError as error:
         raise CommandError(str(error), WRONG_CALL) from None
     if args.json and not args.yes:
-        return show(to_json(found))
-    unasked = f"{args.prog} forget {shlex.join(names)} --at {args.at} --yes"
+        return show(to_json(result))
+    command_line = f"{args.prog} forget {shlex.join(names)} --at {args.at} --yes"
     try:
         if not args.json:
-            show(farewell_text(found), more=not args.yes)
-        agreed = args.yes or _agreed(unasked)
+            show(farewell_text(result), more=not args.yes)
+        agreed = args.yes or _confirm(command_line)
     except BrokenPipeError:
         discard(sys.stdout)
-        raise _cannot_ask(unasked) from None
+        raise _cannot_ask(command_line) from None
     if not agreed:
         say("Nothing was changed.")
         return NOT_FINE
     order(args.at, "POST", "/command", {"command": "forget", "nodes": names})
     who = " ".join(names)
-    return show(to_json({**found, "done": True}) if args.json else [f"Forgotten: {who}."])
+    return show(to_json({**result, "done": True}) if args.json else [f"Forgotten: {who}."])
 
 
-def _cannot_ask(unasked: str) -> CommandError:
-    return CommandError(f"nobody can be asked here; {unasked} does it", WRONG_CALL)
+def _cannot_ask(command_line: str) -> CommandError:
+    return CommandError(f"nobody can be asked here; {command_line} does it", WRONG_CALL)
 
 
-def _agreed(unasked: str) -> bool:
-    """`unasked`: the command that does it without a question."""
+def _confirm(command_line: str) -> bool:
+    """Ask the user for confirmation. `command_line` is the command to suggest if there is no
+    terminal.
+    """
     if not sys.stdin.isatty():
-        raise _cannot_ask(unasked)
+        raise _cannot_ask(command_line)
     print("Go on? [y/N] ", end="", flush=True)
     try:
         return sys.stdin.readline().strip().lower() in ("y", "yes")

@@ -23,13 +23,13 @@ if TYPE_CHECKING:
 
 
 ARCHITECTURES: Final = ("single", "primary", "failover", "majority", "masterless")
-"""As `cluster.config.ArchitectureName`, which `--help` has no time to import."""
+"""Copy of `cluster.config.ArchitectureName`, which is too slow to import for `--help`."""
 THEMES: Final = ("dark", "light", "contrast", "mono")
-"""As `tui.draw.themes.PALETTES`, which `--help` has no time to import."""
+"""Names in `tui.draw.themes.PALETTES`, which is too slow to import for `--help`."""
 GLYPHS: Final = ("unicode", "braille", "block", "ascii")
-"""As `tui.draw.themes.GLYPHS`, for the same reason."""
+"""Names in `tui.draw.themes.GLYPHS`, which is too slow to import for `--help`."""
 MOTIONS: Final = ("full", "reduced")
-"""As `tui.draw.themes.MOTION`."""
+"""Names in `tui.draw.themes.MOTION`, which is too slow to import for `--help`."""
 
 
 WHERE: Final = (
@@ -54,7 +54,9 @@ def add_address(word: Parser, *, json: bool = False, engines: bool = False) -> N
 
 
 def add_engine_files(word: Parser) -> None:
-    """`--cookie` and its like, for words that read other engines too: the file goes into the address."""
+    """Add the credential file options of external systems. Each file name is appended to the
+    address as a query parameter.
+    """
     files: dict[str, dict[str, SecretFileOption]] = {}
     for scheme, engine in ENGINES.items():
         if engine.file is not None and not engine.same_as:
@@ -110,8 +112,10 @@ def add_appearance(word: Parser) -> None:
 
 
 def appearance_of(args: argparse.Namespace, *, here: bool = True) -> AppearanceOptions:
-    """The appearance asked for, here or in the settings. `here`: else what suits this terminal, in which a dashboard
-    is drawn next: it is imported while the terminal answers.
+    """Return the appearance from the options and the settings.
+
+    If `here` is true, the defaults are detected from this terminal, and the dashboard is imported
+    while the terminal responds.
     """
     from tui.cli.settings import settings
     from tui.terminal import has_unicode, is_light
@@ -152,7 +156,9 @@ def log_of(args: argparse.Namespace) -> LogFile | None:
 
 
 def say_and(log: LogFile | None, *, ends: bool = False) -> Callable[[str], None]:
-    """Prints a line, and writes it down. `ends`: the command does by itself, also if nobody reads it."""
+    """Return a function that prints a line and logs it. Unless `ends` is true, a closed output pipe
+    stops the command.
+    """
 
     def both(line: str) -> None:
         (say if ends else stream)(line)
@@ -163,7 +169,7 @@ def say_and(log: LogFile | None, *, ends: bool = False) -> Callable[[str], None]
 
 
 HERE: Final = "127.0.0.1"
-"""Where a page is served unless another address is named: only this machine sees it."""
+"""Default listen address for `--serve`, reachable only from this machine."""
 
 
 def add_serve(word: Parser) -> None:
@@ -186,7 +192,9 @@ def page_of(
     simulated: bool = False,
     recording: str = "",
 ) -> DashboardPage | None:
-    """The page that was asked for. `acts`: viewers with a token may do what keys here do."""
+    """Create the web page for `--serve`, or return None. If `acts` is true, viewers with a token
+    can inject faults.
+    """
     if args.serve is None and args.host is not None:
         raise CommandError("--host says for whom a page is: add --serve PORT", WRONG_CALL)
     if args.serve is None:
@@ -208,7 +216,7 @@ def page_of(
 
 @contextmanager
 def served() -> Generator[None]:
-    """End the command with one sentence when its page cannot be served."""
+    """Convert a failure of the web server into a `CommandError`."""
     from tui.web.dashboard_page import ServeError
 
     try:

@@ -13,13 +13,15 @@ from tui.terminal import harmless
 
 
 def say(line: str) -> None:
-    """A line of an answer. Whether anybody reads it changes nothing."""
+    """Print a line, ignoring a closed pipe."""
     with even_unread():
         stream(line)
 
 
 def stream(line: str) -> None:
-    """A line of something that goes on until nobody reads it any more: then this ends the command."""
+    """Print a line of continuous output. A closed pipe raises `BrokenPipeError`, which stops the
+    command.
+    """
     print(line, flush=True)
 
 
@@ -30,7 +32,9 @@ def warn(line: str) -> None:
 
 
 def show(lines: list[str] | str, *, more: bool = False) -> int:
-    """Lines for people, or a document. Its reader may go early; `more`: that ends the command."""
+    """Print lines of text or a JSON document, and return 0. A closed pipe stops the command only if
+    `more` is true.
+    """
     text = lines if isinstance(lines, str) else harmless("\n".join(lines))
     (stream if more else say)(text)
     return FINE
@@ -38,8 +42,8 @@ def show(lines: list[str] | str, *, more: bool = False) -> int:
 
 @contextmanager
 def even_unread(stream: TextIO | None = None) -> Generator[None]:
-    """Print to standard output, or `stream`, where the exit code is an answer too: a reader who has gone
-    (`| head -1`) must not change it.
+    """Ignore a closed pipe on `stream` (standard output by default), so that `| head` can't change
+    the exit status.
     """
     try:
         yield
@@ -48,7 +52,7 @@ def even_unread(stream: TextIO | None = None) -> Generator[None]:
 
 
 def discard(stream: TextIO) -> None:
-    """Whatever is still printed there goes nowhere, also what Python flushes at the exit."""
+    """Redirect a stream to the null device, including the output that Python flushes at exit."""
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, stream.fileno())
     os.close(nowhere)

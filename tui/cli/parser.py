@@ -20,7 +20,9 @@ Run = Callable[[argparse.Namespace], int]
 
 
 def closest(word: str, words: Iterable[str]) -> str:
-    """A question for who has misspelled one of these words; "" if none is like it."""
+    """Return a "did you mean" suggestion for a misspelled word, or an empty string if nothing is
+    similar.
+    """
     from difflib import get_close_matches
 
     by_letters = {each.lower(): each for each in words}
@@ -29,11 +31,13 @@ def closest(word: str, words: Iterable[str]) -> str:
 
 
 FREE: Final = "\0"
-"""Marks each word after `--` while it is parsed, so that it is taken for no option. No argument can hold it."""
+"""Prefix that stops arguments after `--` from being parsed as options. A real argument can't
+contain it.
+"""
 
 
 class Parser(OptionParser):
-    """Says what is wrong in one sentence, without a page of usage."""
+    """An argument parser that reports an error in one line, without the usage text."""
 
     _mixes = False
 
@@ -48,7 +52,7 @@ class Parser(OptionParser):
         super()._check_value(action, value)
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
-        """Options may stand anywhere among the other words, also between two of them."""
+        """Parse the arguments, allowing options between positional arguments."""
         if self._mixes or self._subparsers is not None:
             return super().parse_known_args(args, namespace)
         self._mixes = True
@@ -67,9 +71,10 @@ class Parser(OptionParser):
 
 
 def _marked(words: list[str]) -> list[str]:
-    """These words, with `FREE` before those after `--`: argparse reads them twice, and forgets the `--` in between.
+    """Prefix the arguments after `--` with a marker, because argparse drops the `--` between its
+    two passes.
 
-    Who has learned to write `-- --` for that reason means the same.
+    The workaround `-- --` is treated as a single `--`.
     """
     if "--" not in words:
         return words
@@ -79,7 +84,9 @@ def _marked(words: list[str]) -> list[str]:
 
 
 class Commands:
-    """The commands so far. `called`: what the user typed, for commands with costly arguments."""
+    """The registry of subcommands. `called` holds the command-line arguments, so that slow imports
+    can be skipped.
+    """
 
     def __init__(self, top: Parser, called: Sequence[str]) -> None:
         self.called = called
@@ -90,7 +97,9 @@ class Commands:
         )
 
     def add(self, name: str, run: Run | None, text: str) -> Parser:
-        """Without `run` the command needs verbs. `text`: its help, without a full stop."""
+        """Register a subcommand with the help `text`, and return its parser. `run` is None if it
+        has subcommands of its own.
+        """
         about = text[0].upper() + text[1:] + "."
         word: Parser = self._commands.add_parser(name, help=text, description=about)
         self.parsers[name] = word

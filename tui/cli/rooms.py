@@ -1,4 +1,4 @@
-"""The commands `rooms` (which rooms run where) and `room` (speak to one)."""
+"""The `rooms` and `room` commands, which list rooms and send messages to them."""
 
 from __future__ import annotations
 
@@ -50,30 +50,30 @@ rejects the message as invalid, and 3 if no node responds.
 
 SCORES: Final = '{"scores": {}}'
 PATIENCE_S: Final = 8.0
-"""A node looks five seconds for a room that is just finding a new home."""
+"""Request timeout in seconds. A node can wait five seconds for a room that is moving."""
 CLOSED: Final = (404, 409)
-"""Nothing is wrong with the call: the room is not open, or was given up."""
+"""HTTP statuses for a valid request to a room that isn't open or has crashed too often."""
 AGAIN_S: Final = 0.5
-"""What seems to run twice is asked about once more after this: it may have moved in between."""
+"""Seconds to wait before rechecking an apparent duplicate room, which might only have moved."""
 
 
 def add(words: Commands) -> None:
-    word = words.add(
+    command = words.add(
         "rooms", rooms, "List the rooms (named, stateful actors) and the nodes that run them"
     )
-    add_address(word, json=True)
-    word.add_argument(
+    add_address(command, json=True)
+    command.add_argument(
         "--node", default="", metavar="NODE", help="List only the rooms that run on NODE"
     )
-    word.epilog = ROOMS_END
+    command.epilog = ROOMS_END
 
-    word = words.add(
+    command = words.add(
         "room", room, "Open or close a room (a named, stateful actor), or send it a message"
     )
-    word.formatter_class = argparse.RawDescriptionHelpFormatter
-    word.epilog = ROOM_ENDS
-    add_address(word)
-    add = word.add_argument
+    command.formatter_class = argparse.RawDescriptionHelpFormatter
+    command.epilog = ROOM_ENDS
+    add_address(command)
+    add = command.add_argument
     add("name", type=room_name, metavar="NAME", help="Name of the room")
     add(
         "act",
@@ -114,37 +114,39 @@ def rooms(args: argparse.Namespace) -> int:
     from tui.cli.rooms_text import rooms_text, running_twice, why_no_rooms
     from tui.cli.status_text import to_json
 
-    roll = _roll(args.address)
-    doubled = running_twice(roll)
+    listing = _fetch_rooms(args.address)
+    doubled = running_twice(listing)
     if doubled:
         time.sleep(AGAIN_S)
-        roll = _roll(args.address)
-        before, doubled = doubled, running_twice(roll)
+        listing = _fetch_rooms(args.address)
+        before, doubled = doubled, running_twice(listing)
         doubled = [name for name in doubled if name in before]
-    said = judged(roll, doubled=doubled, node=args.node)
-    if args.node and (why := why_no_rooms(roll, args.node)):
-        is_member = args.node in (*roll.silent, *roll.unasked, *roll.removed)
-        raise CommandError(why, NOT_FINE if is_member else WRONG_CALL)
-    show(to_json(said) if args.json else rooms_text(said))
-    return FINE if said.fine else NOT_FINE
+    report = judged(listing, doubled=doubled, node=args.node)
+    if args.node and (reason := why_no_rooms(listing, args.node)):
+        is_member = args.node in (*listing.silent, *listing.unasked, *listing.removed)
+        raise CommandError(reason, NOT_FINE if is_member else WRONG_CALL)
+    show(to_json(report) if args.json else rooms_text(report))
+    return FINE if report.fine else NOT_FINE
 
 
-def _roll(at: str) -> Any:
+def _fetch_rooms(at: str) -> Any:
     from tui.cli.rooms_text import read_rooms
 
-    roll = read_rooms(ask(at, "GET", "/rooms", patience_s=PATIENCE_S)[2])
-    if roll is None:
+    listing = read_rooms(ask(at, "GET", "/rooms", patience_s=PATIENCE_S)[2])
+    if listing is None:
         raise NotANodeError(at)
-    return roll
+    return listing
 
 
 def room(args: argparse.Namespace) -> int:
-    """The reply goes to stdout, who gave it to stderr."""
+    """Send a request to a room. Print the reply on standard output and the room's node on standard
+    error.
+    """
     from cluster.client.errors import RequestError
     from cluster.client.results import ROOM_TOKEN_HEADER
     from tui.cli.rooms_text import RoomReply, reply_json, reply_note
 
-    act, message = _meant(args)
+    act, message = _parse_request(args)
     with connect(args.address, PATIENCE_S) as client:
         try:
             result = _send(client, args, act, message)
@@ -158,20 +160,20 @@ def room(args: argparse.Namespace) -> int:
             raise CommandError(f"{error.code}: {error.detail}", NOT_FINE, "rejected") from None
     status, _, body = result.response
     token = result.response.header(ROOM_TOKEN_HEADER)
-    said = RoomReply(args.name, act, status, result.node, token, body)
+    report = RoomReply(args.name, act, status, result.node, token, body)
     if args.json:
-        return show(reply_json(said))
+        return show(reply_json(report))
     if act == "call":
         reply = harmless_bytes(body) if sys.stdout.isatty() else body
         with even_unread():
             sys.stdout.buffer.write(reply.removesuffix(b"\n") + b"\n")
             sys.stdout.flush()
-    warn(reply_note(said))
+    warn(reply_note(report))
     return FINE
 
 
-def _meant(args: argparse.Namespace) -> tuple[str, bytes]:
-    """(act, message). Raises CommandError when they make no sense together."""
+def _parse_request(args: argparse.Namespace) -> tuple[str, bytes]:
+    """Return the action and the message. Raises `CommandError` if the arguments conflict."""
     act, message = args.act or "call", args.message
     if message is None and act == "cast":
         raise CommandError(

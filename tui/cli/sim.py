@@ -1,7 +1,5 @@
-"""The command `sim`: a simulated cluster, to be watched in a dashboard or judged under faults (`--check`).
-
-Prints every drawn option before anything happens, then progress, then one summary. Exits with 1 when a
-promise was broken or two runs of a seed differ.
+"""The `sim` command, which shows a simulated cluster in the dashboard or tests it under faults
+(`--check`).
 """
 
 from __future__ import annotations
@@ -51,11 +49,11 @@ SCHEDULES: Final = (
     "hangs",
     "voters",
 )
-"""As `cluster.sim.options.FaultsName`, which `--help` has no time to import."""
+"""Copy of `cluster.sim.options.FaultsName`, which is too slow to import for `--help`."""
 NODES: Final = (3, 1_000)
 ROOMS_MAX: Final = 1_000
 NODES_SHOWN: Final = 5
-"""Of a world that is looked at, when nobody said."""
+"""Default number of nodes in an interactive simulation."""
 ROOMS_SHOWN: Final = 8
 WATCHED_ALL: Final = 40
 """As in `cluster.sim.watch`."""
@@ -73,11 +71,11 @@ a process keep running after a network partition, swarm#86).
 
 
 def add(words: Commands) -> None:
-    word = words.add(
+    command = words.add(
         "sim", sim, "Run a simulated cluster in the dashboard, or test it under faults"
     )
-    word.epilog = ENDS
-    add = word.add_argument
+    command.epilog = ENDS
+    add = command.add_argument
     add(
         "--check",
         action="store_true",
@@ -128,7 +126,7 @@ def add(words: Commands) -> None:
         help="Simulation speed relative to real time, from 0.1 to 100 (default: 1)",
     )
     add("--architecture", choices=ARCHITECTURES, metavar="NAME", help=ARCHITECTURE_HELP)
-    add_serve(word)
+    add_serve(command)
     add(
         "--record",
         type=Path,
@@ -171,11 +169,11 @@ def add(words: Commands) -> None:
         help="Do not search for a smaller set of faults that reproduces a failure",
     )
     add("--json", action="store_true", help=f"{JSON_HELP} (requires --check)")
-    _add_files(word)
-    add_appearance(word)
+    _add_files(command)
+    add_appearance(command)
 
 
-def _add_files(word: Parser) -> None:
+def _add_files(command: Parser) -> None:
     for name, type_, metavar, text in (
         ("--history", new_file, "FILE", "Write the history of client operations to FILE"),
         (
@@ -191,11 +189,11 @@ def _add_files(word: Parser) -> None:
             "Write the messages between nodes to FILE, in ShiViz log format",
         ),
     ):
-        word.add_argument(name, type=type_, metavar=metavar, help=f"{text} (requires --check)")
+        command.add_argument(name, type=type_, metavar=metavar, help=f"{text} (requires --check)")
 
 
 class Files(NamedTuple):
-    """Files to write of a world; empty or None: none."""
+    """Output files of a simulation. None or an empty string disables a file."""
 
     history: str | None = None
     elle: str | None = None
@@ -213,7 +211,7 @@ def world_seed(text: str) -> int:
 
 
 def seed_range(text: str) -> range:
-    """A..B, both included."""
+    """Parse an inclusive range of seeds, written as A..B."""
     match = re.fullmatch(r"(\d{1,12})\.\.(\d{1,12})", text)
     if match is None or not 0 <= int(match[2]) - int(match[1]) < SEEDS_MAX:
         raise argparse.ArgumentTypeError(f"{text!r} is not a range of seeds; write 1..200")
@@ -221,7 +219,7 @@ def seed_range(text: str) -> range:
 
 
 def world_size(text: str) -> int:
-    """The number of nodes in a simulated world, within its bounds."""
+    """Parse the number of simulated nodes."""
     least, most = NODES
     if not (text.isascii() and text.isdigit() and least <= int(text) <= most):
         raise argparse.ArgumentTypeError(
@@ -231,7 +229,7 @@ def world_size(text: str) -> int:
 
 
 def room_count(text: str) -> int:
-    """The number of rooms in a simulated world, within its bounds."""
+    """Parse the number of simulated rooms."""
     if not (text.isascii() and text.isdigit() and int(text) <= ROOMS_MAX):
         raise argparse.ArgumentTypeError(
             f"{text!r} is not a number of rooms from 0 to {ROOMS_MAX:,}"
@@ -240,21 +238,21 @@ def room_count(text: str) -> int:
 
 
 def speed(text: str) -> float:
-    """The number of virtual seconds that pass in one."""
+    """Parse the simulation speed, in simulated seconds per real second."""
     if re.fullmatch(r"\d{1,3}(\.\d{1,3})?", text) is None or not 0.1 <= float(text) <= 100:
         raise argparse.ArgumentTypeError(f"{text!r} is not a speed from 0.1 to 100")
     return float(text)
 
 
 def jobs(text: str) -> int:
-    """Processes at once."""
+    """Parse the number of worker processes."""
     if not (text.isascii() and text.isdigit() and 1 <= int(text) <= 256):
         raise argparse.ArgumentTypeError(f"{text!r} is not a number of processes from 1 to 256")
     return int(text)
 
 
 def numbers(text: str) -> tuple[int, ...]:
-    """Numbers of episodes; `none` plays none."""
+    """Parse a comma-separated list of episode numbers, or `none`."""
     if text == "none":
         return ()
     if re.fullmatch(r"\d{1,6}(,\d{1,6})*", text) is None:
@@ -266,8 +264,8 @@ def sim(args: argparse.Namespace) -> int:
     if not args.check:
         return watch(args)
     if args.record is not None or args.do is not None or args.architecture is not None:
-        why = "--check judges a masterless world: leave out --record, --do and --architecture"
-        raise CommandError(why, WRONG_CALL)
+        message = "--check judges a masterless world: leave out --record, --do and --architecture"
+        raise CommandError(message, WRONG_CALL)
     if args.serve is not None or args.host is not None:
         raise CommandError("--check shows nothing: leave out --serve and --host", WRONG_CALL)
     args.faults = args.faults or "hell"
@@ -300,8 +298,8 @@ def watch(args: argparse.Namespace) -> int:
         raise CommandError("--record opens no dashboard: leave out --serve", WRONG_CALL)
     page = page_of(args, "sim", acts=True, simulated=True)
     if recorded is None and page is None and not can_draw():
-        why = "nobody could see a dashboard here; --record FILE.rec and --check do without"
-        raise CommandError(why, WRONG_CALL)
+        message = "nobody could see a dashboard here; --record FILE.rec and --check do without"
+        raise CommandError(message, WRONG_CALL)
     from cluster.sim.watch import Setup
     from tui.app import run_sim
     from tui.cli.run import fresh_seed
