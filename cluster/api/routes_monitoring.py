@@ -1,6 +1,6 @@
 """HTTP routes for monitoring: `/metrics` for Prometheus, `/healthz` for liveness and readiness.
 
-Counters are sums since the node came up, gauges are its state at the moment of the question. METRICS.md lists
+Counters are sums since the node came up, gauges are its state at the moment of the question. The manual lists
 them; a test compares it with what is said here.
 """
 

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as open_metrics
 from prometheus_client.parser import text_string_to_metric_families as text_metrics
 
-import cluster.api
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import ForgetCommand, SnapshotQuery
 from cluster.membership.members import MemberState, NodeId
@@ -70,7 +69,7 @@ async def test_every_metric_is_in_the_manual_and_nothing_else() -> None:
     async with window(node) as address:
         body = parse(await exchange(address, http("GET", "/metrics")))[2].decode()
     told = set(re.findall(r"^# TYPE (masterless_\w+)", body, re.MULTILINE))
-    page = (Path(cluster.api.__path__[0]) / "METRICS.md").read_text("utf-8")
+    page = (Path(__file__).parents[2] / "docs/operations/monitoring.md").read_text("utf-8")
     listed = {name for row in re.findall(r"^\| (`masterless_.*?) \|", page, re.MULTILINE)
               for name in re.findall(r"`(\w+)`", row)}  # fmt: skip
     assert told == listed

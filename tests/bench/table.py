@@ -1,4 +1,6 @@
-"""The budgets as ratios to something that is measured in the same run: one line a row (`BUDGETS.md`).
+"""The budgets as ratios to something that is measured in the same run: one line a row.
+
+docs/reference/benchmarks.md has the current results.
 
     python -m tests.bench.table [--rounds 5] [--only puts,memory] [--keys 1000000]
 

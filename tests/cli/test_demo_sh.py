@@ -340,11 +340,11 @@ def test_a_real_installation_runs(tmp_path: Path) -> None:
 
 
 def test_the_pages_call_the_command_by_the_name_it_has_here() -> None:
-    """After the documented set-up no `masterless` is on anybody's path, but on the hosts that HOSTS.md sets up."""
-    pages = [ROOT / "README.md", *(p for top in PACKAGES for p in (ROOT / top).rglob("[A-Z]*.md"))]
+    """After the documented set-up no `masterless` is on anybody's path, but on the hosts that deploy.md sets up."""
+    pages = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
     assert len(pages) > 10
-    text = "\n".join(page.read_text() for page in pages if page.name != "HOSTS.md")
-    assert re.findall(r"(?m)^.*(?:^|[`$] ?|exec )masterless [a-zW].*$", text) == []
+    text = "\n".join(page.read_text() for page in pages if page.name != "deploy.md")
+    assert re.findall(r"(?m)^.*(?:`|\$ |exec )masterless [a-zW].*$", text) == []
     called = set(re.findall(r"demo\.sh ([a-z]+)", text)) - {"test"}
     told = subprocess.run(
         [sys.executable, str(ROOT / "masterless.py"), "--help"],

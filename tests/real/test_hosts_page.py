@@ -22,7 +22,7 @@ from cluster.membership.members import Address
 from tests.real.hosts import STARTED_WITHIN_S, Clients, Hosts, needs_hosts, until_whole
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "cluster" / "HOSTS.md").read_text("utf-8")
+PAGE = (ROOT / "docs/operations/deploy.md").read_text("utf-8")
 PROGRAMS = ("openssl", "curl", "useradd", "unshare", "hostname")
 CUT_S = 15.0
 WHOLE_WITHIN_S = 30.0
@@ -39,7 +39,7 @@ exec ip netns exec {prefix}${{host#n}} unshare --uts sh -c '
 """
 
 
-def block(start: str, language: str = "") -> str:
+def block(start: str, language: str = "sh") -> str:
     """The page's block that begins with these words."""
     found = re.findall(
         rf"^```{language}\n({re.escape(start)}.*?)^```$", PAGE, re.MULTILINE | re.DOTALL

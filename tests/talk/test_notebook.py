@@ -52,7 +52,7 @@ def test_what_a_slide_shows_is_text_and_what_it_is_cut_from_a_cell() -> None:
     assert '<!-- livebook:{"force_markdown":true} -->\n\n```elixir\ndef handle_call({:table' in heir
     assert "crash(n" not in shown
     assert cell.startswith("# The same crash")
-    assert any(section.startswith("A quiz show in Elixir") for section in sections)
+    assert any(section.startswith("Elixir experiments") for section in sections)
 
 
 def test_python_on_a_slide_is_text_too() -> None:

@@ -1,4 +1,4 @@
-"""The manual page about external systems lists the findings that their adapters report."""
+"""The manual page of each external system lists the findings that its adapter reports."""
 
 import re
 from pathlib import Path
@@ -12,7 +12,8 @@ TUI = Path(__file__).parents[3] / "tui"
 @pytest.mark.parametrize("system", ["redis", "etcd", "erlang"])
 def test_manual_lists_each_finding(system):
     """Look up the longest fixed phrase of each impact that the health checks assign to a variable."""
-    page = (TUI / "sources/SYSTEMS.md").read_text("utf-8").lower()
+    page = (TUI.parent / f"docs/inspect/{system}.md").read_text("utf-8")
+    page = " ".join(page.lower().split())
     source = "".join(
         path.read_text("utf-8") for path in (TUI / "engines" / system).glob("health*.py")
     )
