@@ -1,4 +1,4 @@
-"""A masterless cluster: a pure core (`cluster.node`) and what gives it sockets, disks and clocks."""
+"""A masterless cluster: a deterministic core (`cluster.node`) and the drivers that perform its I/O."""
 
 from cluster.compat.shim import install
 

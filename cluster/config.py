@@ -1,12 +1,15 @@
-"""Every bound, period and default of a node, with its unit and what raising it costs.
+"""The limits, intervals and timeouts of a node, with their defaults.
 
-One small frozen class per machine, passed in whole. Nothing below the command reads the
-environment. Times are whole microseconds (`_us`), sizes are bytes, unless the name says otherwise.
-Field names are a format: programs give them, and the cluster file of a data directory holds some. New ones
-go to the end.
+Each subsystem has one immutable configuration class. The core never reads environment variables.
+Times are integer microseconds (`_us`) and sizes are bytes, unless the field name specifies another
+unit.
 
-Two profiles: `DEMO` is quick enough for a stage; `LAN` follows memberlist's DefaultLANConfig
-(hashicorp/memberlist, config.go) where it has the same parameter.
+Field names are a stable format, because programs pass them as keywords and a data directory's
+cluster file stores some of them. Add new fields at the end of a class.
+
+There are two profiles. `DEMO` reacts quickly enough for a live demonstration. `LAN` follows
+memberlist's DefaultLANConfig (hashicorp/memberlist, config.go) wherever memberlist has the same
+parameter.
 """
 
 from __future__ import annotations
@@ -24,418 +27,669 @@ ProbeScaling = Literal["none", "interval", "both"]
 
 
 class MembershipConfig(Struct, frozen=True):
-    """SWIM's timing. Raising periods saves packets and delays detection.
+    """Settings for failure detection and gossip (SWIM with the Lifeguard extensions).
 
-    Each part of Lifeguard is a switch here, so that its effect can be measured.
+    Longer intervals reduce network traffic but delay failure detection. Each Lifeguard extension
+    can be disabled separately, so that its effect can be measured.
     """
 
     probe_period_us: int
-    """One member is probed each period."""
+    """Interval between probes, in microseconds. The node probes one member per interval."""
     probe_timeout_us: int
-    """How long a direct ping may take before others are asked to try."""
+    """Time to wait for the response to a direct ping before probing indirectly, in microseconds."""
     indirect_probes: int
-    """How many others are asked (SWIM's k)."""
+    """Number of members that are asked to ping a target that missed a direct ping (k in the SWIM
+    paper).
+    """
     gossip_period_us: int
-    """Rumours that did not ride on a probe leave at this period."""
+    """Interval between gossip rounds, in microseconds. A round sends the membership updates that
+    weren't piggybacked on probes.
+    """
     gossip_fanout: int
-    """To how many members each gossip round goes."""
+    """Number of members that receive each gossip round."""
     push_pull_period_us: int
-    """Whole views are exchanged with one random member this often: the tail's bound."""
+    """Interval between full membership exchanges (push/pull) with a random member, in microseconds.
+    The exchange delivers any update that gossip missed. The interval grows in large clusters.
+    """
     retransmit_mult: int
-    """Each rumour is sent retransmit_mult * ceil(log10(n + 1)) times."""
+    """Multiplier for gossip retransmissions. In a cluster of n members, each update is sent
+    `retransmit_mult * ceil(log10(n + 1))` times.
+    """
     suspicion_min_us: int
-    """A suspect confirmed by enough others is declared dead after this, times max(1, log10 n)."""
+    """Time before a suspect is declared dead if enough members confirm the suspicion, in
+    microseconds. In a cluster of n members, it is multiplied by `max(1, log10(n))`.
+    """
     suspicion_max_us: int
-    """A suspect that only we doubt is declared dead after this, times max(1, log10 n)."""
+    """Time before a suspect is declared dead if no other member confirms the suspicion, in
+    microseconds. In a cluster of n members, it is multiplied by `max(1, log10(n))`.
+    """
     suspicion_confirmations: int
-    """How many other accusers bring the wait from max down to min (Lifeguard's K)."""
+    """Number of confirmations from other members that reduce the suspicion timeout from
+    `suspicion_max_us` to `suspicion_min_us` (K in the Lifeguard paper).
+    """
     crash_suspicion_us: int
-    """The wait when the suspect's own kernel refused a connection: nothing listens there. So a crash is
-    declared within a second, while a pause of two seconds kills nobody."""
+    """Suspicion timeout for a member that refused a connection, in microseconds. A refusal shows
+    that no process is listening, so a crash can be detected quickly while a paused process still
+    gets the full timeout.
+    """
     reconnect_period_us: int
-    """How often this node looks whom to try again; also the first wait for each of them."""
+    """Interval between checks for dead members and seeds to reconnect to, in microseconds. It is
+    also the initial delay between attempts for each address.
+    """
     reconnect_max_us: int
-    """Waits double up to this. More spares the network and is how long a heal may go unnoticed."""
+    """Maximum delay between reconnection attempts, in microseconds. The delay doubles up to this
+    limit. A higher value reduces traffic, but a healed network partition takes longer to detect.
+    """
     evict_after_us: int
-    """A member dead this long is removed from the ring by a node that sees a majority."""
+    """Time that a member must be dead before it is removed from the ring, in microseconds. Only a
+    node that sees a majority of the ring as alive removes members.
+    """
     leave_linger_us: int
-    """How long a leaving node stays to spread its farewell."""
+    """Time that a leaving node keeps running to announce its departure, in microseconds."""
     stall_us: int
-    """A timer this late means that we were paused: overdue probes are no evidence."""
+    """Timer delay above which the node assumes that its own process was paused, in microseconds.
+    Probes that time out during such a pause don't cause a suspicion.
+    """
     nack_after_us: int
-    """A helper that heard nothing says so after this: 80 % of the probe timeout (Lifeguard)."""
+    """Time after which a member sends a negative acknowledgement (nack) for an unanswered indirect
+    probe, in microseconds. Lifeguard uses 80% of the probe timeout.
+    """
     health_lag_us: int
-    """Timers later than this are a sign that this node itself is slow."""
+    """Timer delay above which the node considers itself slow and raises its local health score, in
+    microseconds.
+    """
     health_max: int
-    """The worst local health score; a period is then health_max + 1 times as long."""
+    """Maximum local health score, where 0 is healthy. At this score, the probe interval is
+    `health_max + 1` times its normal length.
+    """
     probe_scaling: ProbeScaling = "interval"
-    """What local health makes longer (Lifeguard's LHA-Probe): memberlist the interval, the paper
-    both interval and timeout."""
+    """Selects which probe settings grow with the local health score (Lifeguard's LHA-Probe).
+    `interval` scales the probe interval, as in memberlist. `both` also scales the probe timeout, as
+    in the paper. `none` disables scaling.
+    """
     nacks: bool = True
-    """Helpers are asked for nacks (LHA-Probe); without, each failed probe speaks against us."""
+    """Whether indirect probes request negative acknowledgements (Lifeguard's LHA-Probe). If false,
+    every failed probe raises this node's local health score.
+    """
     suspicion: Literal["fixed", "dynamic"] = "dynamic"
-    """Whether confirmations shorten a suspicion (LHA-Suspicion); fixed is always the minimum."""
+    """Selects how the suspicion timeout is computed (Lifeguard's LHA-Suspicion). With `dynamic`,
+    each confirmation shortens the timeout. With `fixed`, the timeout is always the minimum.
+    """
     buddy: bool = True
-    """A ping to a suspect tells it of the suspicion (Buddy System)."""
+    """Whether a ping to a suspect notifies it of the suspicion (Lifeguard's Buddy System)."""
     reconnect_tries: int = 3
-    """How many of the gone are tried in one reconnect period."""
+    """Maximum number of addresses that the node tries to reconnect to in one `reconnect_period_us`.
+    """
     greetings_max: int = 32
-    """Remembered members that a restarted node greets itself; gossip tells the rest. Each costs a
-    whole view."""
+    """Maximum number of previously known members that a node contacts directly after a restart.
+    Each contact sends the full member list. The remaining members learn of the restart through
+    gossip.
+    """
     flap_window_us: int = 60 * SECOND
-    """Returns of a member within this are counted together (Serf: 60 s)."""
+    """Time window in which repeated recoveries of a member count as flapping, in microseconds. Serf
+    uses 60 seconds.
+    """
     crash_confirmed_us: int = 0
-    """The wait after a refused connection when another member accuses the suspect too. 0: as long as without."""
+    """Suspicion timeout for a member that refused a connection and is also suspected by another
+    member, in microseconds. If 0, `crash_suspicion_us` applies.
+    """
 
     def push_pull_us(self, members: int) -> int:
-        """The push/pull period in a cluster of this size.
+        """Return the push/pull interval for a cluster of this size, in microseconds.
 
-        One more period per doubling above 32 members (memberlist, util.go pushPullScale).
+        Above 32 members, each doubling of the cluster adds one `push_pull_period_us`, as in
+        memberlist (`pushPullScale` in util.go).
         """
-        others = members - 1
-        if others <= 32:
+        peer_count = members - 1
+        if peer_count <= 32:
             return self.push_pull_period_us
-        return self.push_pull_period_us * ((others // 32).bit_length() + 1)
+        return self.push_pull_period_us * ((peer_count // 32).bit_length() + 1)
 
     def heal_bound_us(self, members: int) -> int:
-        """One view is back this long after a partition of any length has healed.
+        """Return the maximum time for all nodes to agree after a network partition heals, in
+        microseconds.
 
-        Every gone member has been tried once by everybody who misses it after the longest wait
-        and the one period in which it falls due, or, if they are many, after as many periods as
-        `reconnect_tries` a period need. One answered try brings two sides together; gossip does
-        the rest, and whom it misses hears of it by push/pull: twice, for accusation and answer.
-        Holds without loss of packets on the healed network.
+        Every node retries each dead member within the longest reconnection delay plus one interval.
+        If many members are dead, the node instead needs enough intervals to try them all at
+        `reconnect_tries` per interval. One successful attempt reconnects the two sides, and gossip
+        spreads the change. A node that gossip misses needs two push/pull exchanges: one for the
+        suspicion and one for its refutation.
+
+        The bound assumes that the healed network loses no packets.
         """
-        periods = -(-members // self.reconnect_tries)
-        tried = max(self.reconnect_max_us, periods * self.reconnect_period_us)
-        return tried + self.reconnect_period_us + 2 * self.push_pull_us(members)
+        period_count = -(-members // self.reconnect_tries)
+        retry_us = max(self.reconnect_max_us, period_count * self.reconnect_period_us)
+        return retry_us + self.reconnect_period_us + 2 * self.push_pull_us(members)
 
 
 class RingConfig(Struct, frozen=True):
-    """Placement. `partitions` must be equal on all nodes of a cluster for its whole life."""
+    """Settings for the placement of partitions on nodes."""
 
     partitions: int = 64
+    """Number of partitions that the keys are divided into. It must be the same on all nodes and
+    can't be changed after the cluster is created.
+    """
     replicas: int = 3
-    """N: how many owners each partition has."""
+    """Number of replicas of each partition (N)."""
     load_slack: float = 1.06
-    """No member carries more than this times the mean load; more slack moves less on a join."""
+    """Maximum load of a member, as a multiple of the mean load. A higher value moves fewer
+    partitions when a node joins.
+    """
     settle_us: int = 150 * MS
-    """The ring follows the members this long after their last change."""
+    """Delay between the last membership change and the recalculation of the ring, in microseconds.
+    """
 
 
 class DataConfig(Struct, frozen=True):
-    """Quorums, deadlines and limits of the key/value store."""
+    """Quorums, timeouts and size limits of the key-value store."""
 
     read_quorum: int = 2
+    """Default number of replicas that must respond to a read (R)."""
     write_quorum: int = 2
+    """Default number of replicas that must persist a write before it is acknowledged (W)."""
     speculate_after_us: int = 30 * MS
-    """A read whose replicas are not all back by then, or by the p99 of the last reads if that is
-    later, asks one more, once. Raising it saves messages and lets one slow replica slow reads."""
+    """Minimum time before a slow read is sent to one additional replica, in microseconds. The node
+    waits for the 99th percentile of recent read latencies if that is longer. A higher value saves
+    messages, but lets one slow replica delay reads.
+    """
     replica_timeout_us: int = 250 * MS
-    """A replica silent this long is given up: a fallback takes the write, another the read."""
+    """Time to wait for a replica's response, in microseconds. After this timeout, a write goes to a
+    fallback node and a read goes to another replica.
+    """
     operation_timeout_us: int = 2 * SECOND
-    """The client has an answer by then, if only that nobody knows."""
+    """Maximum time before a client receives a response, in microseconds. After a timeout, the
+    response may report that the outcome is unknown.
+    """
     operations_max: int = 4_096
-    """Operations open at one coordinator; more are refused as overload."""
+    """Maximum number of concurrent operations on one coordinator. Further requests are rejected as
+    overload.
+    """
     key_bytes_max: int = 1_024
+    """Maximum size of a key, in bytes."""
     value_bytes_max: int = 1_048_576
+    """Maximum size of a value, in bytes."""
     siblings_max: int = 64
-    """A key with this many unresolved siblings refuses a write that would add another."""
+    """Maximum number of unresolved siblings of a key. A write that would add another sibling is
+    rejected.
+    """
     context_entries_max: int = 1_024
-    """Entries of a key's causal context past which a write is refused: one for each boot of each
-    replica that wrote it. Well below what a message may carry, so that the contexts of several
-    sides of a split still fit one together."""
+    """Maximum number of entries in a key's causal context before writes are rejected. The context
+    has one entry for each boot of each replica that wrote the key. The limit is far below the limit
+    for messages, so that the contexts from several sides of a network partition still fit in one
+    message after they merge.
+    """
     record_bytes_max: int = 3 * 1_048_576
-    """The same for the bytes of all its values: five sides of a split must still fit one frame."""
+    """Maximum total size of a key's values, in bytes. Writes that exceed it are rejected. The
+    merged records from five sides of a network partition must still fit in one frame.
+    """
     set_elements_max: int = 10_000
-    """Elements of a set. Each change of a typed value rewrites it whole: its cost grows with this."""
+    """Maximum number of elements in a set. Each update rewrites the whole set, so larger sets are
+    slower to update.
+    """
     map_fields_max: int = 1_000
-    """Fields of a map."""
+    """Maximum number of fields in a map."""
     hints_max: int = 20_000
-    """Hints kept per absent member; past it new hints are refused (and said). A disk that refuses to
-    forget a delivered batch may put it back on top."""
+    """Maximum number of hints that a node stores for one unreachable member. Further hints are
+    rejected with an error. The count can exceed the limit by one batch if the disk fails to delete
+    delivered hints.
+    """
     hint_window_us: int = 600 * SECOND
-    """A hint older than this is given up, loudly: by then hash trees bring its target
-    up to date. Longer keeps this quicker way open, and more notes on disk."""
+    """Time after which an undelivered hint expires, in microseconds. The node reports the expiry,
+    and anti-entropy repairs the target instead. A higher value lets hinted handoff, which is
+    faster, cover longer outages, but keeps more hints on disk.
+    """
     hint_batch: int = 64
+    """Maximum number of hints that are sent to a member in one batch."""
     hint_retry_us: int = 500 * MS
+    """Interval between attempts to deliver hints to a member, in microseconds."""
     transfer_page_bytes: int = 262_144
+    """Approximate size of one page of records in a partition transfer, in bytes."""
     transfers_parallel: int = 4
-    """Partitions filled at once by one new owner."""
+    """Maximum number of partitions that a new owner fetches concurrently."""
     transfer_retry_us: int = 100 * MS
-    """A transfer that must wait looks again after this, then after twice this, up to ten times."""
+    """Initial retry delay of a partition transfer that can't proceed, in microseconds. The delay
+    grows with each attempt, up to ten times this value.
+    """
     transfer_timeout_us: int = 400 * MS
-    """A source that leaves a page unanswered this long is given up for another (a page is up to
-    `record_bytes_max`; a source that does not know the asker yet does not answer)."""
+    """Time to wait for a page of a partition transfer before switching to another source, in
+    microseconds. A page can be as large as `record_bytes_max`, and a source doesn't respond until
+    it knows the requesting node.
+    """
     transfer_bytes_per_s: int = 64 * 1_048_576
-    """What this node fetches a second; 0 is no limit. More fills sooner and slows clients."""
+    """Maximum rate at which the node fetches partition data, in bytes per second, or 0 for no
+    limit. A higher rate finishes transfers sooner but slows client requests.
+    """
     drain_max_us: int = 5 * SECOND
-    """A leaving node waits this long for others to take over what it held; then it leaves anyway,
-    and says so. A drain without a leave has no bound."""
+    """Maximum time that a leaving node waits for other nodes to take over its data, in
+    microseconds. After this timeout, the node reports it and leaves anyway. The timeout doesn't
+    apply to a node that drains without leaving.
+    """
     transfer_told_us: int = 500 * MS
-    """A running transfer says how far it is this often."""
+    """Interval between progress reports of a partition transfer, in microseconds."""
     witnesses_max: int = 16
-    """Members asked beside the owners before a read says that a key was never written: those that stand
-    in first. Clusters larger than this by the owners may miss a write that only stand-ins have taken and
-    not delivered yet. Raising it makes reads of what does not exist dearer."""
+    """Maximum number of non-owners that a read queries before it reports that a key doesn't exist.
+    The first fallback nodes are queried. If the cluster has more non-owners than this, a read can
+    miss a write that only fallback nodes have stored. A higher value makes reads of missing keys
+    more expensive.
+    """
 
 
 class RepairConfig(Struct, frozen=True):
-    """Hash trees and their comparison: how soon copies that drifted apart are equal again."""
+    """Settings for anti-entropy, which compares hash trees to find and repair diverged replicas."""
 
     tree_leaves: int = 256
-    """Leaves per partition, a power of two, equal on all nodes. More leaves find a difference
-    among fewer keys and cost 8 bytes each, per partition held."""
+    """Number of leaves in each partition's hash tree. It must be a power of two and the same on all
+    nodes. More leaves narrow a difference down to fewer keys, and each leaf uses 8 bytes per stored
+    partition.
+    """
     page_bytes: int = 65_536
-    """Records read for one input, building or comparing. More is quicker and blocks longer."""
+    """Amount of data to read in one step of building or comparing a hash tree, in bytes. A higher
+    value is faster but blocks the node for longer.
+    """
     build_pause_us: int = 20 * MS
-    """Between two pages of a build. Longer leaves more room for clients."""
+    """Pause between two steps of building a hash tree, in microseconds. A longer pause leaves more
+    time for client requests.
+    """
     rebuild_period_us: int = 6 * 3_600 * SECOND
-    """All trees are read from the disk again this often: how long bit rot may go unnoticed."""
+    """Interval between rebuilds of all hash trees from disk, in microseconds. It limits how long
+    disk corruption can go undetected.
+    """
     exchange_period_us: int = 120 * SECOND
-    """Each pair of owners compares its roots this often: how long a silent difference may last."""
+    """Interval at which each pair of owners compares root hashes, in microseconds. It limits how
+    long a difference between replicas can go undetected.
+    """
     exchange_timeout_us: int = 2 * SECOND
-    """A step of a comparison that is not answered in time ends it; the next one goes on."""
+    """Time to wait for the response to one step of a tree comparison, in microseconds. A timeout
+    ends the comparison, and the next comparison continues the repair.
+    """
     leaves_per_round: int = 64
-    """Leaves mended in one round (Riak: 64). More is quicker and keeps the pair busy longer."""
+    """Maximum number of leaves that one round repairs. Riak uses 64. A higher value repairs faster
+    but keeps both nodes busy for longer.
+    """
     partitions_per_round: int = 16
-    """Partitions whose leaves travel in one round: the size of that message."""
+    """Maximum number of partitions whose leaf hashes are sent in one round. It limits the size of
+    that message.
+    """
     strays_per_round: int = 4
-    """Misplaced copies (of partitions this node does not own) that one round gives to an owner."""
+    """Maximum number of misplaced replicas that one round sends to an owner. A replica is misplaced
+    if this node doesn't own its partition.
+    """
     keys_per_message: int = 512
-    """Keys compared in one step."""
+    """Maximum number of keys that one message compares."""
     rounds_in_a_row: int = 64
-    """Rounds that follow each other at once while there is more to mend; then the period again."""
+    """Maximum number of consecutive rounds while differences remain. After these rounds, the node
+    waits for the next `exchange_period_us`.
+    """
     quiet_us: int = 500 * MS
-    """A leaf written to this recently is not compared: the write is on its way to the others."""
+    """Time after a write during which its leaf is excluded from comparisons, in microseconds. The
+    write may still be in flight to the other replicas.
+    """
     busy_operations: int = 256
-    """With more operations open here a round waits (Dynamo 6.5: background work yields)."""
+    """Number of concurrent client operations above which the node postpones a round, so that repair
+    yields to clients (Dynamo, section 6.5).
+    """
     busy_rounds_max: int = 10
-    """A round is put off at most this often in a row, or steady load would end all repair."""
+    """Maximum number of consecutive times that a round is postponed. It ensures that repair
+    continues under constant load.
+    """
 
 
 class ReapConfig(Struct, frozen=True):
-    """Tombstones: how long they stay at least, and how much is done at once to be rid of them.
+    """Settings for the removal (reaping) of tombstones.
 
-    They are safe whatever these are: what nobody can bring back is agreed, not waited for.
+    No value of these settings can make a deleted key reappear, because a tombstone is removed only
+    after all members confirm that they have no older version.
     """
 
     tombstone_grace_us: int = 3_600 * SECOND
-    """A deleted key keeps its tombstone this long, and a reaped one is sealed against late
-    messages as long again. Longer holds more on disk and bears messages that are later still."""
+    """Minimum time that a deleted key keeps its tombstone, in microseconds. After the tombstone is
+    removed, the node rejects delayed writes of the deleted versions for the same time again. A
+    higher value uses more disk space and tolerates longer message delays.
+    """
     period_us: int = 10 * SECOND
-    """Each node looks for tombstones, and proposes one batch, this often."""
+    """Interval at which a node scans for old tombstones and proposes one batch for removal, in
+    microseconds.
+    """
     round_timeout_us: int = 5 * SECOND
-    """A proposal that some member has not answered by then is given up."""
+    """Time to wait for all members to respond to a removal proposal before abandoning it, in
+    microseconds.
+    """
     batch: int = 256
-    """Keys proposed at once. More is quicker, and one message to every member is larger."""
+    """Maximum number of keys in one removal proposal. A higher value removes tombstones faster but
+    sends a larger message to every member.
+    """
     scan_bytes: int = 65_536
-    """Records read in one look: how much of the disk's time looking takes."""
+    """Amount of data to read in one scan for tombstones, in bytes."""
     seals_max: int = 8_192
-    """Reaped keys that one node remembers; past it tombstones wait. They are one blob, written whole
-    with each batch confirmed: about 100 bytes a key."""
+    """Maximum number of reaped keys that a node remembers in order to reject delayed writes. At the
+    limit, further tombstones wait. The list uses about 100 bytes per key and is rewritten in full
+    for each confirmed batch.
+    """
 
 
 class ArchitectureConfig(Struct, frozen=True):
-    """The architecture of a cluster, one of five, and the times of its masters. Equal on all nodes."""
+    """The cluster's architecture and the timing of its master, if any. It must be the same on all
+    nodes.
+    """
 
     kind: ArchitectureName = "masterless"
+    """Architecture of the cluster: `single`, `primary`, `failover`, `majority` or `masterless`."""
     founders: tuple[str, ...] = ()
-    """Whom the cluster was founded with. The first is the fixed master of `single` and `primary`;
-    all of them, and nobody else, vote in `majority`. Empty only for `masterless`."""
+    """Names of the nodes that founded the cluster. In `single` and `primary`, the first founder is
+    the fixed master. In `majority`, the founders are the only voters. The list may be empty only
+    for `masterless`.
+    """
     queue_max: int = 64
-    """Requests that may wait for the one process of `primary`; more are refused. 0 is no limit:
-    the lesson of pair 5, never a good idea."""
+    """Maximum number of requests that wait for the master in `primary`. Further requests are
+    rejected. 0 removes the limit, which is useful only to demonstrate an unbounded queue.
+    """
     herald_period_us: int = 100 * MS
-    """A master's heartbeat."""
+    """Interval between the master's heartbeats, in microseconds."""
     failover_after_us: int = SECOND
-    """A follower that has not heard a master for this long, and is the lowest live name, takes its
-    place; the next lowest waits twice as long. Shorter is quicker, and more often wrong."""
+    """Time without a heartbeat after which a follower becomes master in `failover`, in
+    microseconds. It applies to the live node with the lowest name, and the next node waits twice as
+    long. A lower value fails over sooner but causes more unnecessary failovers.
+    """
     election_after_us: int = 700 * MS
-    """A voter that has not heard a master for this long to twice as long stands for election; a
-    master that has not heard a majority for as long gives up."""
+    """Election timeout in `majority`, in microseconds. A voter starts an election if it receives no
+    heartbeat for a random time between one and two timeouts. A master steps down if a majority
+    doesn't respond within one timeout.
+    """
     survey_bytes: int = 262_144
-    """Records in one page when a master is copied or a majority is asked what it has."""
+    """Approximate size of one page of records, in bytes, when a follower copies the master or a new
+    master reads the voters' data.
+    """
     survey_timeout_us: int = 500 * MS
-    """A page that does not come within this is asked for again."""
+    """Time to wait for a page of another node's records before requesting it again, in
+    microseconds.
+    """
 
 
 class RoomsConfig(Struct, frozen=True):
-    """Named processes: how many, how full, how often they may crash, how fast they move."""
+    """Limits, timeouts and restart policy of rooms, which are named processes in the cluster."""
 
     rooms_max: int = 10_000
-    """Rooms that one node runs; it refuses to start more."""
+    """Maximum number of rooms on one node. The node refuses to start more."""
     mailbox_max: int = 256
-    """Messages that wait in one room: to be begun, or for the disks. More are refused, at once and
-    clearly. More room hides an overload for longer and makes everybody wait."""
+    """Maximum number of messages in one room that wait to be processed or persisted. Further
+    messages are rejected immediately. A larger mailbox hides overload for longer and increases
+    latency.
+    """
     message_bytes_max: int = 16_384
+    """Maximum size of a message to a room, in bytes."""
     state_bytes_max: int = 262_144
-    """A room's state. Each answered call may write all of it W times."""
+    """Maximum size of a room's state, in bytes. Each call can write the whole state to W replicas.
+    """
     calls_max: int = 4_096
-    """Calls of clients that wait at one node for rooms anywhere; more are refused."""
+    """Maximum number of client calls to rooms that can be pending on one node. Further calls are
+    rejected.
+    """
     call_timeout_us: int = 5 * SECOND
-    """A caller has its answer by then (`gen_server:call` waits as long), if only that nobody knows."""
+    """Maximum time before the caller of a room receives a response, in microseconds. After a
+    timeout, the response may report that the outcome is unknown. The default matches Erlang's
+    `gen_server:call`.
+    """
     tick_us: int = 100 * MS
-    """Whatever waits is looked after this often, while anything does."""
+    """Interval between checks for timeouts and retries while room operations are pending, in
+    microseconds.
+    """
     claims_parallel: int = 32
-    """Rooms that one node starts at once. More is quicker after a death, and crowds out clients."""
+    """Maximum number of rooms that a node starts concurrently. A higher value recovers faster from
+    a node failure but competes with client requests.
+    """
     claim_retry_us: int = 150 * MS
-    """A start that found no quorum is tried again after this, then twice this, up to ten times."""
+    """Initial retry delay for a room that failed to start for lack of a quorum, in microseconds.
+    The delay doubles with each attempt, up to 16 times this value.
+    """
     moves_parallel: int = 8
-    """Rooms that one node gives away at once. More ends a drain sooner; each of them is without
-    service for as long as its own move takes."""
+    """Maximum number of rooms that a node moves to other nodes concurrently. A higher value
+    finishes a drain sooner. Each room is unavailable only during its own move.
+    """
     moves_per_s: int = 200
-    """Rooms that one node gives away in a second: what a join may cost the others."""
+    """Maximum number of rooms per second that a node moves to other nodes. It limits the load that
+    a joining node causes.
+    """
     move_timeout_us: int = 500 * MS
-    """A move that is not confirmed by then is asked for again."""
+    """Time to wait for the confirmation of a room's move before sending the request again, in
+    microseconds.
+    """
     bring_us: int = 5 * SECOND
-    """A node that holds a name and does not give it up is claimed over after this long: it may be
-    cut off from here alone, and a token keeps it from doing harm. Shorter starts twins sooner."""
+    """Time to wait for a room's previous node to hand the room over before claiming it anyway, in
+    microseconds. That node may be unreachable only from here, in which case a fencing token blocks
+    its writes. A lower value makes duplicate instances more likely.
+    """
     watch_us: int = 2 * SECOND
-    """A node with listeners tells a room's home this often; the room publishes for twice this long.
-    Longer costs fewer messages, and a room that moved may be silent for longer."""
+    """Interval at which a node with listeners renews its subscription to a room, in microseconds.
+    The room keeps publishing for two intervals. A higher value sends fewer messages, but lengthens
+    the gap in updates after a room moves.
+    """
     doubt_us: int = SECOND
-    """A node that did not run for this long asks whether its rooms are still its own."""
+    """Length of a process pause after which the node verifies that it still owns its rooms, in
+    microseconds.
+    """
     restarts_max: int = 3
-    """A supervisor bears so many restarts within `restarts_window_us` (Elixir's `max_restarts`)."""
+    """Maximum number of restarts that a supervisor allows within `restarts_window_us`, like
+    `max_restarts` in Elixir.
+    """
     restarts_window_us: int = 5 * SECOND
-    """Elixir's `max_seconds`."""
+    """Time window in which a supervisor counts restarts, in microseconds, like `max_seconds` in
+    Elixir.
+    """
     boot_scan_bytes: int = 262_144
-    """Records read in one go when a node that comes up looks which rooms it knows."""
+    """Amount of data to read in one step when a starting node scans its disk for rooms, in bytes.
+    """
     quarantine_crashes: int = 16
-    """Crashes, in a row or within `restarts_window_us`, that quarantine a user-defined room."""
+    """Number of crashes, either consecutive or within `restarts_window_us`, after which a
+    user-defined room is quarantined.
+    """
     quarantine_stalls: int = 3
-    """Timeouts and worker failures that quarantine a user-defined room."""
+    """Number of timeouts and worker failures after which a user-defined room is quarantined."""
     stalls_window_us: int = 60 * SECOND
-    """A successful callback this long after a room's last timeout or worker failure resets their count."""
+    """Time after a room's last timeout or worker failure from which a successful callback resets
+    the failure count, in microseconds.
+    """
 
 
 class SpreadConfig(Struct, frozen=True):
-    """Broadcast: the tree, its batches, and how what was missed is found."""
+    """Settings for publish/subscribe: broadcast trees, batching and the recovery of missed
+    messages.
+    """
 
     branches: int = 5
-    """Children of a node in a topic's tree. More makes the way shorter and the inner nodes busier."""
+    """Number of children of each node in a topic's broadcast tree. A higher value reduces the
+    number of hops but increases the load on inner nodes.
+    """
     flush_period_us: int = 20 * MS
-    """A link carries a batch at most this often. Longer saves messages, and each hop takes longer."""
+    """Minimum interval between two batches on one link, in microseconds. A higher value sends fewer
+    batches but adds latency to each hop.
+    """
     page_bytes: int = 65_536
-    """About how much one message carries; a longer one blocks its link for longer."""
+    """Approximate maximum size of one batch, in bytes. A larger batch blocks its link for longer.
+    """
     queue_max: int = 16_384
-    """Messages that wait for one link; what has no room is found by a digest later."""
+    """Maximum number of messages queued for one link. A message that doesn't fit is recovered by a
+    later digest exchange.
+    """
     exchange_period_us: int = SECOND
-    """What was had is compared with one other node this often: the tail's bound after a loss."""
+    """Interval between digest exchanges with another node, in microseconds. It determines how soon
+    a lost message is recovered.
+    """
     exchange_settle_us: int = 700 * MS
-    """What came later than this is taken to be on its way still, and not sent again. Longer than a
-    message takes to everybody, or links carry things twice; the longer, the later a repair."""
+    """Minimum age of a message before a digest exchange resends it, in microseconds. Newer messages
+    are assumed to be in flight. A value below the time that a broadcast takes causes duplicate
+    sends, and a higher value delays recovery.
+    """
     exchange_gone_every: int = 4
-    """Each so many comparisons one is tried with a member believed dead: it may only be cut off."""
+    """Number of digest exchanges per attempt to reach a member that is marked as dead. That member
+    may be running behind a network partition.
+    """
     kept_max: int = 65_536
-    """Messages kept for whoever missed them; more memory forgives longer absences."""
+    """Maximum number of messages that a node retains for peers that missed them. A higher value
+    uses more memory and covers longer outages.
+    """
     kept_bytes_max: int = 64 * 1_048_576
-    """The same in bytes of payload."""
+    """Maximum total payload size of the retained messages, in bytes."""
     payload_bytes_max: int = 65_536
-    """The longest message; longer values belong into the store."""
+    """Maximum payload size of a message, in bytes. Use the key-value store for larger values."""
     topics_max: int = 1_024
-    """Topics that have subscribers at one node. Publishing on others costs no more than on these."""
+    """Maximum number of topics with subscribers on one node. Publishing to other topics isn't
+    limited and has no extra cost.
+    """
     trees_max: int = 4_096
-    """Topics whose tree is remembered; more are computed again, some microseconds each."""
+    """Maximum number of topics whose broadcast tree is cached. Recomputing a tree takes a few
+    microseconds.
+    """
     streams_max: int = 4_096
-    """Streams (publisher, publisher's boot) remembered; digests grow with them."""
+    """Maximum number of streams that a node tracks. Each boot of each publishing node is one
+    stream, and digests grow with the number of streams.
+    """
     early_max: int = 16_384
-    """Messages of one stream taken ahead of a gap in it; a digest names each of them until then."""
+    """Maximum number of messages per stream that a node accepts after a gap in the sequence.
+    Digests list each of these messages until the gap is filled.
+    """
     subscribers_max: int = 10_000
-    """Subscribers of one topic at one node, and those that one message may be sent to apart: each
-    of these costs a message of its own, all sent at once."""
+    """Maximum number of subscribers to one topic on one node. It also limits the recipients of a
+    scattered message, which is sent separately to every subscriber at once.
+    """
     listener_queue_max: int = 256
-    """Messages that wait for one listener that is slow to read. The oldest go first, and it is told
-    how many; more forgives longer pauses and holds more in memory."""
+    """Maximum number of messages queued for a slow listener. The node drops the oldest messages and
+    tells the listener how many it missed. A higher value tolerates longer pauses but uses more
+    memory.
+    """
     listener_bytes_max: int = 1_048_576
-    """The same in bytes of payload."""
+    """Maximum total payload size of the messages queued for a slow listener, in bytes."""
     census_timeout_us: int = 500 * MS
-    """A member that has not said by then how many subscribers it has is sent nothing apart."""
+    """Time to wait for members to report their subscriber counts before a message is scattered, in
+    microseconds. A member that doesn't respond in time doesn't receive the message.
+    """
     censuses_max: int = 16
-    """Messages that wait for such answers at one node; more are refused. Each holds its payload."""
+    """Maximum number of scattered messages that wait for subscriber counts on one node, each with
+    its payload in memory. Further messages are rejected.
+    """
     listener_patience_us: int = 2 * SECOND
-    """A listener is slow once more has waited for it than the above for this long. What a node missed comes in
-    one go, and whoever reads it loses nothing; until then only `kept_max` and `kept_bytes_max` bound it."""
+    """Time for which a listener's queue may exceed `listener_queue_max` or `listener_bytes_max`
+    before messages are dropped, in microseconds. It lets a listener read the burst that arrives
+    when a node recovers missed messages. During this time, only `kept_max` and `kept_bytes_max`
+    limit the queue.
+    """
 
 
 class FlowConfig(Struct, frozen=True):
-    """Pipelines: how many, how fast at most, how much waits, and how often stages tell each other."""
+    """Limits and intervals of pipelines."""
 
     flows_max: int = 16
-    """Pipelines a node remembers, stopped ones too (the oldest of these make room). Each is told to
-    another node every `tell_period_us`."""
+    """Maximum number of pipelines that a node tracks, including stopped ones. The oldest stopped
+    pipeline is discarded to make space for a new one.
+    """
     stages_max: int = 8
-    """Stages of one pipeline."""
+    """Maximum number of stages in a pipeline."""
     rate_max: int = 20_000
-    """Arrivals a second at one producer. More than a process can number is no demonstration."""
+    """Maximum arrival rate at a producer, in items per second."""
     demand_max: int = 10_000
-    """The largest `max_demand`. GenStage's default is 1,000; more keeps a distant stage busy through
-    a longer silence, and makes items wait in queues for longer."""
+    """Upper limit for a stage's `max_demand`, in items. GenStage's default demand is 1,000. A
+    higher demand keeps a remote stage busy through longer network delays, but items wait longer in
+    queues.
+    """
     queue_max: int = 100_000
-    """The largest `queue_max` of a stage that sheds."""
+    """Upper limit for the `queue_max` of a stage that sheds load, in items."""
     unbounded_max: int = 200_000
-    """Where this node saves itself from a queue that has no bound: what comes then is refused and
-    counted. About 150 bytes an item."""
+    """Safety limit for a queue that is declared as unbounded, in items. Further items are rejected
+    and counted. Each item uses about 150 bytes.
+    """
     batch_max: int = 1_000
-    """Items in one message. More are fewer messages, each of which blocks its link for longer."""
+    """Maximum number of items in one message. Larger batches need fewer messages, but each blocks
+    its link for longer.
+    """
     batches_early_max: int = 1_024
-    """Messages of one link remembered ahead of a missing one, so that none is taken twice."""
+    """Maximum number of out-of-order batches that a stage tracks per link in order to discard
+    duplicates.
+    """
     arrivals_max: int = 10_000
-    """Items a producer takes from its source in one turn; the others wait there for the next."""
+    """Maximum number of items that a producer takes from its source in one step. The remaining
+    items wait for the next step.
+    """
     slice_us: int = 5_000
-    """Stages are looked after at most this often. Longer saves turns of the loop and messages, and
-    items that could go on wait for up to as long."""
+    """Minimum interval between two processing steps, in microseconds. A higher value saves CPU time
+    and messages, but can delay each item by up to this interval.
+    """
     catch_up_us: int = 50_000
-    """Work that a late turn may take as done meanwhile. A process that did not run for longer did
-    not work either."""
+    """Maximum amount of missed working time that a stage makes up after a late step, in
+    microseconds. Any longer delay counts as a pause in which the stage did no work.
+    """
     look_period_us: int = 250_000
-    """A stage repeats what it asked for this often, and looks whether its neighbours live: after so
-    long a lost message is noticed. Costs a message for each stage."""
+    """Interval at which a stage repeats its demand and checks that its neighbours are alive, in
+    microseconds. It determines how soon a lost message is detected, and costs one message per
+    stage.
+    """
     tell_period_us: int = 1_000_000
-    """All known pipelines are told to one other member this often."""
+    """Interval at which a node sends its list of pipelines to one other member, in microseconds."""
     burst_us: int = 100_000
-    """A rate limit lets as many items through at once as it would in this time (at least one)."""
+    """Burst size of a rate limit, as a duration in microseconds. A burst contains the items that
+    the rate allows in this time, and at least one item.
+    """
     latencies_max: int = 4_096
-    """Waits of items kept for one measurement's percentiles; the first ones of an interval."""
+    """Maximum number of latency samples per measurement interval. Percentiles are computed from the
+    first samples of the interval.
+    """
 
 
 class ObserveConfig(Struct, frozen=True):
-    """The amount that a node says about itself."""
+    """Settings for the metrics and events (facts) that a node reports."""
 
     pulse_period_us: int = 250 * MS
-    """Exact totals, rates and depths are stated this often."""
+    """Interval between metrics reports, in microseconds. A report contains exact totals, rates and
+    queue depths.
+    """
     traced_messages_per_s: int = 60
-    """Messages reported one by one; the rest are only counted (totals stay exact)."""
+    """Maximum number of messages per second that are reported individually. Other messages are only
+    counted, so totals stay exact.
+    """
     traced_broadcasts_per_s: int = 4
-    """Broadcasts that this node publishes whose way every node tells: one fact at each of them."""
+    """Maximum number of this node's broadcasts per second that are traced. Every node reports one
+    fact for each traced broadcast.
+    """
     told_broadcasts_per_s: int = 100
-    """Arrivals of all nodes' broadcasts that this node tells; more crowd other facts out."""
+    """Maximum number of broadcast deliveries per second that this node reports, over all
+    publishers. A higher value displaces other facts from the log.
+    """
     log_facts_max: int = 20_000
-    """Facts kept for observers that resume."""
+    """Maximum number of facts that the node retains for observers that reconnect."""
     record_facts_max: int = 4_096
-    """Facts kept for the incident record, mostly pulses: a quarter of an hour with the demo's
-    pulse, an hour with the lan's. About 500 bytes each."""
+    """Maximum number of facts that the node retains for the incident record, at about 500 bytes
+    each. Most are metrics reports, so the default covers about 15 minutes in the `demo` profile and
+    an hour in the `lan` profile.
+    """
 
 
 class Config(Struct, frozen=True):
-    """Everything one node is told before it starts."""
+    """The complete configuration of a node."""
 
     membership: MembershipConfig
+    """Settings for failure detection and gossip."""
     ring: RingConfig = RingConfig()
+    """Settings for the placement of partitions."""
     data: DataConfig = DataConfig()
+    """Settings for the key-value store."""
     spread: SpreadConfig = SpreadConfig()
+    """Settings for publish/subscribe."""
     repair: RepairConfig = RepairConfig()
+    """Settings for anti-entropy repair."""
     reap: ReapConfig = ReapConfig()
+    """Settings for the removal of tombstones."""
     rooms: RoomsConfig = RoomsConfig()
+    """Settings for rooms."""
     flow: FlowConfig = FlowConfig()
+    """Settings for pipelines."""
     observe: ObserveConfig = ObserveConfig()
+    """Settings for metrics and event reporting."""
     architecture: ArchitectureConfig = ArchitectureConfig()
+    """The cluster's architecture and the timing of its master."""
     profile: ProfileName = "demo"
+    """Name of the profile that this configuration is based on: `demo` or `lan`."""
     cluster: str = "masterless"
-    """Packets of a cluster with another name are dropped and counted."""
+    """Name of the cluster. The node drops and counts packets that carry another cluster name."""
     faults_allowed: bool = False
-    """Whether this node's transport may be hurt through its window."""
+    """Whether clients of the HTTP API may inject faults into this node's network transport."""
 
 
 DEMO: Final = Config(
@@ -447,7 +701,7 @@ DEMO: Final = Config(
         gossip_fanout=3,
         push_pull_period_us=2 * SECOND,
         retransmit_mult=4,
-        suspicion_min_us=2_900 * MS,  # must outlast the pause of 2 s that the talk shows
+        suspicion_min_us=2_900 * MS,  # This must exceed the 2-second pause in the talk.
         suspicion_max_us=3_600 * MS,
         suspicion_confirmations=2,
         crash_suspicion_us=600 * MS,
@@ -502,11 +756,13 @@ LAN: Final = Config(
 PROFILES: Final[dict[ProfileName, Config]] = {"demo": DEMO, "lan": LAN}
 
 REASSIGN_AFTER_US: Final = 500 * MS
-"""`primary` gives a dead worker's partitions to others this soon, without waiting for its data to return."""
+"""Time before `primary` reassigns a dead worker's partitions, in microseconds. It doesn't wait for
+the worker's data to return.
+"""
 
 
 def with_architecture(config: Config) -> Config:
-    """The configuration with the replicas and quorums that its architecture implies."""
+    """Return the configuration with the replica count and quorums that its architecture requires."""
     match config.architecture.kind:
         case "masterless":
             return config
@@ -523,89 +779,130 @@ def with_architecture(config: Config) -> Config:
         case "failover":
             return replace(config, data=replace(config.data, read_quorum=1, write_quorum=1))
         case "majority":
-            half = len(config.architecture.founders) // 2 + 1
-            return replace(config, data=replace(config.data, read_quorum=half, write_quorum=half))
+            majority = len(config.architecture.founders) // 2 + 1
+            return replace(
+                config, data=replace(config.data, read_quorum=majority, write_quorum=majority)
+            )
 
 
-# --- the same for every node ---------------------------------------------------------------------
+# --- limits that are the same on every node ------------------------------------------------------
 
 FRAME_BYTES_MAX: Final = 24 * 1_048_576
-"""The longest frame a peer may send; a longer one closes the link."""
+"""Maximum size of a frame from a peer, in bytes. A larger frame closes the connection."""
 STRANGER_FRAME_BYTES_MAX: Final = 2 * 1_048_576
-"""The longest frame of a stream that has not introduced itself as a peer (a client's is)."""
+"""Maximum size of a frame on a connection that hasn't identified itself as a peer, such as a
+client's, in bytes.
+"""
 PACKET_BYTES_MAX: Final = 1_400
-"""The longest datagram a node sends (one Ethernet frame with room to spare)."""
+"""Maximum size of a datagram that a node sends, in bytes. It fits in one Ethernet frame."""
 HLC_AHEAD_US_MAX: Final = 60 * SECOND
-"""A peer's clock further ahead than this is not followed: one bad clock must not drag all."""
+"""Maximum time by which a peer's clock may be ahead and still advance the hybrid logical clock, in
+microseconds. The limit keeps one wrong clock from affecting all nodes.
+"""
 EPOCH_AHEAD_MS_MAX: Final = 7 * 86_400_000
-"""Epochs are milliseconds since 1970 at boot: one further ahead is believed only when told twice."""
+"""Maximum time by which a boot epoch may be in the future, in milliseconds. A later epoch is
+accepted only after it is received twice.
+"""
 FLAPS_COUNTED_MAX: Final = 64
-"""Returns of one member that are remembered at once; more cost memory and say no more."""
+"""Maximum number of recoveries per member that flap detection remembers."""
 
 
-# --- the overlay experiment (`cluster.experiments.overlay`); nodes do not run it -----------------
+# --- the overlay experiment (`cluster.experiments.overlay`), which nodes don't run ---------------
 
 
-# Sizes and periods of views and trees are Partisan's defaults; lengths of walks and of shuffles are those
-# of the HyParView paper.
+# The sizes and intervals of views and trees are Partisan's defaults. The lengths of random walks
+# and shuffles come from the HyParView paper.
 
 
 class ViewConfig(Struct, frozen=True):
-    """HyParView: how many a peer is linked with, how many more it knows, how often it looks."""
+    """Settings for HyParView membership: view sizes, random walks and maintenance intervals."""
 
     active_max: int = 6
-    """Links of one peer. More survive more failures, and each costs a connection and its ticks."""
+    """Maximum number of peers in the active view. A larger view tolerates more failures, but each
+    peer needs a connection and keepalive traffic.
+    """
     active_min: int = 3
-    """With fewer, it looks for another each `promote_period_us`."""
+    """Number of active peers below which a peer looks for another neighbour every
+    `promote_period_us`.
+    """
     passive_max: int = 30
-    """Peers known in reserve. More survive a larger failure at once; costs memory only."""
+    """Maximum number of backup peers in the passive view. A larger view tolerates more simultaneous
+    failures and costs only memory.
+    """
     active_walk: int = 6
-    """Hops of a newcomer's announcement (ARWL). Longer mixes better and costs joins messages."""
+    """Number of hops that a join announcement travels (ARWL in the paper). A longer walk mixes the
+    views better but needs more messages per join.
+    """
     passive_walk: int = 3
-    """Hops left when it is remembered on the way (PRWL)."""
+    """Number of remaining hops at which a peer adds the joining peer to its passive view (PRWL in
+    the paper).
+    """
     shuffle_active: int = 3
-    """Names of the active view in one shuffle (ka)."""
+    """Number of peers from the active view in one shuffle message (ka in the paper)."""
     shuffle_passive: int = 4
-    """Of the passive view (kp). More mixes reserves sooner, in longer messages."""
+    """Number of peers from the passive view in one shuffle message (kp in the paper). A higher
+    value mixes the views faster but makes messages larger.
+    """
     shuffle_period_us: int = 10 * SECOND
-    """Reserves are mixed this often. Longer leaves more dead names in them."""
+    """Interval between shuffles of the passive view, in microseconds. A longer interval leaves more
+    dead peers in the view.
+    """
     promote_period_us: int = 5 * SECOND
-    """How often a peer with too few links, or with none, tries again."""
+    """Interval at which a peer with too few active neighbours tries to add one, in microseconds."""
     answer_timeout_us: int = 2 * SECOND
-    """A request for a link that was not answered by then is forgotten."""
+    """Time to wait for the response to a neighbour request, in microseconds."""
     contacts_max: int = 8
-    """Peers through which it may join again when it has lost everybody."""
+    """Maximum number of contacts that a peer remembers in order to rejoin after losing all
+    neighbours.
+    """
 
 
 class TreeConfig(Struct, frozen=True):
-    """Plumtree: how lazy the lazy links are, how long a gap may last, what is kept."""
+    """Settings for Plumtree broadcast: announcement intervals, repair timeouts and cache sizes."""
 
     lazy_period_us: int = SECOND
-    """What was had is announced on lazy links this often. Longer batches more and repairs later."""
+    """Interval between announcements of received messages on lazy links, in microseconds. A longer
+    interval makes larger batches but delays repair.
+    """
     graft_after_us: int = 300 * MS
-    """An announced message that does not come by then is asked for. Shorter than the tree is slow
-    grafts links that the tree did not need."""
+    """Time to wait for an announced message before requesting it, in microseconds. A value below
+    the tree's delivery time adds unnecessary links to the tree.
+    """
     graft_again_us: int = 200 * MS
-    """The next announcer is asked this much later; at least a message's way there and back."""
+    """Time to wait before requesting a missing message from the next peer that announced it, in
+    microseconds. It should be at least one round-trip time.
+    """
     announced_max: int = 512
-    """Messages in one announcement, and those a new neighbour is told of."""
+    """Maximum number of messages in one announcement, including the first announcement to a new
+    neighbour.
+    """
     kept_max: int = 1_024
-    """Messages kept for whoever asks; more forgives longer absences."""
+    """Maximum number of messages that a peer retains for retransmission. A higher value covers
+    longer outages.
+    """
     seen_max: int = 16_384
-    """Messages remembered as had. One that comes after it was forgotten is taken for new."""
+    """Maximum number of message IDs that a peer remembers in order to discard duplicates. An older
+    duplicate is treated as a new message.
+    """
     missing_max: int = 1_024
-    """Announced messages that are waited for; further ones are announced again by others."""
+    """Maximum number of announced messages that a peer waits for. Further messages are picked up
+    from later announcements.
+    """
     announcers_max: int = 16
-    """Announcers remembered for each of them."""
+    """Maximum number of announcing peers that are remembered for each missing message."""
 
 
 class CausalConfig(Struct, frozen=True):
-    """Causal delivery: what a letter may depend on, and how many may wait."""
+    """Limits for causal message delivery."""
 
     after_max: int = 256
-    """Letters that one letter may directly depend on, 16 bytes or so each. With more
-    that are concurrent, whoever wants to write is refused."""
+    """Maximum number of direct dependencies of a message, at about 16 bytes each. Sending is
+    rejected if there are more concurrent messages than this.
+    """
     waiting_max: int = 4_096
-    """Letters that wait for others at one peer; more are refused, to be sent again."""
+    """Maximum number of messages that wait for their dependencies on one peer. Further messages are
+    rejected and must be sent again.
+    """
     authors_max: int = 8_192
-    """Authors one peer keeps a count for; letters of further ones are refused."""
+    """Maximum number of senders that one peer tracks. Messages from further senders are rejected.
+    """

@@ -1,8 +1,10 @@
-"""Everything a node can ask its driver to do, and the one thing it may read: its records.
+"""Effects: the actions that a node requests from its driver.
 
-Effects are imperative and are performed in order. `Persist` is asynchronous: its writes are
-visible to `Records` at once, durable when `Persisted(token)` comes back. After a new effect the type
-checker names each driver whose `match` lacks it.
+The driver performs effects in order. `Persist` is asynchronous: its writes are visible through
+`Records` immediately, and are durable once the node receives `Persisted(token)`. `Records` is the
+node's read-only interface to its storage.
+
+If you add an effect, the type checker reports every driver whose `match` doesn't handle it.
 """
 
 from __future__ import annotations
@@ -33,10 +35,13 @@ Channel = Literal["datagram", "stream"]
 
 @final
 class Send(Struct, frozen=True, gc=False):
-    """Give a packet to the network. It may be lost; a stream that cannot be made is a LinkClosed."""
+    """An effect that sends a packet, without a guarantee of delivery.
+
+    If a stream connection can't be established, the node receives `LinkClosed`.
+    """
 
     to: NodeId
-    """Empty when only the address is known yet."""
+    """Name of the recipient, or an empty string if only its address is known."""
     address: Address
     channel: Channel
     packet: Packet
@@ -44,21 +49,21 @@ class Send(Struct, frozen=True, gc=False):
 
 @final
 class SetTimer(Struct, frozen=True, gc=False):
-    """Wake the node with `TimerFired(timer, due)`. Replaces a timer of the same name."""
+    """An effect that schedules a `TimerFired` input, replacing any timer with the same key."""
 
     timer: TimerKey
     due: int
 
 
 class CancelTimer(Struct, frozen=True):
-    """Forget the timer, if it is still set."""
+    """An effect that cancels a timer if it is still pending."""
 
     timer: TimerKey
 
 
 @final
 class PutRecord(Struct, frozen=True, gc=False):
-    """Store what is now known of a key."""
+    """A disk write that stores the record of a key."""
 
     partition: int
     key: bytes
@@ -66,14 +71,17 @@ class PutRecord(Struct, frozen=True, gc=False):
 
 
 class DropRecord(Struct, frozen=True):
-    """Forget a key that this node holds for nobody."""
+    """A disk write that deletes the record of a key that this node no longer needs to store."""
 
     partition: int
     key: bytes
 
 
 class PutHint(Struct, frozen=True):
-    """Remember that `target` has yet to get this key. The value is the key's own record."""
+    """A disk write that stores a hint that `target` still needs this key.
+
+    The hint has no value of its own. Delivery reads the key's record.
+    """
 
     target: NodeId
     partition: int
@@ -82,7 +90,7 @@ class PutHint(Struct, frozen=True):
 
 
 class DropHint(Struct, frozen=True):
-    """The target has it."""
+    """A disk write that deletes a hint."""
 
     target: NodeId
     partition: int
@@ -90,14 +98,16 @@ class DropHint(Struct, frozen=True):
 
 
 class PutMeta(Struct, frozen=True):
-    """Store a small named blob of the node's own (its peers, its unfilled partitions)."""
+    """A disk write that stores named node metadata, such as the list of known peers."""
 
     name: str
     blob: bytes
 
 
 class DropAll(Struct, frozen=True):
-    """Forget every record and hint that was there before; blobs stay. Asked for only at boot."""
+    """A disk write that deletes all records and hints but keeps metadata. It is used only at
+    startup.
+    """
 
 
 DiskWrite = PutRecord | DropRecord | PutHint | DropHint | PutMeta | DropAll
@@ -105,14 +115,17 @@ DiskWrite = PutRecord | DropRecord | PutHint | DropHint | PutMeta | DropAll
 
 @final
 class Persist(Struct, frozen=True, gc=False):
-    """Bring these to disk together. Tokens rise; they come back in order."""
+    """An effect that writes a group of changes to disk together.
+
+    Tokens increase with each `Persist`, and the driver confirms them in order.
+    """
 
     token: int
     writes: tuple[DiskWrite, ...]
 
 
 class TopicHistory(Struct, frozen=True):
-    """The messages of a topic that this node keeps, in the order in which they came here."""
+    """The messages of a topic that this node retains, in order of arrival."""
 
     items: tuple[BroadcastItem, ...]
 
@@ -121,33 +134,37 @@ class ScatterResult(Struct, frozen=True):
     """The result of a `ScatterCommand`."""
 
     subscribers: dict[NodeId, int]
-    """To whom it was sent: how many at each member that has any."""
+    """Number of subscribers that the message was sent to, for each member that has subscribers."""
     silent: tuple[NodeId, ...]
-    """Members that did not say in time how many they have; nothing was sent to them."""
+    """Members that didn't report their subscriber count in time, and so weren't sent the message.
+    """
 
 
 class ClusterRooms(Struct, frozen=True):
-    """All rooms of the cluster, by the node that runs them."""
+    """The rooms of the whole cluster, each with the node that runs it."""
 
     rooms: tuple[tuple[NodeId, RoomRow], ...]
-    """In order of name; a name is there twice while two processes of it run."""
+    """(node, room) pairs, sorted by room name. A room appears twice if two instances are running.
+    """
     silent: tuple[NodeId, ...]
-    """Members that did not say in time what they run."""
+    """Members that didn't respond in time."""
     unasked: tuple[NodeId, ...] = ()
-    """Members believed dead, that were not asked: cut off, they may run rooms still."""
+    """Members that weren't queried because they are marked as dead. They may still run rooms behind
+    a network partition.
+    """
     removed: tuple[NodeId, ...] = ()
-    """Members that the ring goes on without, and that have not said that they left."""
+    """Members that were removed from the ring without leaving gracefully."""
     heard: tuple[NodeId, ...] = ()
-    """Who said what they run, this node too: also those without rooms."""
+    """Members that responded, including this node and members without rooms."""
 
 
 class KnownFlows(Struct, frozen=True):
-    """All pipelines that a node knows of, and those of their stages that run there."""
+    """The pipelines that a node knows about, and the state of the stages that it runs."""
 
     entries: tuple[FlowEntry, ...]
-    """In order of name, stopped ones too."""
+    """All pipelines, including stopped ones, sorted by name."""
     rows: tuple[tuple[str, StageRow], ...]
-    """By name of the pipeline, in order."""
+    """(pipeline name, stage state) pairs, sorted by pipeline name."""
 
 
 Response = (
@@ -165,12 +182,12 @@ Response = (
     | ScatterResult
     | None
 )
-"""None: a command was done."""
+"""The response to a request. None means that a command succeeded."""
 
 
 @final
 class Reply(Struct, frozen=True, gc=False):
-    """Answer a request, once."""
+    """An effect that sends the response to a request. Each request gets one reply."""
 
     id: RequestId
     response: Response
@@ -178,21 +195,24 @@ class Reply(Struct, frozen=True, gc=False):
 
 @final
 class Emit(Struct, frozen=True, gc=False):
-    """Tell observers."""
+    """An effect that publishes a fact to observers."""
 
     fact: Fact
 
 
 class DeliverToListeners(Struct, frozen=True):
-    """Give a message to everybody here who listens to its topic through the driver.
+    """An effect that delivers a message to the local listeners of its topic.
 
-    Asked for once for each message of a topic that `ListenCommand` has named. The driver may keep it
-    waiting for a slow listener, within its bounds; the node never waits for one.
+    The node requests this once for each message on a topic that was registered with
+    `ListenCommand`. The driver may queue the message for a slow listener, up to its limits. The
+    node never blocks on a listener.
     """
 
     item: BroadcastItem
     listener: int = 0
-    """Only to the listener of that number, from 1 in the order in which they came; 0: to all."""
+    """Number of the only listener to deliver to, counted from 1 in order of subscription, or 0 for
+    all listeners.
+    """
 
 
 HaltKind = Literal[
@@ -202,54 +222,68 @@ HaltKind = Literal[
 
 
 class Halt(Struct, frozen=True):
-    """This node must end: it has left, or its name now belongs to a later life."""
+    """An effect that stops the node, for example because it has left or another process has its
+    name.
+    """
 
     reason: str
     failed: bool
     outlived_by: int = 0
-    """The boot epoch of that later life: whoever starts here next must begin after it."""
+    """Boot epoch of the newer process with this node's name, or 0. The next boot must use a later
+    epoch.
+    """
     older_copy: bool = False
-    """Its disk is an older copy of what it was: nobody should start with it again by mistake."""
+    """Whether the data directory is an outdated copy, which must not be reused by accident."""
     kind: HaltKind = "other"
-    """The cause as a stable code. Only people read `reason`."""
+    """Stable code for the cause. `reason` is for display only."""
 
 
 Effect = Send | SetTimer | CancelTimer | Persist | Reply | Emit | DeliverToListeners | Halt
 
 
 class Records(Protocol):
-    """The node's own disk, read synchronously: an embedded store answers in microseconds, and
-    reading by effects would split every operation in two. Sees all writes already asked for, so a read may
-    return a value that is not yet durable here; it is never counted as written.
+    """Synchronous read access to the node's own storage.
 
-    A damaged record or hint reads as absent, and the driver then gives the node a `CorruptionFound`.
+    Reads are synchronous because the embedded store responds in microseconds, and asynchronous
+    reads would split every operation in two. A read sees all requested writes, so it can return a
+    value that isn't durable yet. Such a value never counts toward a write quorum.
+
+    A corrupt record or hint reads as absent, and the driver then sends `CorruptionFound` to the
+    node.
     """
 
     def load(self, partition: int, key: bytes) -> Record | None:
-        """The record of a key, or None."""
+        """Return the record of a key, or None if the key isn't stored."""
         ...
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
-        """Records of a partition after `after`, in order of position, about `bytes_max` of them.
+        """Return about `bytes_max` bytes of a partition's records, starting after the key `after`.
 
-        Positions are `cluster.store.versions.position`. Returns at least one if there is one.
+        Records are sorted by `cluster.store.versions.position`. The result contains at least one
+        record if any remain.
         """
         ...
 
     def leaf(
         self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int
     ) -> list[tuple[bytes, Record]]:
-        """The same for the keys of one leaf of a tree with `leaves` leaves."""
+        """Return records like `scan`, but only those in one leaf of a hash tree with `leaves`
+        leaves.
+        """
         ...
 
     def keys(self, partition: int, /) -> int:
-        """The number of keys held of a partition."""
+        """Return the number of keys that are stored for a partition."""
         ...
 
     def hints(self) -> Iterator[tuple[NodeId, int, bytes, int]]:
-        """All hints as (target, partition, key, at), read once at boot."""
+        """Yield all stored hints as (target, partition, key, creation time). Called once at
+        startup.
+        """
         ...
 
     def meta(self, name: str) -> bytes | None:
-        """A blob stored with `PutMeta`, empty if it is damaged, or None."""
+        """Return metadata that `PutMeta` stored, None if it doesn't exist, or `b""` if it is
+        corrupt.
+        """
         ...

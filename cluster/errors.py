@@ -1,4 +1,4 @@
-"""The base class of errors that callers tell apart by a stable kind instead of by their message."""
+"""The base class for errors that have a machine-readable kind."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ Kind = TypeVar("Kind", bound=str)
 
 
 class ClassifiedError(Exception, Generic[Kind]):
-    """An error whose cause has a stable code. Logic reads `kind`, and only people read the message."""
+    """An error with a stable code for its cause. Callers check `kind` instead of parsing the
+    message.
+    """
 
     def __init__(self, *args: object, kind: Kind | Literal["other"] = "other") -> None:
         super().__init__(*args)

@@ -1,16 +1,16 @@
-"""Facts: everything a cluster says about itself, as screens, tests and recordings read it.
+"""Facts: the events that a cluster reports to dashboards, tests and recordings.
 
-Tags and the order of fields are the format of recordings (`tests/compat/formats.txt`): a new field goes to the
-end and has a default.
+A fact describes something that has happened. Its envelope, `Fact`, records the reporting node, the
+time, the causes and how the event was observed. Each boot of a node numbers its facts
+consecutively. An observer that misses facts receives `FactsLost` and a new `SnapshotTaken`. A
+snapshot is also a fact, so every view is built by folding facts.
 
-A fact is past tense. Its envelope says who noticed it, when by that node's clock, what caused it
-and how it is known. Facts of one (node, epoch) are numbered without gaps; an observer that misses
-some is told so (`FactsLost`) and gets a new `SnapshotTaken`, which is itself a fact, so that a
-fold over facts is the only way a view is ever made.
+A message is reported by its sender and receiver only if the sender marked it as `traced`.
+`PulseReported` contains the exact totals. Timestamps are microseconds since 1970 on the reporting
+node's clock, and the names of durations end in `_us`.
 
-Sampling: a message's two ends are reported only when its sender marked it `traced`; the exact
-totals of everything are in `PulseReported`. Times are microseconds since 1970 by the noticing
-node's clock; durations end in `_us`.
+Tags and field order are part of the recording format (`tests/compat/formats.txt`). Add new fields
+at the end, each with a default.
 """
 
 from __future__ import annotations
@@ -56,18 +56,18 @@ Basis = Literal["reported", "inferred", "polled"]
 
 
 class FactId(NamedTuple):
-    """Names one fact for ever."""
+    """The globally unique identifier of a fact."""
 
     node: NodeId
     epoch: int
     seq: int
 
 
-# --- a node --------------------------------------------------------------------------------------
+# --- node lifecycle and metrics ------------------------------------------------------------------
 
 
 class NodeStarted(Struct, frozen=True, array_like=True, tag="node.start"):
-    """A node came up; `epoch` in the envelope is its new life."""
+    """A node started. The envelope's `epoch` identifies the new boot."""
 
     profile: str
     pid: int
@@ -75,13 +75,13 @@ class NodeStarted(Struct, frozen=True, array_like=True, tag="node.start"):
 
 
 class NodeStopped(Struct, frozen=True, array_like=True, tag="node.stop"):
-    """A node ended on purpose."""
+    """A node stopped deliberately."""
 
     reason: str
 
 
 class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
-    """A node's whole state, so that an observer can begin anywhere."""
+    """A snapshot of a node's complete state, from which an observer can start following its facts."""
 
     name: NodeId
     incarnation: int
@@ -89,141 +89,156 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     pid: int
     gossip: Address
     window: Address
-    """Of its HTTP interface, as everywhere."""
+    """Address of the node's HTTP API."""
     started_at: int
     write_quorum: int
     read_quorum: int
     members: tuple[KnownMember, ...]
-    """Every other member it knows, and itself."""
+    """All members that the node knows, including itself."""
     ring: RingTable
     keys: int
-    """Keys it holds in partitions it owns."""
+    """Number of keys that the node stores in the partitions that it owns."""
     filling: tuple[int, ...]
-    """Partitions it owns but may not answer reads for yet."""
+    """Partitions that the node owns but can't serve reads for until their transfer finishes."""
     hints: tuple[HintCount, ...]
     faults: tuple[str, ...]
-    """Faults in force in its own transport, in words."""
+    """Descriptions of the faults that are active in the node's transport."""
     faults_allowed: bool
     trouble: str = ""
-    """Why the disk refused its last write; empty when it took it."""
+    """Error message of the last disk write, or an empty string if that write succeeded."""
     transfers: tuple[TransferRow, ...] = ()
-    """How each of its `filling` partitions stands, and what it takes from members that drain."""
+    """State of each incoming transfer, for partitions in `filling` and from draining members."""
     drain: DrainRow | None = None
-    """When it has given up its places."""
+    """Progress of the node's drain, or None if it hasn't been drained."""
     stock: tuple[int, ...] = ()
-    """How many keys it holds of each partition, owned or not."""
+    """Number of stored keys in each partition, including partitions that the node doesn't own."""
     trees: tuple[TreeComparison, ...] = ()
-    """How its hash trees compare with those of each owner it shares partitions with."""
+    """Result of the latest hash tree comparison with each owner that shares partitions with the
+    node.
+    """
     architecture: ArchitectureName = "masterless"
     rule: FollowedMaster = NO_MASTER
-    """Whom it takes for the master, and whether it acts as one."""
+    """The master that the node follows, and whether the node itself acts as master."""
     rooms: tuple[RoomRow, ...] = ()
-    """The rooms it runs, starts or has given up."""
+    """Rooms that the node is running, is starting or has stopped restarting."""
     telling: EngineInfo | None = None
-    """How much it can tell, when it is not one of ours."""
+    """Capabilities of an external system, or None for a masterless node."""
     cluster: str = ""
-    """The name and the identity of its cluster, as refusals say them."""
+    """Name and identity of the node's cluster, formatted as in error messages."""
     other_secrets: dict[str, int] = {}
-    """When each address last spoke to it under another secret: of members, and where connections came from."""
+    """Time at which each address last sent traffic with a different secret. The keys are member
+    addresses and the source addresses of connections.
+    """
     new_disks: tuple[NodeId, ...] = ()
-    """Members that came back with another disk than this node knew, until all of them are whole again."""
+    """Members that returned with a new data directory. They are listed until all of them have
+    recovered their data.
+    """
     unproven: int = 0
-    """Partitions that it filled while too many of their owners had new disks to know that nothing is lacking."""
+    """Number of transferred partitions that may be incomplete, because too many of their owners had
+    new data directories.
+    """
     recent: RecentOperations = NO_OPERATIONS
     voting: VotingState | None = None
-    """The node's part in elections. None unless the architecture is `majority`."""
+    """The node's role in elections, or None unless the architecture is `majority`."""
     path_problems: tuple[PathProblem, ...] = ()
-    """Peers with which only a part of this node's traffic passes."""
+    """Peers for which only some of this node's traffic gets through."""
     room_code: RoomCode | None = None
-    """None for external systems and for nodes of earlier releases."""
+    """The node's user-defined room code, or None for external systems and earlier releases."""
     disk_full: bool | None = None
-    """Whether `trouble` is a full disk. None for nodes of earlier releases."""
+    """Whether `trouble` reports a full disk, or None for nodes of earlier releases."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
-    """Exact totals over the last `interval_us`, and depths as they are now."""
+    """A periodic metrics report, with exact totals for the last `interval_us` and current queue
+    depths.
+    """
 
     interval_us: int
     incarnation: int
     rates: OperationRates
     sent: dict[str, int]
-    """Messages by kind. Kinds are named by `cluster.messages.KINDS`."""
+    """Number of messages sent, by kind. `cluster.messages.KINDS` lists the kinds."""
     received: dict[str, int]
     dropped: dict[str, int]
-    """By reason."""
+    """Number of messages dropped, by reason."""
     bytes_out: int
     bytes_in: int
     untraced: int
-    """Messages sent without a `MessageSent` of their own."""
+    """Number of messages that were sent without a `MessageSent` fact."""
     keys: int
     filling: int
     hints: tuple[HintCount, ...]
     heard: dict[NodeId, int]
-    """When each other member was last heard from directly, by this node's clock."""
+    """Time of the last packet from each other member, on this node's clock."""
     view: str
-    """Digest of this node's beliefs; equal digests mean equal views."""
+    """Digest of the node's membership view. Nodes with equal digests have equal views."""
     ring: str
     lag_us: int
-    """The worst lateness of a timer in the interval: an event loop's pause."""
+    """Longest timer delay in the interval, in microseconds. It measures event loop pauses."""
     resident_bytes: int
     health: int = 0
-    """The local health score (Lifeguard): 0 is well, more means that it accuses more slowly."""
+    """Lifeguard's local health score. 0 is healthy, and a higher score slows down failure
+    detection.
+    """
     trees: tuple[TreeComparison, ...] = ()
-    """As in the snapshot."""
+    """Latest hash tree comparisons, as in `SnapshotTaken.trees`."""
     rotted: int = 0
-    """Damaged things read from the disk since the node came up."""
+    """Number of corrupt entries that were read from disk since the node started."""
     queue: int = 0
-    """Requests waiting for the one process that takes them, where there is one."""
+    """Number of requests that wait for the master, in architectures that queue requests."""
     delivered: int = 0
-    """Messages handed to subscribers of topics here."""
+    """Number of messages delivered to topic subscribers on this node."""
     rooms: RoomCounts = NO_ROOMS
     topics: TopicCounts = NO_TOPICS
     weights: dict[str, int] = {}
-    """Bytes sent by kind of message; empty where nobody weighs them (a simulated network)."""
+    """Bytes sent, by message kind. Empty on a simulated network, which doesn't measure sizes."""
     round_trips: dict[NodeId, int] = {}
-    """Of the members probed in the interval that answered themselves: how long that took (us)."""
+    """Round-trip time of each member that responded directly to a probe in the interval, in
+    microseconds.
+    """
     disk_bytes: int = 0
-    """Rows brought to disk, keys and values; what a store adds around them is not in it."""
+    """Bytes of keys and values written to disk, excluding the storage engine's overhead."""
     extras: tuple[tuple[str, str], ...] = ()
-    """What only its engine has, for people to read: (what, how much)."""
+    """System-specific metrics for display, as (label, value) pairs."""
     processes: tuple[ProcessRow, ...] = ()
-    """The busiest processes inside it, where its engine has such; empty: as told before."""
+    """The node's busiest internal processes, if its system has any. Empty if unchanged."""
     applications: tuple[RunningApplication, ...] = ()
-    """What runs inside it, where its engine has such; empty: as told before."""
+    """The applications that run in the node, if its system has any. Empty if unchanged."""
     trouble: str = ""
-    """Why its disk may refuse the next write; empty: it does not."""
+    """Reason that the next disk write may fail, or an empty string if the disk is healthy."""
     new_disks: tuple[NodeId, ...] = ()
+    """Members that returned with a new data directory, as in `SnapshotTaken.new_disks`."""
     unproven: int = 0
-    """Both as in the snapshot."""
+    """Number of partitions that may be incomplete, as in `SnapshotTaken.unproven`."""
     recent: RecentOperations = NO_OPERATIONS
     voting: VotingState | None = None
-    """The node's part in elections. None unless the architecture is `majority`."""
+    """The node's role in elections, or None unless the architecture is `majority`."""
     path_problems: tuple[PathProblem, ...] = ()
-    """Peers with which only a part of this node's traffic passes."""
+    """Peers for which only some of this node's traffic gets through."""
     room_code: RoomCode | None = None
-    """None for external systems and for nodes of earlier releases."""
+    """The node's user-defined room code, or None for external systems and earlier releases."""
     disk_full: bool | None = None
-    """Whether `trouble` is a full disk. None for nodes of earlier releases."""
+    """Whether `trouble` reports a full disk, or None for nodes of earlier releases."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):
-    """The node found that it had not run for a while (paused, swapped, a slow callback)."""
+    """The node detected that its process was paused, swapped out or blocked by a slow callback."""
 
     late_us: int
 
 
 class FactsLost(Struct, frozen=True, array_like=True, tag="facts.lost"):
-    """An observer was too slow, or asked for facts no longer kept. A snapshot follows."""
+    """An observer missed facts because it was too slow or they had expired. A snapshot follows."""
 
     count: int
 
 
 class PersistFailed(Struct, frozen=True, array_like=True, tag="store.fail"):
-    """The disk refused a write; whatever it was for was not acknowledged."""
+    """A disk write failed, so the operation that depended on it wasn't acknowledged."""
 
     reason: str
     disk_full: bool | None = None
-    """Whether `reason` is a full disk. None for nodes of earlier releases."""
+    """Whether `reason` reports a full disk, or None for nodes of earlier releases."""
 
 
 # --- messages ------------------------------------------------------------------------------------
@@ -234,21 +249,21 @@ DropReason = Literal[
 
 
 class MessageSent(Struct, frozen=True, array_like=True, gc=False, tag="msg.send"):
-    """A traced message left. (sender, sender's epoch, number) names it at both ends."""
+    """A traced message was sent. The sender, its epoch and `number` identify the message."""
 
     number: int
     to: NodeId
     kind: str
     size: int
-    """Bytes; 0 when the core does not know."""
+    """Size of the message in bytes, or 0 if it is unknown."""
     key: str = ""
-    """For data messages: the key, shortened."""
+    """The key that a data message refers to, truncated for display."""
     about: NodeId = NodeId("")
-    """For probes on behalf and for rumours: whom it is about."""
+    """The member that an indirect probe or a membership update refers to."""
 
 
 class MessageReceived(Struct, frozen=True, array_like=True, gc=False, tag="msg.recv"):
-    """A traced message arrived."""
+    """A traced message was received."""
 
     sender: NodeId
     sender_epoch: int
@@ -257,18 +272,22 @@ class MessageReceived(Struct, frozen=True, array_like=True, gc=False, tag="msg.r
 
 
 class MessageDropped(Struct, frozen=True, array_like=True, tag="msg.drop"):
-    """Something on a socket was not taken: nonsense, another cluster's, or a fault's victim."""
+    """A message was dropped, for example because it was malformed or came from another cluster."""
 
     reason: DropReason
     peer: str
-    """A node's name where known, else an address."""
+    """Name of the peer, or its address if the name is unknown."""
     detail: str
     code: str = ""
     """A stable code that refines `reason`, such as a `cluster.wire.SealErrorCode`. It may be empty."""
 
     @property
     def other_secret(self) -> bool:
-        """Whether the sender knows another secret than this node, or one of them has none; not of damage."""
+        """Whether the message was dropped because the two nodes have different secrets.
+
+        This includes the case that only one of them has a secret. It excludes corrupt and replayed
+        messages.
+        """
         if self.reason != "secret":
             return False
         if not self.code:
@@ -277,21 +296,27 @@ class MessageDropped(Struct, frozen=True, array_like=True, tag="msg.drop"):
 
 
 def _is_legacy_damage_report(detail: str) -> bool:
-    """Classify the text of a node or recording whose release predates `MessageDropped.code`."""
+    """Return whether `detail` reports corruption, for releases that predate `MessageDropped.code`."""
     return detail.startswith("sent ")
 
 
-# --- who is alive --------------------------------------------------------------------------------
+# --- membership ----------------------------------------------------------------------------------
 
 Via = Literal["probe", "gossip", "pushpull", "timer", "operator", "self", "boot"]
 SuspicionEvidence = Literal["silent", "refused"]
 HealthReason = Literal["answered", "failed", "unheard", "refuted", "late"]
-"""A probe was answered, failed with nobody to check it, or failed while helpers that owe a nack
-were not heard; it had to refute an accusation; its event loop runs late."""
+"""The reason that a node's local health score changed.
+
+- `answered`: A probe succeeded.
+- `failed`: A probe failed, and no other member could verify the failure.
+- `unheard`: A probe failed, and expected nacks from other members didn't arrive.
+- `refuted`: The node had to refute a suspicion about itself.
+- `late`: The node's event loop is running late.
+"""
 
 
 class ProbeMissed(Struct, frozen=True, array_like=True, tag="probe.miss"):
-    """A direct ping went unanswered; others are being asked."""
+    """A direct ping timed out, and the node asked other members to probe the target."""
 
     target: NodeId
     waited_us: int
@@ -299,7 +324,7 @@ class ProbeMissed(Struct, frozen=True, array_like=True, tag="probe.miss"):
 
 
 class SuspicionRaised(Struct, frozen=True, array_like=True, tag="suspect.open"):
-    """This node now suspects `subject` (by its own probe, or because it was told)."""
+    """The node started to suspect `subject`, because of a failed probe or a report from a peer."""
 
     subject: NodeId
     subject_epoch: int
@@ -307,11 +332,11 @@ class SuspicionRaised(Struct, frozen=True, array_like=True, tag="suspect.open"):
     accuser: NodeId
     evidence: SuspicionEvidence
     deadline: int
-    """When it will be declared dead here unless it answers."""
+    """Time at which the node will declare the subject dead unless the suspicion is refuted."""
 
 
 class SuspicionConfirmed(Struct, frozen=True, array_like=True, tag="suspect.confirm"):
-    """Another accuser of the same incarnation was heard of."""
+    """Another member reported that it suspects the same incarnation of `subject`."""
 
     subject: NodeId
     accuser: NodeId
@@ -320,7 +345,7 @@ class SuspicionConfirmed(Struct, frozen=True, array_like=True, tag="suspect.conf
 
 
 class SuspicionRefuted(Struct, frozen=True, array_like=True, tag="suspect.refute"):
-    """This node heard itself accused and raised its incarnation (only the accused may)."""
+    """The node learned that it was suspected, and refuted the suspicion by raising its incarnation."""
 
     incarnation: int
     was: MemberState
@@ -328,17 +353,17 @@ class SuspicionRefuted(Struct, frozen=True, array_like=True, tag="suspect.refute
 
 
 class MemberChanged(Struct, frozen=True, array_like=True, tag="member.state"):
-    """This node's belief about `claim.name` changed."""
+    """The node updated its record of the member `claim.name`."""
 
     claim: Claim
     old: MemberState | None
     via: Via
     teller: NodeId
-    """Who told it, or this node itself."""
+    """The node that reported the change, which may be this node."""
 
 
 class HealthChanged(Struct, frozen=True, array_like=True, tag="health.change"):
-    """This node trusts its own failure detector less (a higher score) or more than before."""
+    """The node's local health score changed. A higher score means less trust in its own probes."""
 
     old: int
     new: int
@@ -346,57 +371,57 @@ class HealthChanged(Struct, frozen=True, array_like=True, tag="health.change"):
 
 
 class MemberFlapped(Struct, frozen=True, array_like=True, tag="member.flap"):
-    """A member is alive again, for the `flaps`th time within `window_us`."""
+    """A member became alive again and has now recovered `flaps` times within `window_us`."""
 
     subject: NodeId
     flaps: int
     window_us: int
 
 
-# --- the ring, and partitions that change owners -------------------------------------------------
+# --- ring changes and partition transfers --------------------------------------------------------
 
 
 class RingChanged(Struct, frozen=True, array_like=True, tag="ring.change"):
-    """This node now places keys by another table."""
+    """The node switched to a new assignment of partitions to owners."""
 
     ring: RingTable
     gained: int
-    """Places (partition, replica) this node must fill."""
+    """Number of partition replicas that this node gained and must fetch."""
     lost: int
 
 
 class TransfersQueued(Struct, frozen=True, array_like=True, tag="xfer.queue"):
-    """These partitions are to be filled; as many at a time as there are slots."""
+    """Partitions were queued for transfer to this node. Up to `slots` transfers run concurrently."""
 
     partitions: tuple[int, ...]
     slots: int
 
 
 class TransferStarted(Struct, frozen=True, array_like=True, tag="xfer.start"):
-    """A new owner began to fill a partition from another holder."""
+    """A new owner started to fetch a partition from a node that stores it."""
 
     partition: int
     source: NodeId
     keys: int = 0
-    """Already merged from it, in an earlier try or an earlier life."""
+    """Number of keys already merged from this source, in an earlier attempt or before a restart."""
 
 
 class TransferProgressed(Struct, frozen=True, array_like=True, tag="xfer.progress"):
-    """The progress of a running transfer, at a bounded rate."""
+    """A rate-limited progress report for a partition transfer."""
 
     partition: int
     source: NodeId
     keys: int
     size: int
     total: int
-    """Keys the source holds."""
+    """Number of keys that the source stores for the partition."""
     rate: int
-    """Bytes a second."""
+    """Transfer rate in bytes per second."""
     eta_us: int | None
 
 
 class TransferStalled(Struct, frozen=True, array_like=True, tag="xfer.stall"):
-    """A source failed in the middle; another is tried, and this one later from where it stopped."""
+    """A transfer's source failed. The node tries another source and can resume this one later."""
 
     partition: int
     source: NodeId
@@ -404,26 +429,26 @@ class TransferStalled(Struct, frozen=True, array_like=True, tag="xfer.stall"):
 
 
 class TransferCancelled(Struct, frozen=True, array_like=True, tag="xfer.cancel"):
-    """The operator cancelled one transfer: the partition stays unreadable here."""
+    """An operator cancelled a transfer, so this node can't serve reads for the partition."""
 
     partition: int
 
 
 class TransferResumed(Struct, frozen=True, array_like=True, tag="xfer.resume"):
-    """The operator let a cancelled transfer go on."""
+    """An operator resumed a cancelled transfer."""
 
     partition: int
 
 
 class TransferWaited(Struct, frozen=True, array_like=True, tag="xfer.wait"):
-    """A partition cannot be filled yet; says what it waits for."""
+    """A partition transfer is blocked. `waiting_on` describes the reason."""
 
     partition: int
     waiting_on: str
 
 
 class TransferFinished(Struct, frozen=True, array_like=True, tag="xfer.done"):
-    """Everything one source held of a partition has been merged and is on disk."""
+    """All of one source's records for a partition have been merged and persisted."""
 
     partition: int
     source: NodeId
@@ -433,24 +458,28 @@ class TransferFinished(Struct, frozen=True, array_like=True, tag="xfer.done"):
 
 
 class PartitionFilled(Struct, frozen=True, array_like=True, tag="owner.filled"):
-    """A new owner has merged from enough previous owners and answers reads again."""
+    """A new owner has merged data from enough previous owners to serve reads for a partition."""
 
     partition: int
     remaining: int
-    """Partitions of this node still being filled."""
+    """Number of partitions that this node is still fetching."""
 
 
 class DrainProgressed(Struct, frozen=True, array_like=True, tag="drain.progress"):
-    """A node that gives up its places says how far it is: when it begins, and at a bounded rate."""
+    """A progress report from a draining node, sent when the drain starts and then at a limited
+    rate.
+    """
 
     row: DrainRow
 
 
 class DrainEnded(Struct, frozen=True, array_like=True, tag="drain.end"):
-    """A drain came to its end.
+    """A drain ended. `how` gives the result.
 
-    "drained": all it held is readable elsewhere; "timeout": it leaves before that; "alone": nobody
-    is there to take over; "undone": it takes places again.
+    - `drained`: All of the node's data is readable on other nodes.
+    - `timeout`: The node is leaving before all of its data was transferred.
+    - `alone`: No other node can take over the data.
+    - `undone`: The drain was cancelled, and the node owns partitions again.
     """
 
     how: Literal["drained", "timeout", "alone", "undone"]
@@ -458,7 +487,7 @@ class DrainEnded(Struct, frozen=True, array_like=True, tag="drain.end"):
     took_us: int
 
 
-# --- keys ----------------------------------------------------------------------------------------
+# --- key-value operations ------------------------------------------------------------------------
 
 Outcome = Literal["ok", "absent", "not written", "maybe written", "failed"]
 RefusalCode = Literal[
@@ -473,12 +502,14 @@ RefusalCode = Literal[
     "too many subscribers", "too many topics", "unknown", "unknown behaviour", "unreachable",
     "value too long", "no worker",
 ]  # fmt: skip
-"""Stable values of `cluster.messages.Refusal.error`, which is a `str` so that newer nodes can add codes."""
+"""Stable values of `cluster.messages.Refusal.error`. That field is a `str`, so that later releases
+can add codes.
+"""
 ClientOperationKind = Literal["put", "get", "delete", "update"]
 
 
 class OperationStarted(Struct, frozen=True, array_like=True, tag="op.start"):
-    """A coordinator took a traced client operation."""
+    """A coordinator started a traced client operation."""
 
     number: int
     kind: ClientOperationKind
@@ -488,7 +519,7 @@ class OperationStarted(Struct, frozen=True, array_like=True, tag="op.start"):
 
 
 class OperationFinished(Struct, frozen=True, array_like=True, tag="op.end"):
-    """The client has its answer. `replicas` are those that proved it."""
+    """A client operation finished. `replicas` lists the nodes that confirmed the result."""
 
     number: int
     kind: ClientOperationKind
@@ -501,14 +532,17 @@ class OperationFinished(Struct, frozen=True, array_like=True, tag="op.end"):
 
 
 class SiblingsKept(Struct, frozen=True, array_like=True, tag="sibling.create"):
-    """A write met one it had not seen: both are kept."""
+    """A write conflicted with a concurrent write, and both values were kept as siblings."""
 
     key: str
     count: int
 
 
 class HintStored(Struct, frozen=True, array_like=True, tag="hint.add"):
-    """This node keeps a write for an absent owner. Reported when traced; depths are exact."""
+    """The node stored a hint for an unreachable owner. Only traced writes report this fact.
+
+    `depth` is the exact number of hints for the target.
+    """
 
     target: NodeId
     key: str
@@ -516,7 +550,7 @@ class HintStored(Struct, frozen=True, array_like=True, tag="hint.add"):
 
 
 class HintsDelivered(Struct, frozen=True, array_like=True, tag="hint.send"):
-    """A batch of hints was acknowledged by its target. `remaining` 0 means drained."""
+    """A target acknowledged a batch of hints. `remaining` is 0 once all its hints are delivered."""
 
     target: NodeId
     delivered: int
@@ -524,16 +558,16 @@ class HintsDelivered(Struct, frozen=True, array_like=True, tag="hint.send"):
 
 
 class HintsExpired(Struct, frozen=True, array_like=True, tag="hint.expire"):
-    """Hints were given up because their target stayed away too long. Their records are kept."""
+    """Hints expired because their target was unreachable for too long. Their records are kept."""
 
     target: NodeId
     count: int
     oldest_at: int
-    """Since when the oldest of them waited."""
+    """Creation time of the oldest expired hint."""
 
 
 class HintsHandedOver(Struct, frozen=True, array_like=True, tag="hint.over"):
-    """A draining node gave hints for an absent member to other keepers."""
+    """A draining node passed its hints for an unreachable member to other nodes."""
 
     target: NodeId
     count: int
@@ -541,31 +575,32 @@ class HintsHandedOver(Struct, frozen=True, array_like=True, tag="hint.over"):
 
 
 class ReadRepaired(Struct, frozen=True, array_like=True, tag="rr.repair"):
-    """A read found replicas behind and sent them what they missed."""
+    """A read found outdated replicas and sent them the missing versions."""
 
     key: str
     replicas: tuple[NodeId, ...]
 
 
 class TreeCompared(Struct, frozen=True, array_like=True, tag="aae.exchange"):
-    """A round of comparison with another owner ended, and something differed or is equal again.
+    """An anti-entropy round found differences, or found that the replicas match again.
 
-    Rounds that find everything equal as before are not told: the pulse says when the last one was.
+    Rounds in which the replicas still match aren't reported. `PulseReported` contains the time of
+    the latest round.
     """
 
     peer: NodeId
     partitions: int
-    """Compared."""
+    """Number of partitions that were compared."""
     leaves_differ: int
     keys_repaired: int
-    """At either end, on disk."""
+    """Number of keys that were repaired and persisted on either node."""
     took_us: int
     left: int
-    """Partitions not known to be equal after it; 0 is clean."""
+    """Number of partitions that may still differ, or 0 if all replicas match."""
 
 
 class TreeRebuilt(Struct, frozen=True, array_like=True, tag="aae.rebuild"):
-    """Trees were read anew from the disk. `mended` leaves said something else before."""
+    """Hash trees were rebuilt from disk. `mended` is the number of leaves whose hash was corrected."""
 
     partitions: int
     keys: int
@@ -573,43 +608,52 @@ class TreeRebuilt(Struct, frozen=True, array_like=True, tag="aae.rebuild"):
 
 
 class CopiesDropped(Struct, frozen=True, array_like=True, tag="aae.drop"):
-    """Copies of a partition that others own are gone here: every owner has them all on disk."""
+    """The node deleted its copy of a partition that it doesn't own, after every owner persisted the
+    data.
+    """
 
     partition: int
     keys: int
 
 
 class RecordCorrupted(Struct, frozen=True, array_like=True, tag="store.corrupt"):
-    """This node's disk gave back what nobody wrote. It reads as absent, and trees bring it back."""
+    """The node read corrupt data from disk. The data reads as absent until anti-entropy restores
+    it.
+    """
 
     what: str
-    """record, hint or memory."""
+    """Kind of the corrupt data: `record`, `hint` or `memory`."""
     partition: int
-    """-1 where nobody can know it any more."""
+    """The affected partition, or -1 if it can't be determined."""
     count: int
 
 
 class TombstonesReaped(Struct, frozen=True, array_like=True, tag="tombstone.reap"):
-    """Every member has confirmed that nothing older is left, and these keys are forgotten."""
+    """Tombstones were removed after every member confirmed that it has no older version of the
+    keys.
+    """
 
     partition: int
     count: int
 
 
 class ReapingWaited(Struct, frozen=True, array_like=True, tag="tombstone.wait"):
-    """Tombstones past their grace have to stay; says what for. Told when that changes."""
+    """Tombstones past their grace period can't be removed yet. Reported when the reason changes."""
 
     partition: int
     count: int
-    """Tombstones in the batch that waits."""
+    """Number of tombstones in the blocked batch."""
     waiting_on: str
 
 
-# --- masters: a cluster without them never states any of these -----------------------------------
+# --- masters (never reported by the masterless architecture) -------------------------------------
 
 
 class MasterChosen(Struct, frozen=True, array_like=True, tag="master.chosen"):
-    """This node now takes `master` for the master (empty: nobody), in `term` (0: there are none)."""
+    """The node now regards `master` as the master in `term`.
+
+    `master` is empty if there is no master. `term` is 0 in architectures without terms.
+    """
 
     master: NodeId
     term: int
@@ -617,43 +661,53 @@ class MasterChosen(Struct, frozen=True, array_like=True, tag="master.chosen"):
 
 
 class TermBegan(Struct, frozen=True, array_like=True, tag="reign.begin"):
-    """This node now acts as master: it accepts writes."""
+    """The node became master and now accepts writes."""
 
     term: int
 
 
 class TermEnded(Struct, frozen=True, array_like=True, tag="reign.end"):
-    """This node acts as master no more."""
+    """The node stopped acting as master."""
 
     term: int
     why: str
 
 
 class WritesDiscarded(Struct, frozen=True, array_like=True, tag="reign.discard"):
-    """This node threw away writes it had acknowledged as master, to copy another master."""
+    """A former master discarded writes that it had acknowledged, in order to copy another master."""
 
     count: int
     master: NodeId
 
 
 class TermRefused(Struct, frozen=True, array_like=True, tag="term.refused"):
-    """This node refused a write of a master whose term is over."""
+    """The node rejected a write from a master whose term has ended."""
 
     master: NodeId
     term: int
     promised: int
 
 
-# --- rooms, told by the node that runs (or ran) them ---------------------------------------------
+# --- rooms (reported by the node that runs or ran the room) --------------------------------------
 
 StartReason = Literal["opened", "crashed", "died", "moved", "merged", "escalated"]
-"""Why a room (re)starts: somebody opened it; it crashed here; the node that ran it is gone; that node
-gave it; it ran twice; its supervisor was restarted with all its children."""
+"""The reason that a room started or restarted.
+
+- `opened`: A client opened the room.
+- `crashed`: The room crashed on this node.
+- `died`: The node that ran the room failed.
+- `moved`: Another node handed the room over.
+- `merged`: Two instances of the room were merged.
+- `escalated`: The room's supervisor restarted with all its children.
+"""
 ExitReason = Literal["closed", "crashed", "moved", "lost", "escalated", "failed"]
 
 
 class NameClaimed(Struct, frozen=True, array_like=True, tag="name.claim"):
-    """This node has claimed a name: `token` is on W disks. `over` is the highest token before."""
+    """The node claimed a room's name by persisting `token` on W replicas.
+
+    `over` is the highest earlier token.
+    """
 
     room: str
     token: Token
@@ -661,7 +715,7 @@ class NameClaimed(Struct, frozen=True, array_like=True, tag="name.claim"):
 
 
 class NameWon(Struct, frozen=True, array_like=True, tag="name.win"):
-    """Two processes of one name ran; this node's goes on, with what `loser` had merged into it."""
+    """Two instances of a room were running. This node's instance continues with the merged state."""
 
     room: str
     token: Token
@@ -669,7 +723,9 @@ class NameWon(Struct, frozen=True, array_like=True, tag="name.win"):
 
 
 class NameLost(Struct, frozen=True, array_like=True, tag="name.lose"):
-    """Two processes of one name ran; this node's ended, its state is safe with `winner`."""
+    """Two instances of a room were running. This node's instance stopped after `winner` saved its
+    state.
+    """
 
     room: str
     token: Token
@@ -677,7 +733,7 @@ class NameLost(Struct, frozen=True, array_like=True, tag="name.lose"):
 
 
 class NameFenced(Struct, frozen=True, array_like=True, tag="name.fence"):
-    """This node's process was kept from writing or answering: somebody holds the token `by`."""
+    """A room instance was blocked from writing or responding by the newer fencing token `by`."""
 
     room: str
     token: Token
@@ -685,19 +741,19 @@ class NameFenced(Struct, frozen=True, array_like=True, tag="name.fence"):
 
 
 class RoomStarted(Struct, frozen=True, array_like=True, tag="proc.start"):
-    """A room serves here from now on. `took_us`: since this node set out to start it."""
+    """A room started serving on this node. `took_us` is the time that the start took."""
 
     room: str
     behaviour: str
     token: Token
     why: StartReason
     bytes: int
-    """Of the state it begins with."""
+    """Size of the room's initial state, in bytes."""
     took_us: int
 
 
 class RoomExited(Struct, frozen=True, array_like=True, tag="proc.exit"):
-    """A room's process ended here."""
+    """A room's process exited on this node."""
 
     room: str
     token: Token
@@ -706,7 +762,10 @@ class RoomExited(Struct, frozen=True, array_like=True, tag="proc.exit"):
 
 
 class RoomCheckpointed(Struct, frozen=True, array_like=True, tag="proc.checkpoint"):
-    """A room's state is on W disks, and `answers` callers were told so. Reported when traced."""
+    """A room's state was persisted on W replicas, and `answers` callers received their responses.
+
+    Only traced checkpoints report this fact.
+    """
 
     room: str
     token: Token
@@ -715,7 +774,7 @@ class RoomCheckpointed(Struct, frozen=True, array_like=True, tag="proc.checkpoin
 
 
 class RoomMoveBegan(Struct, frozen=True, array_like=True, tag="proc.handoff"):
-    """A room stopped serving here to go on at `to`, with its state."""
+    """A room stopped serving on this node in order to move to the node `to` with its state."""
 
     room: str
     token: Token
@@ -724,7 +783,7 @@ class RoomMoveBegan(Struct, frozen=True, array_like=True, tag="proc.handoff"):
 
 
 class RoomMoved(Struct, frozen=True, array_like=True, tag="proc.moved"):
-    """It has arrived. `lost_us`: how long nobody served it, by this node's clock."""
+    """A room finished moving to another node. `lost_us` is its downtime, on this node's clock."""
 
     room: str
     token: Token
@@ -732,11 +791,11 @@ class RoomMoved(Struct, frozen=True, array_like=True, tag="proc.moved"):
     bytes: int
     lost_us: int
     waited: int
-    """Messages that came meanwhile and were sent on."""
+    """Number of messages that arrived during the move and were forwarded."""
 
 
 class RoomMoveFailed(Struct, frozen=True, array_like=True, tag="proc.stay"):
-    """A move came to nothing: it goes on here."""
+    """A room failed to move and continues to run on this node."""
 
     room: str
     token: Token
@@ -745,14 +804,15 @@ class RoomMoveFailed(Struct, frozen=True, array_like=True, tag="proc.stay"):
 
 
 class SupervisorEscalated(Struct, frozen=True, array_like=True, tag="sup.escalate"):
-    """A supervisor saw more restarts than it bears and ended all its children.
+    """A supervisor exceeded its restart limit and stopped all its children.
 
-    `level` 1 is restarted with them by its own supervisor; at level 2 `room` is given up.
+    At `level` 1, the parent supervisor restarts it with its children. At level 2, `room` is no
+    longer restarted.
     """
 
     level: int
     room: str
-    """Whose crash it was."""
+    """Name of the room whose crash exceeded the limit."""
     children: int
     restarts: int
     window_us: int
@@ -761,15 +821,16 @@ class SupervisorEscalated(Struct, frozen=True, array_like=True, tag="sup.escalat
 # --- broadcasts ----------------------------------------------------------------------------------
 
 
-# Told by all nodes or by none: the origin decides that, within its budget, and the message says so.
-# (origin, epoch, number) names a broadcast at each of them. Topics are shown without control characters.
+# Either all nodes report a broadcast or none does. The origin decides, within its tracing budget,
+# and marks the message. (origin, epoch, number) identifies a broadcast on every node. Control
+# characters are removed from topic names.
 
 
 class TopicPublished(Struct, frozen=True, array_like=True, tag="topic.publish"):
-    """A traced message was published here and handed to `subscribers` of this node.
+    """A traced message was published on this node and delivered to its local subscribers.
 
-    It travels along the tree from here, one message for each other node; or, when `number` is 0, one
-    was sent for each subscriber: `apart` says how many to each other node.
+    The message normally follows the broadcast tree, with one copy per node. If `number` is 0, a
+    separate copy was sent for each subscriber, and `apart` gives the count for each other node.
     """
 
     topic: str
@@ -780,28 +841,29 @@ class TopicPublished(Struct, frozen=True, array_like=True, tag="topic.publish"):
 
 
 class TopicDelivered(Struct, frozen=True, array_like=True, tag="topic.deliver"):
-    """A traced message arrived here for the first time and was handed to `subscribers`."""
+    """A traced message reached this node for the first time and was delivered to its subscribers."""
 
     topic: str
     origin: NodeId
     epoch: int
-    """The origin's life."""
+    """Boot epoch of the origin node."""
     number: int
     came_from: NodeId
-    """The node that sent it here: its link is one step of the way."""
+    """The node that forwarded the message to this node."""
     hops: int
-    """Links it has crossed since its origin."""
+    """Number of links that the message crossed since its origin."""
     subscribers: int
     took_us: int
-    """Since it was published, by the clocks of two nodes: exact only where they are one machine's."""
+    """Time since publication, in microseconds. It is exact only if both nodes share a clock."""
     mended: bool = False
-    """The tree did not bring it: a comparison of digests found that it was missing."""
+    """Whether the message was recovered by a digest exchange instead of arriving through the tree.
+    """
 
 
 class MessagesMissed(Struct, frozen=True, array_like=True, tag="topic.miss"):
-    """Broadcast messages of `origin` never reached this node, and are no longer kept for it.
+    """Broadcast messages from `origin` never reached this node and can no longer be recovered.
 
-    Of whatever topics: nobody keeps what they were.
+    The topics of the lost messages are unknown.
     """
 
     origin: NodeId
@@ -812,18 +874,20 @@ class MessagesMissed(Struct, frozen=True, array_like=True, tag="topic.miss"):
 
 
 class FlowStarted(Struct, frozen=True, array_like=True, tag="flow.start"):
-    """Stages of a pipeline run at this node from now on."""
+    """This node started running stages of a pipeline."""
 
     flow: str
     way: Way
     stages: tuple[str, ...]
-    """Those of this node."""
+    """Names of the stages that run on this node."""
     by: NodeId
-    """Where it was declared."""
+    """The node on which the pipeline was declared."""
 
 
 class FlowStopped(Struct, frozen=True, array_like=True, tag="flow.stop"):
-    """They run no more; `rows` are their last totals. What still waited is gone."""
+    """This node stopped a pipeline's stages and discarded their queued items. `rows` has the final
+    totals.
+    """
 
     flow: str
     rows: tuple[StageRow, ...]
@@ -831,17 +895,17 @@ class FlowStopped(Struct, frozen=True, array_like=True, tag="flow.stop"):
 
 
 class FlowMeasured(Struct, frozen=True, array_like=True, tag="flow.depths"):
-    """The stages of one pipeline at this node, as they stand. Told with each pulse."""
+    """The current metrics of a pipeline's stages on this node, sent with each metrics report."""
 
     flow: str
     way: Way
     interval_us: int
-    """Since the last measurement."""
+    """Time since the previous measurement, in microseconds."""
     rows: tuple[StageRow, ...]
 
 
 class FlowOverflowed(Struct, frozen=True, array_like=True, tag="flow.refuse"):
-    """A stage refused an item for want of room, for the first time."""
+    """A stage rejected an item for the first time because its queue was full."""
 
     flow: str
     stage: str
@@ -849,9 +913,9 @@ class FlowOverflowed(Struct, frozen=True, array_like=True, tag="flow.refuse"):
 
 
 class FlowLost(Struct, frozen=True, array_like=True, tag="flow.lose"):
-    """Items that a stage here sent to the next one will not be done there.
+    """Items that a stage on this node sent to the next stage were lost.
 
-    A negative count takes back what was told: that stage was thought dead and was not.
+    A negative count corrects an earlier report, if the next stage was wrongly considered dead.
     """
 
     flow: str
@@ -860,23 +924,25 @@ class FlowLost(Struct, frozen=True, array_like=True, tag="flow.lose"):
     count: int
 
 
-# --- said by those who watch: the lab, an observer, a load ---------------------------------------
+# --- facts from the launcher, observers and workloads --------------------------------------------
 
 
 class FaultInjected(Struct, frozen=True, array_like=True, tag="fault.inject"):
-    """A fault began: by the lab on processes, or in a node's own transport."""
+    """A fault was injected, either into a process by the launcher or into a node's transport."""
 
     kind: FaultKind
     subject: NodeId
     peers: tuple[NodeId, ...] = ()
     detail: str = ""
     amounts: tuple[tuple[NodeId, int], ...] = ()
-    """The node's rules of this kind that are now in force: a peer (empty for all peers) and its loss in
-    percent or its delay in milliseconds. Empty for other kinds, and for nodes of earlier releases."""
+    """The node's active rules of this kind, as (peer, amount) pairs. An empty peer means all peers.
+    The amount is a loss in percent or a delay in milliseconds. Empty for other kinds of fault and
+    for nodes of earlier releases.
+    """
 
 
 class FaultHealed(Struct, frozen=True, array_like=True, tag="fault.heal"):
-    """A fault ended."""
+    """An injected fault was removed."""
 
     kind: FaultKind
     subject: NodeId
@@ -884,7 +950,9 @@ class FaultHealed(Struct, frozen=True, array_like=True, tag="fault.heal"):
 
 
 class ProcessObserved(Struct, frozen=True, array_like=True, tag="proc.state"):
-    """A process as the lab sees it from outside: the only witness of a kill."""
+    """The state of a node's process as seen by the launcher, which is the only direct evidence of a
+    kill.
+    """
 
     subject: NodeId
     state: Literal["starting", "running", "paused", "gone"]
@@ -893,109 +961,123 @@ class ProcessObserved(Struct, frozen=True, array_like=True, tag="proc.state"):
 
 
 class WindowClosed(Struct, frozen=True, array_like=True, tag="window.close"):
-    """An observer lost its connection to a node's window. Its silence is not its death."""
+    """An observer lost its connection to a node's HTTP API. The node itself may still be running."""
 
     subject: NodeId
     why: str = ""
-    """In a sentence, where the observer was told."""
+    """Error message for the lost connection, if available."""
     answered: int = 0
-    """When it last answered the observer, where that asks, or, if it never did, another node; 0: not known."""
+    """Time of the node's last response to a polling observer, or to another node if it never
+    responded to the observer. 0 if unknown.
+    """
 
 
 class WindowTried(Struct, frozen=True, array_like=True, tag="window.try"):
-    """An observer opened a new connection to a node's window, as clients do, and it ended otherwise than before.
+    """A test connection to a node's HTTP API had a different result than the previous one.
 
-    The node's facts may go on to arrive over an older connection.
+    The observer opens a new connection, as a client would. The node's facts may still arrive over
+    an older connection.
     """
 
     subject: NodeId
     why: str = ""
-    """How the window failed: "refuses connections"; empty: it answers."""
+    """Description of the failure, such as "refuses connections", or an empty string on success."""
 
 
 class ClockCompared(Struct, frozen=True, array_like=True, tag="clock.off"):
-    """An observer found that a node's clock is wrong, or right again, against its own.
+    """An observer found that a node's clock differs from its own, or matches it again.
 
-    From then on it tells that node's facts in its own time.
+    From then on, the observer converts that node's timestamps to its own clock.
     """
 
     subject: NodeId
     ahead_us: int
-    """Below 0: behind. 0: as good as right."""
+    """Offset of the node's clock, in microseconds. Negative if the clock is behind, and 0 if the
+    offset is negligible.
+    """
 
 
 class WorkloadCounted(Struct, frozen=True, array_like=True, tag="load.count"):
-    """The workload's totals so far, and its rates over the last interval."""
+    """The workload's cumulative totals, and its rates over the last interval."""
 
     acknowledged: int
     maybe: int
     failed: int
     unreadable: int
-    """Acknowledged answers that the last audit could not read; -1 when none was made yet."""
+    """Number of acknowledged writes that the last audit couldn't read, or -1 before the first
+    audit.
+    """
     audited: int
-    """Answers that the last audit read."""
+    """Number of writes that the last audit read."""
     interval_us: int
     attempts: int
     successes: int
     answered: float = -1.0
-    """Of all operations so far, the share that was answered (`cluster.analysis.history`); -1: none."""
+    """Fraction of all operations that were served (see `cluster.analysis.history`), or -1 if there
+    were none.
+    """
     outage_us: int = 0
-    """The longest time in which somebody waited and nobody was served, one under way included."""
+    """Longest period in which requests were waiting and none was served, in microseconds. It
+    includes an ongoing outage.
+    """
     audits: int = 0
-    """How many audits have come to an end: two may have read as many answers."""
+    """Number of completed audits. It distinguishes consecutive audits that have the same result."""
     unwritten_us: int = 0
-    """The longest time in which somebody waited to write and no write was taken, one under way
-    included: reads may be answered all the while."""
+    """Longest period in which writes were waiting and none succeeded, in microseconds. It includes
+    an ongoing outage. Reads may have succeeded during this period.
+    """
 
 
 class RoomCounted(Struct, frozen=True, array_like=True, tag="room.count"):
-    """A client of a room asked it how many answers it has."""
+    """A client queried a quiz room for the number of answers that it stores."""
 
     room: str
     keep: str
-    """What its state outlives (`cluster.rooms.behaviour.Keep`)."""
+    """The room's durability mode (`cluster.rooms.behaviour.Keep`)."""
     acknowledged: int
-    """Answers that the room had acknowledged to that client."""
+    """Number of answers that the room had acknowledged to this client."""
     held: int
 
 
 class WatchSampled(Struct, frozen=True, array_like=True, tag="watch.sample"):
-    """Only some of so many nodes are watched, because nobody could follow what all of them say.
+    """A summary of a cluster that is too large for the observer to follow every node.
 
-    What is counted is counted over all of them, by whoever runs them.
+    The observer follows only the nodes in `watched`. The launcher computes the counts over all
+    nodes.
     """
 
     nodes: int
-    """Processes that run now."""
+    """Number of running node processes."""
     watched: tuple[NodeId, ...]
     views: int
-    """How many different views of the members they hold."""
+    """Number of distinct membership views among the nodes."""
     agreeing: int
-    """How many hold the most common one."""
+    """Number of nodes that have the most common view."""
 
 
 class ServiceObserved(Struct, frozen=True, array_like=True, tag="service.seen"):
-    """An observer of another engine's cluster judged its service anew, or polls it at another pace."""
+    """The health findings or the polling interval of an external cluster changed."""
 
     troubles: tuple[Finding, ...]
-    """All there are now, the worst first."""
+    """All current findings, most severe first."""
     every_us: int
-    """How long a poll lately took until the next."""
+    """Recent interval between polls, in microseconds."""
     tags: dict[NodeId, dict[str, str]] = {}
-    """What members say of themselves, where it is new."""
+    """The tags of each member whose tags have changed."""
 
 
 class KindUnknown(Struct, frozen=True, array_like=True, tag="kind.unknown"):
-    """A node or a recording told a fact that this version cannot read: its reader's word for it.
+    """A placeholder for a fact that this version can't decode.
 
-    Nobody sends it. It keeps the fact's place and number, so that nothing seems to be missing.
+    Only the decoder creates it. It keeps the original sequence number, so that no fact appears to
+    be missing.
     """
 
     kind: str
-    """The tag that came; empty when there was none."""
+    """Tag of the original fact, or an empty string if it had none."""
 
 
-# --- all of them, and their envelope -------------------------------------------------------------
+# --- the union of all payloads, and their envelope -----------------------------------------------
 
 Payload = (
     NodeStarted
@@ -1080,38 +1162,43 @@ Payload = (
 
 
 class Fact(Struct, frozen=True, array_like=True, gc=False):
-    """The envelope. (node, epoch, seq) is its id; seq counts from 1 within a boot."""
+    """An event with its origin, time and causes.
+
+    (node, epoch, seq) identifies the fact. `seq` starts at 1 on each boot.
+    """
 
     node: NodeId
     epoch: int
     seq: int
     at: int
     hlc: int
-    """Hybrid logical clock (Kulkarni et al. 2014) as one integer: max(now, last + 1, heard + 1)."""
+    """Hybrid logical clock (Kulkarni et al. 2014) as one integer: `max(now, last + 1, received +
+    1)`.
+    """
     payload: Payload
     causes: tuple[FactId, ...] = ()
     basis: Basis = "reported"
 
     @property
     def id(self) -> FactId:
-        """This fact's name, for `causes` of later ones."""
-        # What `FactId(...)` does, without its layer in Python: each traced message asks twice.
+        """The identifier by which later facts refer to this fact in `causes`."""
+        # This is a faster equivalent of `FactId(...)`. It runs twice for each traced message.
         return tuple.__new__(FactId, (self.node, self.epoch, self.seq))  # pyrefly: ignore[bad-specialization]
 
 
-# --- reading -------------------------------------------------------------------------------------
+# --- decoding ------------------------------------------------------------------------------------
 
 
-# A fact of a kind that this version does not know, or whose fields have changed, becomes a `KindUnknown`
-# and keeps its place. Bytes that are no facts at all are an error.
+# A fact with an unknown kind or incompatible fields is decoded as `KindUnknown`. Data that isn't a
+# fact at all raises an error.
 KIND_MAX: Final = 40
-"""Characters of a kind's name that are kept."""
-_parts = msgspec.msgpack.Decoder(list[msgspec.Raw])
-_text = msgspec.msgpack.Decoder(str)
+"""Maximum number of characters that are kept from the tag of an unknown fact."""
+_array_decoder = msgspec.msgpack.Decoder(list[msgspec.Raw])
+_string_decoder = msgspec.msgpack.Decoder(str)
 
 
 class _Envelope(Struct, frozen=True, array_like=True):
-    """A fact whose payload is not looked into."""
+    """A fact whose payload hasn't been decoded yet."""
 
     node: NodeId
     epoch: int
@@ -1123,62 +1210,71 @@ class _Envelope(Struct, frozen=True, array_like=True):
     basis: Basis = "reported"
 
 
-_envelope = msgspec.msgpack.Decoder(_Envelope)
-_envelopes = msgspec.msgpack.Decoder(list[_Envelope])
+_envelope_decoder = msgspec.msgpack.Decoder(_Envelope)
+_envelope_list_decoder = msgspec.msgpack.Decoder(list[_Envelope])
 
 
-# Made when they are first needed: to look at all payloads takes 10 ms, which whoever only starts need not wait for.
+# These decoders are created on first use, because building them would add 10 ms to startup.
 
 
 @cache
-def _facts() -> msgspec.msgpack.Decoder[list[Fact]]:
+def _get_fact_list_decoder() -> msgspec.msgpack.Decoder[list[Fact]]:
     return msgspec.msgpack.Decoder(list[Fact])
 
 
 @cache
-def _one() -> msgspec.msgpack.Decoder[Fact]:
+def _get_fact_decoder() -> msgspec.msgpack.Decoder[Fact]:
     return msgspec.msgpack.Decoder(Fact)
 
 
 @cache
-def _payload() -> msgspec.msgpack.Decoder[Payload]:
+def _get_payload_decoder() -> msgspec.msgpack.Decoder[Payload]:
     return msgspec.msgpack.Decoder(Payload)
 
 
-def _fact_of(e: _Envelope) -> Fact:
-    payload = read_payload(e.payload)
-    return Fact(e.node, e.epoch, e.seq, e.at, e.hlc, payload, e.causes, e.basis)
+def _decode_envelope(envelope: _Envelope) -> Fact:
+    payload = read_payload(envelope.payload)
+    return Fact(
+        envelope.node,
+        envelope.epoch,
+        envelope.seq,
+        envelope.at,
+        envelope.hlc,
+        payload,
+        envelope.causes,
+        envelope.basis,
+    )
 
 
 def read_facts(data: bytes) -> list[Fact]:
-    """All facts of a message. Raises msgspec.MsgspecError when it does not hold facts."""
+    """Decode a list of facts. Raise `msgspec.MsgspecError` if the data isn't a list of facts."""
     try:
-        return _facts().decode(data)
+        return _get_fact_list_decoder().decode(data)
     except msgspec.ValidationError:
-        return [_fact_of(each) for each in _envelopes.decode(data)]
+        return [_decode_envelope(envelope) for envelope in _envelope_list_decoder.decode(data)]
 
 
 def read_fact(data: bytes) -> Fact:
-    """One fact. Raises msgspec.MsgspecError when it is none."""
+    """Decode one fact. Raise `msgspec.MsgspecError` if the data isn't a fact."""
     try:
-        return _one().decode(data)
+        return _get_fact_decoder().decode(data)
     except msgspec.ValidationError:
-        return _fact_of(_envelope.decode(data))
+        return _decode_envelope(_envelope_decoder.decode(data))
 
 
 def read_payload(raw: msgspec.Raw) -> Payload:
-    """One payload; one that cannot be read is a `KindUnknown`."""
+    """Decode the payload of a fact. Return `KindUnknown` if this version can't decode it."""
     try:
-        return _payload().decode(raw)
+        return _get_payload_decoder().decode(raw)
     except msgspec.ValidationError:
-        return KindUnknown(_kind(raw))
+        return KindUnknown(_read_tag(raw))
 
 
-def _kind(raw: msgspec.Raw) -> str:
-    """The tag in front, if there is one that can be shown."""
+def _read_tag(raw: msgspec.Raw) -> str:
+    """Return the tag of an encoded payload, or an empty string if it has no printable tag."""
     try:
-        parts = _parts.decode(raw)
-        kind = _text.decode(parts[0]) if parts else ""
+        parts = _array_decoder.decode(raw)
+        kind = _string_decoder.decode(parts[0]) if parts else ""
     except msgspec.ValidationError:
         return ""
     return kind[:KIND_MAX] if kind.isprintable() else ""

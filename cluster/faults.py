@@ -1,8 +1,8 @@
-"""The table of faults: what can be done to a node, its links, its disk or its clock, and by whom.
+"""The table of faults that can be injected into a node, its links, its disk or its clock.
 
-Everything that offers, does or tells a fault reads it: keys and `:` of the dashboard, the command line,
-a node's HTTP interface, decks, the lab and the simulator. To add one: a row here, what it does in
-`cluster.sim.faults` and in whoever else can do it (`cluster.lab` or `cluster.runtime.transport_faults`).
+The dashboard, the command line, the HTTP API, slide decks, the launcher and the simulator all read
+this table. To add a fault, add a row here and implement it in `cluster.sim.faults`. For real nodes,
+also implement it in `cluster.lab` or `cluster.runtime.transport_faults`.
 """
 
 from __future__ import annotations
@@ -15,49 +15,56 @@ LastingFault = Literal[
     "slow disk", "full disk", "skew", "join", "leave", "forget",
     "late start", "restore", "rollback", "misconfigure",
 ]  # fmt: skip
-"""Faults that go on until something ends them."""
+"""Faults that stay active until another action ends them."""
 FaultKind = Literal[LastingFault, "start", "resume", "heal", "drain", "undrain"]
-"""As facts and recordings spell them."""
+"""The name of a fault in facts and recordings."""
 FaultOrder = Literal[
     "kill", "start", "pause", "resume", "isolate", "cut", "partition", "heal", "lose", "slow",
     "wipe", "add", "drain", "leave", "undo",
 ]  # fmt: skip
-"""What people can ask for while a cluster runs; `undo` takes the latest of them back."""
+"""The fault commands that users can run on a live cluster. `undo` reverts the latest command."""
 ORDERS: Final[dict[str, FaultOrder]] = {order: order for order in get_args(FaultOrder)}
 
 Doer = Literal["lab", "node", "simulator", "dashboard", "shell", "deck"]
-"""The lab acts on processes, a node (started with --allow-faults) on its own sockets, the simulator on its
-world. A dashboard's `:`, `masterless fault` and a deck's cues offer what one of them can do."""
+"""A component that can inject faults.
+
+The launcher (`lab`) acts on processes, a node started with `--allow-faults` acts on its own
+sockets, and the simulator acts on simulated nodes. The dashboard's command line, `masterless fault`
+(`shell`) and a deck's cues delegate to one of those three.
+"""
 FaultArguments = Literal["nothing", "node", "pair", "side", "share", "node and time"]
 
 LOST_PERCENT_MAX: Final = 90
-"""Of all packets, by hand; what loses more is a cut."""
+"""Maximum packet loss that a user can inject, in percent. Use a cut to drop more."""
 DELAY_MS_MAX: Final = 60_000
-"""By which a node can be told to hold up what it sends."""
+"""Maximum delay that can be injected into a node's outgoing traffic, in milliseconds."""
 
 
-class Fault(NamedTuple):  # msgspec's Struct would cost `masterless --help` 20 ms
+class Fault(NamedTuple):  # A msgspec Struct would add 20 ms to `masterless --help`.
+    """A kind of fault, with its arguments, its inverse and its display text."""
+
     kind: FaultKind
     takes: FaultArguments
     inverse: FaultKind
     done: str
-    """Said of the node once it has happened: "n4 killed"."""
+    """Text that follows the node's name after the fault is injected, as in "n4 killed"."""
     help: str
     by: tuple[Doer, ...]
     order: FaultOrder | None = None
-    """Where people say it with another word than facts do."""
+    """The command that injects the fault, if it differs from `kind`."""
     doing: str = ""
-    """Said while it is done from a dashboard: "killing {}"."""
+    """Template for the dashboard's progress message, such as "killing {}"."""
     ended: str = "healed"
     silencing: bool = False
-    """It explains why a node is not heard."""
+    """Whether the fault can make a node unresponsive."""
     destructive: bool = False
-    """Afterwards a disk no longer holds what it had acknowledged. Its inverse brings nothing back: it is
-    the moment from which other copies are asked for what was lost."""
+    """Whether the fault destroys acknowledged data on a disk. The inverse doesn't restore the data.
+    It only starts recovery from other replicas.
+    """
 
     @property
     def on_links(self) -> bool:
-        """Whether it acts on what a node sends and receives, and is healed there."""
+        """Whether the fault affects a node's network traffic and is removed by `heal`."""
         return self.silencing and self.inverse == "heal"
 
 
@@ -123,29 +130,31 @@ BY_ORDER: Final[dict[str, Fault]] = {fault.order or fault.kind: fault for fault 
 
 
 def offered(doer: Doer) -> tuple[Fault, ...]:
-    """The faults that one of them can cause, in the order in which help lists them."""
+    """Return the faults that a component can inject, in the order in which help lists them."""
     return tuple(fault for fault in _ROWS if doer in fault.by)
 
 
-# --- amounts, as people write them -------------------------------------------------------------------
+# --- parsing of fault amounts ------------------------------------------------------------------------
 
-_LATE: Final = re.compile(r"([0-9]{1,5}(?:\.[0-9]{1,3})?)(ms|s)")
+_DELAY_PATTERN: Final = re.compile(r"([0-9]{1,5}(?:\.[0-9]{1,3})?)(ms|s)")
 NOTHING: Final = "nothing"
 
 
 def percent_of(share: str) -> int:
-    """How many of a hundred packets a share is: `20%` is 20, `nothing` is 0, -1 for what is neither."""
+    """Parse a packet loss such as `20%`. Return 0 for `nothing`, and -1 if the text is invalid."""
     if share == NOTHING:
         return 0
     digits = share.removesuffix("%")
-    fits = share.endswith("%") and digits.isascii() and digits.isdigit() and len(digits) <= 2
-    return int(digits) if fits and 1 <= int(digits) <= LOST_PERCENT_MAX else -1
+    is_valid = share.endswith("%") and digits.isascii() and digits.isdigit() and len(digits) <= 2
+    return int(digits) if is_valid and 1 <= int(digits) <= LOST_PERCENT_MAX else -1
 
 
 def late_ms_of(text: str) -> int:
-    """By how many milliseconds: `2s` is 2,000, `nothing` is 0, -1 for what is neither."""
+    """Parse a delay such as `2s` into milliseconds. Return 0 for `nothing`, and -1 if the text is
+    invalid.
+    """
     if text == NOTHING:
         return 0
-    found = _LATE.fullmatch(text)
-    late = round(float(found[1]) * (1_000 if found[2] == "s" else 1)) if found else -1
-    return late if 1 <= late <= DELAY_MS_MAX else -1
+    match = _DELAY_PATTERN.fullmatch(text)
+    delay_ms = round(float(match[1]) * (1_000 if match[2] == "s" else 1)) if match else -1
+    return delay_ms if 1 <= delay_ms <= DELAY_MS_MAX else -1

@@ -56,7 +56,8 @@ StatementCode = Literal[
 if TYPE_CHECKING:
     FindingCode = AlarmCode | NoticeCode | StatementCode
 else:
-    FindingCode = str  # A recording of a later release can contain other codes, and still opens.
+    # A recording from a later release can contain other codes and must still open.
+    FindingCode = str
 
 Severity = Literal["critical", "warning", "info"]
 
@@ -97,7 +98,7 @@ class Finding(Struct, frozen=True, array_like=True):
     ongoing: bool = False
     """Whether `impact` is a lasting state whose age reads "for 12 s" instead of "(12 s)"."""
     summary: str = ""
-    """The finding as the verdict words it. Empty if the verdict shows `impact` and `detail`."""
+    """Text of the finding in the verdict. If empty, the verdict shows `impact` and `detail`."""
     first_step: str = ""
     """The first action in `next_step`, if it has several. Longer than `short_step`."""
 
@@ -115,6 +116,6 @@ class Finding(Struct, frozen=True, array_like=True):
 
 
 ANSWERED: Final = "Still serving; "
-"""The first words of an alarm that doesn't affect clients yet."""
+"""Prefix of the message for an alarm that doesn't affect clients yet."""
 OUT_OF_REACH: Final = "out-of-reach"
 """The code for members that their peers can reach but the inspector cannot."""

@@ -1,7 +1,8 @@
-"""Packet dispatch: passes each message to the machine that handles it, and rejects invalid packets.
+"""Validation and dispatch of incoming packets.
 
-Drops what is not for this cluster, comes from an earlier life of its sender, or names something
-that cannot be; counts each (`NodeReport.reject`). Ignores what the machines then do.
+The inbox drops a packet that belongs to another cluster, comes from an earlier boot of its sender,
+or refers to an invalid partition, key or member. `NodeReport.reject` counts each dropped packet.
+Every other message goes to the component that handles its type.
 """
 
 from __future__ import annotations
@@ -75,28 +76,29 @@ from cluster.store.transfer import Transfers
 from cluster.streams.stage import Pipelines
 from cluster.streams.topics import Topics
 
-_OfMembership = Ping | Ack | PingReq | Nack | Gossip | PushPull | Hello
-_OfPeers = Forward | Forwarded | Fetch | FetchPage | DrainAsk | DrainAnswer
-_OfRepair = TreeRoots | TreeLeaves | LeafKeys | LeafRecords | LeafPush
-_OfReaping = ReapAsk | ReapAnswer | ReapCommit | ClientCall | ClientAnswer
-_OfTopics = (
+_MembershipMessage = Ping | Ack | PingReq | Nack | Gossip | PushPull | Hello
+_PeerMessage = Forward | Forwarded | Fetch | FetchPage | DrainAsk | DrainAnswer
+_RepairMessage = TreeRoots | TreeLeaves | LeafKeys | LeafRecords | LeafPush
+_ReapingMessage = ReapAsk | ReapAnswer | ReapCommit | ClientCall | ClientAnswer
+_BroadcastMessage = (
     BroadcastItems | BroadcastDigest | SubscriberMessage | SubscribersAsk | SubscribersAnswer
 )
-_OfPolicy = Relay | PolicyMessage
-_OfFlows = FlowDemand | FlowItems | FlowAnnouncement
+_PolicyMessage = Relay | PolicyMessage
+_FlowMessage = FlowDemand | FlowItems | FlowAnnouncement
 
 
-def _on_new_disk(packet: Packet, known: Claim) -> bool:
-    """Whether the sender introduces itself with a disk that is newer than the one that was forgotten."""
+def _has_new_disk(packet: Packet, sender_claim: Claim) -> bool:
+    """Return whether the sender reports a newer data directory than the one that was forgotten."""
     view = packet.body.claims if isinstance(packet.body, PushPull) else ()
     return any(
-        claim.name == known.name and claim.disk >= known.disk for claim in (*view, *packet.claims)
+        claim.name == sender_claim.name and claim.disk >= sender_claim.disk
+        for claim in (*view, *packet.claims)
     )
 
 
 @dataclass(frozen=True)
 class Inbox:
-    """Hands each message of one node to its machine."""
+    """The dispatcher that passes each of a node's incoming messages to the responsible component."""
 
     out: Outbox
     config: Config
@@ -117,6 +119,7 @@ class Inbox:
     identity: ClusterIdentity
 
     def received(self, event: Received) -> None:
+        """Validate a packet, apply its membership updates and dispatch its messages."""
         packet = event.packet
         self.report.bytes_in += event.size
         out, members = self.out, self.members
@@ -128,8 +131,8 @@ class Inbox:
             return
         sender, body = packet.sender, packet.body
         if type(body) is PushPull and members.founders.differ(body):
-            theirs = describe_founders(body.founders or ())
-            detail = f"{sender} uses {theirs}, but {out.name} uses {describe_founders(members.founders.names)}"
+            peer_founders = describe_founders(body.founders or ())
+            detail = f"{sender} uses {peer_founders}, but {out.name} uses {describe_founders(members.founders.names)}"
             self.report.reject(Rejected("foreign", sender, detail, "founders-differ"))
             self.view_exchange.reject_founders(packet, body, event.source)
             return
@@ -140,19 +143,24 @@ class Inbox:
             self.view_exchange.refuse(packet, event.source)
             return
         out.heard(packet)
-        known = members.claims.get(sender)
-        if known is not None and packet.epoch < known.epoch:
+        sender_claim = members.claims.get(sender)
+        if sender_claim is not None and packet.epoch < sender_claim.epoch:
             self.report.reject(
                 Rejected(
                     "foreign", sender, f"{sender} speaks from an earlier life", "earlier-epoch"
                 )
             )
-            self.view_exchange.tell_earlier_life(known, event.source)
+            self.view_exchange.tell_earlier_life(sender_claim, event.source)
             return
-        alive = known is not None and known.state is ALIVE
-        if known is not None and not alive and known.forgotten and not _on_new_disk(packet, known):
+        alive = sender_claim is not None and sender_claim.state is ALIVE
+        if (
+            sender_claim is not None
+            and not alive
+            and sender_claim.forgotten
+            and not _has_new_disk(packet, sender_claim)
+        ):
             self.report.reject(Rejected("foreign", sender, f"{sender} was forgotten", "forgotten"))
-            self.view_exchange.tell_forgotten(packet, known, event.source)
+            self.view_exchange.tell_forgotten(packet, sender_claim, event.source)
             return
         if sender:
             members.hear(sender, packet.epoch)
@@ -167,7 +175,7 @@ class Inbox:
             out.because(())
             MACHINES[type(message)](self, event, message)
 
-    def _membership_message(self, event: Received, body: _OfMembership) -> None:
+    def _on_membership_message(self, event: Received, body: _MembershipMessage) -> None:
         sender = event.packet.sender
         match body:
             case Ping() as ping:
@@ -181,28 +189,28 @@ class Inbox:
             case PushPull() as view:
                 self.view_exchange.on_push_pull(view, sender, event.source)
             case Gossip() | Hello():
-                pass  # the claims it brings were learnt already
+                pass  # The packet's membership updates have already been applied.
 
     def _on_write(self, event: Received, body: ReplicaWrite) -> None:
         packet = event.packet
         sender, traced, number = packet.sender, packet.traced, body.number
         partition, key, versions = body.partition, body.key, body.versions
-        if not self._sane(partition, key, sender):
+        if not self._validate_replica_request(partition, key, sender):
             return
         if self.members.leaving:
-            # Nobody would ever see it again.
-            self._written(sender, number, f"{self.out.name} is leaving", traced, key)
+            # A write that a leaving node accepted would be lost.
+            self._acknowledge_write(sender, number, f"{self.out.name} is leaving", traced, key)
             return
         if number > 0 and (fence := self.replica.find_fence(partition, key, versions)).number:
             reason = fence_text(fence, self.out.name)
-            self._written(sender, number, reason, traced, key, fence.number)
+            self._acknowledge_write(sender, number, reason, traced, key, fence.number)
             return
         self.replica.write(
             partition,
             key,
             versions,
             body.hint_for,
-            lambda refused: self._written(sender, number, refused, traced, key),
+            lambda refused: self._acknowledge_write(sender, number, refused, traced, key),
         )
 
     def _on_written(self, event: Received, body: ReplicaWritten) -> None:
@@ -217,39 +225,42 @@ class Inbox:
     def _on_read(self, event: Received, body: ReplicaRead) -> None:
         packet = event.packet
         sender, key, partition = packet.sender, body.key, body.partition
-        if not self._sane(partition, key, sender):
+        if not self._validate_replica_request(partition, key, sender):
             return
         filling = partition in self.transfers.filling
-        held, owner = self.replica.read(partition, key), self.replica.owns(partition)
-        answer = ReplicaValue(body.number, held, filling, owner)
+        versions, owner = self.replica.read(partition, key), self.replica.owns(partition)
+        response = ReplicaValue(body.number, versions, filling, owner)
         address = self.members.claims[sender].gossip
-        self.out.send(sender, address, "stream", answer, traced=packet.traced, key=key)
+        self.out.send(sender, address, "stream", response, traced=packet.traced, key=key)
 
     def _on_value(self, event: Received, body: ReplicaValue) -> None:
         reads = self.coordinator.reads
         sender = event.packet.sender
         reads.value(body.number, sender, body.versions, filling=body.filling, owner=body.owner)
 
-    def _sane(self, partition: int, key: bytes, sender: NodeId) -> bool:
+    def _validate_replica_request(self, partition: int, key: bytes, sender: NodeId) -> bool:
+        """Return whether a replica request is valid, and report it as rejected if it isn't."""
         data = self.config.data
-        fits = 0 <= partition < self.config.ring.partitions and 0 < len(key) <= data.key_bytes_max
-        if not fits or sender not in self.members.claims:
-            detail = "no such partition, key or member" if not fits else "from a stranger"
-            code = "unknown-sender" if fits else "out-of-range"
+        in_range = (
+            0 <= partition < self.config.ring.partitions and 0 < len(key) <= data.key_bytes_max
+        )
+        if not in_range or sender not in self.members.claims:
+            detail = "no such partition, key or member" if not in_range else "from a stranger"
+            code = "unknown-sender" if in_range else "out-of-range"
             self.report.reject(Rejected("unknown", sender, detail, code))
             return False
         return True
 
-    def _written(
+    def _acknowledge_write(
         self, sender: NodeId, number: int, refused: str, traced: bool, key: bytes, fence: int = 0
     ) -> None:
         if number == 0:
-            return  # a read repair: nobody waits
+            return  # Read repairs aren't acknowledged.
         address = self.members.address(sender)
-        answer = ReplicaWritten(number, refused, fence)
-        self.out.send(sender, address, "stream", answer, traced=traced, key=key)
+        response = ReplicaWritten(number, refused, fence)
+        self.out.send(sender, address, "stream", response, traced=traced, key=key)
 
-    def _peer_message(self, event: Received, body: _OfPeers) -> None:
+    def _on_peer_message(self, event: Received, body: _PeerMessage) -> None:
         sender = event.packet.sender
         match body:
             case Forward(number, request):
@@ -261,73 +272,76 @@ class Inbox:
                 self.transfers.source.serve(fetch, sender)
             case FetchPage() as page:
                 self.transfers.page(page, sender)
-            case DrainAsk() as ask:
-                self.drain.asked(ask, sender)
-            case DrainAnswer() as answer:
-                self.drain.answered(answer, sender)
+            case DrainAsk() as drain_request:
+                self.drain.asked(drain_request, sender)
+            case DrainAnswer() as drain_response:
+                self.drain.answered(drain_response, sender)
 
-    def _reaping_message(self, event: Received, body: _OfReaping) -> None:
+    def _on_reaping_message(self, event: Received, body: _ReapingMessage) -> None:
         sender = event.packet.sender
         match body:
-            case ReapAsk() as ask:
-                self.reaper.asked(ask, sender)
-            case ReapAnswer() as answer:
-                self.reaper.answered(answer, sender)
+            case ReapAsk() as request:
+                self.reaper.asked(request, sender)
+            case ReapAnswer() as response:
+                self.reaper.answered(response, sender)
             case ReapCommit() as commit:
                 self.reaper.committed(commit, sender)
             case ClientCall() | ClientAnswer():
                 detail = "a client's message between nodes"
                 self.report.reject(Rejected("unknown", event.source, detail, "client-message"))
 
-    def _known(self, sender: NodeId) -> bool:
+    def _validate_sender(self, sender: NodeId) -> bool:
+        """Return whether the sender is a known member, and report its message as rejected if it
+        isn't.
+        """
         if sender in self.members.claims:
             return True
         self.report.reject(Rejected("unknown", sender, "from a stranger", "unknown-sender"))
         return False
 
-    def _policy_message(self, event: Received, body: _OfPolicy) -> None:
+    def _on_policy_message(self, event: Received, body: _PolicyMessage) -> None:
         sender = event.packet.sender
-        if not self._known(sender):
+        if not self._validate_sender(sender):
             return
         if isinstance(body, Relay):
-            asker = ReplyTo(node=sender, number=body.number, relayed=True)
-            self.coordinator.request(asker, body.request)
+            reply_to = ReplyTo(node=sender, number=body.number, relayed=True)
+            self.coordinator.request(reply_to, body.request)
         else:
             self.coordinator.policy.heard(body, sender)
 
-    def _rooms_message(self, event: Received, body: RoomMessage) -> None:
-        if self._known(event.packet.sender):
+    def _on_room_message(self, event: Received, body: RoomMessage) -> None:
+        if self._validate_sender(event.packet.sender):
             self.rooms.heard(body, event.packet.sender)
 
-    def _flows_message(self, event: Received, body: _OfFlows) -> None:
+    def _on_flow_message(self, event: Received, body: _FlowMessage) -> None:
         sender = event.packet.sender
-        if not self._known(sender):
+        if not self._validate_sender(sender):
             return
         match body:
-            case FlowDemand() as ask:
-                self.flows.on_ask(ask, sender, event.packet.epoch)
+            case FlowDemand() as request:
+                self.flows.on_ask(request, sender, event.packet.epoch)
             case FlowItems() as items:
                 self.flows.on_items(items, sender)
-            case FlowAnnouncement() as tell:
-                self.flows.on_tell(tell)
+            case FlowAnnouncement() as announcement:
+                self.flows.on_tell(announcement)
 
-    def _broadcast_message(self, event: Received, body: _OfTopics) -> None:
+    def _on_broadcast_message(self, event: Received, body: _BroadcastMessage) -> None:
         sender = event.packet.sender
-        if not self._known(sender):
+        if not self._validate_sender(sender):
             return
         match body:
-            case BroadcastItems() as spread:
-                self.topics.on_spread(spread, sender)
+            case BroadcastItems() as batch:
+                self.topics.on_spread(batch, sender)
             case BroadcastDigest() as digest:
                 self.topics.on_digest(digest, sender)
             case SubscriberMessage() as message:
                 self.topics.subscribers.on_deliver(message, sender, event.packet.epoch)
-            case SubscribersAsk() as ask:
-                self.topics.census.on_ask(ask, sender)
-            case SubscribersAnswer() as told:
-                self.topics.census.on_told(told, sender)
+            case SubscribersAsk() as request:
+                self.topics.census.on_ask(request, sender)
+            case SubscribersAnswer() as response:
+                self.topics.census.on_told(response, sender)
 
-    def _repair_message(self, event: Received, body: _OfRepair) -> None:
+    def _on_repair_message(self, event: Received, body: _RepairMessage) -> None:
         sender = event.packet.sender
         match body:
             case TreeRoots() as roots:
@@ -342,19 +356,19 @@ class Inbox:
                 self.antientropy.on_push(push, sender)
 
 
-# By type and not by `match`, because each pattern that does not match costs 80 ns. A new message needs its
-# line here; a test names the one that nobody hears.
+# A lookup by type is faster than `match`, where each failed pattern costs 80 ns. Every message type
+# needs an entry here, and a test reports missing entries.
 MACHINES: Final[Mapping[type, Callable[..., None]]] = {
     ReplicaWrite: Inbox._on_write,
     ReplicaWritten: Inbox._on_written,
     ReplicaRead: Inbox._on_read,
     ReplicaValue: Inbox._on_value,
-    **dict.fromkeys(get_args(_OfMembership), Inbox._membership_message),
-    **dict.fromkeys(get_args(_OfPeers), Inbox._peer_message),
-    **dict.fromkeys(get_args(_OfRepair), Inbox._repair_message),
-    **dict.fromkeys(get_args(_OfReaping), Inbox._reaping_message),
-    **dict.fromkeys(get_args(_OfTopics), Inbox._broadcast_message),
-    **dict.fromkeys(get_args(_OfPolicy), Inbox._policy_message),
-    **dict.fromkeys(get_args(RoomMessage), Inbox._rooms_message),
-    **dict.fromkeys(get_args(_OfFlows), Inbox._flows_message),
+    **dict.fromkeys(get_args(_MembershipMessage), Inbox._on_membership_message),
+    **dict.fromkeys(get_args(_PeerMessage), Inbox._on_peer_message),
+    **dict.fromkeys(get_args(_RepairMessage), Inbox._on_repair_message),
+    **dict.fromkeys(get_args(_ReapingMessage), Inbox._on_reaping_message),
+    **dict.fromkeys(get_args(_BroadcastMessage), Inbox._on_broadcast_message),
+    **dict.fromkeys(get_args(_PolicyMessage), Inbox._on_policy_message),
+    **dict.fromkeys(get_args(RoomMessage), Inbox._on_room_message),
+    **dict.fromkeys(get_args(_FlowMessage), Inbox._on_flow_message),
 }

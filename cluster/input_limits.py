@@ -1,6 +1,7 @@
-"""Reads files, streams and JSON within limits, so that bad input can't exhaust memory or hang a command.
+"""Size and time limits for reading files, streams and JSON.
 
-docs/reference/limits.md lists the limit of every kind of input.
+The limits keep bad input from exhausting memory or hanging a command.
+docs/reference/limits.md lists the limit for every kind of input.
 """
 
 from __future__ import annotations
@@ -17,15 +18,15 @@ from typing import IO, Any, Final, Literal
 
 MIB: Final = 1_048_576
 SECRET_FILE_BYTES_MAX: Final = MIB
-"""Size of a file with cluster secrets or tokens."""
+"""Maximum size of a file with cluster secrets or tokens, in bytes."""
 PASSWORD_FILE_BYTES_MAX: Final = 65_536
 PEM_FILE_BYTES_MAX: Final = 4 * MIB
-"""Size of a file with certificates or a private key."""
+"""Maximum size of a file with certificates or a private key, in bytes."""
 METADATA_FILE_BYTES_MAX: Final = 65_536
-"""Size of a file that describes a data directory."""
+"""Maximum size of a data directory's metadata file, in bytes."""
 STANDARD_INPUT_BYTES_MAX: Final = 4 * MIB
 PIPE_TIMEOUT_S: Final = 5
-"""Seconds within which a pipe or a device that is specified as a file must reach its end."""
+"""Maximum time to read a pipe or a device that is specified as a file, in seconds."""
 JSON_DEPTH_MAX: Final = 512
 
 InputLimitKind = Literal["too-large", "timeout", "not-regular", "bad-path"]
@@ -44,19 +45,19 @@ class InputLimitError(OSError, ValueError):
 
 def read_file(path: str | os.PathLike[str], bytes_max: int) -> bytes:
     """Return the content of a file, a pipe or a device. Raises `InputLimitError` or another `OSError`."""
-    name = _file_name(path)
+    name = _validate_path(path)
     # Without O_NONBLOCK, opening a named pipe waits for a writer.
     descriptor = os.open(name, os.O_RDONLY | os.O_NONBLOCK)
     try:
         mode = os.fstat(descriptor).st_mode
-        waits = not stat.S_ISREG(mode) and not stat.S_ISDIR(mode)
+        needs_timeout = not stat.S_ISREG(mode) and not stat.S_ISDIR(mode)
         deadline = monotonic() + PIPE_TIMEOUT_S
-        if os.isatty(descriptor):  # A person may type for as long as necessary.
+        if os.isatty(descriptor):  # Interactive input has no time limit.
             os.set_blocking(descriptor, True)
-            waits = False
+            needs_timeout = False
         data = bytearray()
         while len(data) <= bytes_max:
-            if waits:
+            if needs_timeout:
                 _wait_for_data(descriptor, name, deadline)
             chunk = os.read(descriptor, min(MIB, bytes_max + 1 - len(data)))
             if not chunk:
@@ -64,28 +65,33 @@ def read_file(path: str | os.PathLike[str], bytes_max: int) -> bytes:
             data += chunk
     finally:
         os.close(descriptor)
-    raise _too_large(name, bytes_max)
+    raise _make_size_error(name, bytes_max)
 
 
 def read_stream(stream: IO[bytes], name: str, bytes_max: int) -> bytes:
-    """Return the rest of a blocking stream, however long its writer takes. Raises `InputLimitError`."""
+    """Read a blocking stream to its end, without a timeout. Raise `InputLimitError` if it is too
+    large.
+    """
     data = stream.read(bytes_max + 1)
     if len(data) > bytes_max:
-        raise _too_large(name, bytes_max)
+        raise _make_size_error(name, bytes_max)
     return data
 
 
 def check_regular_file(path: str | os.PathLike[str], bytes_max: int) -> None:
-    """Check a file that a library will open by name. Raises `InputLimitError` or another `OSError`."""
-    name = _file_name(path)
+    """Check that a path is a regular file of at most `bytes_max` bytes, before a library opens it.
+
+    Raise `InputLimitError` if it isn't, or another `OSError` if it can't be accessed.
+    """
+    name = _validate_path(path)
     status = os.stat(name)
     if not stat.S_ISREG(status.st_mode):
         raise InputLimitError(name, "it is not a regular file", "not-regular")
     if status.st_size > bytes_max:
-        raise _too_large(name, bytes_max)
+        raise _make_size_error(name, bytes_max)
 
 
-def _file_name(path: str | os.PathLike[str]) -> str:
+def _validate_path(path: str | os.PathLike[str]) -> str:
     name = os.fspath(path)
     if "\0" in name:
         raise InputLimitError(repr(name), "a file name can't contain a null byte", "bad-path")
@@ -95,13 +101,13 @@ def _file_name(path: str | os.PathLike[str]) -> str:
 def _wait_for_data(descriptor: int, name: str, deadline: float) -> None:
     poller = select.poll()
     poller.register(descriptor, select.POLLIN)
-    left_s = deadline - monotonic()
-    if left_s <= 0 or not poller.poll(left_s * 1_000):
+    remaining_s = deadline - monotonic()
+    if remaining_s <= 0 or not poller.poll(remaining_s * 1_000):
         reason = f"the pipe or device didn't reach its end within {PIPE_TIMEOUT_S} seconds"
         raise InputLimitError(name, reason, "timeout")
 
 
-def _too_large(name: str, bytes_max: int) -> InputLimitError:
+def _make_size_error(name: str, bytes_max: int) -> InputLimitError:
     return InputLimitError(name, f"it is larger than the limit of {bytes_max:,} bytes", "too-large")
 
 

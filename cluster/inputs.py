@@ -1,4 +1,4 @@
-"""Everything that can happen to a node. A driver makes these; `Node.handle` takes them."""
+"""Inputs: the events that a driver passes to `Node.handle`."""
 
 from __future__ import annotations
 
@@ -22,41 +22,46 @@ from cluster.snapshot import PathProblem
 from cluster.streams.pipeline import FlowSpec
 
 RequestId = NewType("RequestId", int)
-"""Chosen by the driver, unique among its open requests."""
+"""Identifier of a request. The driver chooses it, and it is unique among the pending requests."""
 
 TimerKey = tuple[str, ...]
-"""Names one timer of a node: the machine's word first, then what tells two of them apart."""
+"""Identifier of a timer. The first element names the component, and the rest distinguish its
+timers.
+"""
 
 
 class Booted(Struct, frozen=True):
-    """The driver is ready: sockets bound, disk open. Always the first input."""
+    """The first input of every node. The driver has bound its sockets and opened the storage."""
 
     seeds: tuple[Address, ...]
     pid: int
     chance: str = "0"
-    """Random hex digits: what tells a cluster founded by this node from all others."""
+    """Random hex digits that make the identity of a cluster unique if this node founds one."""
     last_epoch: int = 0
-    """The boot epoch of this disk's life before; 0: it is new."""
+    """Epoch of the previous boot with this data directory, or 0 if the directory is new."""
     joins: bool = False
-    """It was told to join somebody, though nobody knows the address yet (`NamesChanged`)."""
+    """Whether the node has seeds to join, even if their names aren't resolved yet (see
+    `NamesChanged`).
+    """
     commits: int = 0
-    """How often its disk has been written; 0: nobody counts."""
+    """Number of commits to the data directory so far, or 0 if the driver doesn't count them."""
     restored: bool = False
     """Whether the operator declared that the disk was restored from a backup."""
 
 
 class NamesChanged(Struct, frozen=True):
-    """Names that this node was given stand for other addresses now."""
+    """Host names in the node's configuration now resolve to different addresses."""
 
     seeds: tuple[Address, ...]
-    """Where the members are that it was told to join."""
+    """Current addresses of the seed nodes."""
     gossip: Address
-    """Where others find this node."""
+    """Address at which peers reach this node."""
     window: Address
+    """Address of this node's HTTP API."""
 
 
 class Received(Struct, frozen=True, gc=False):
-    """A packet arrived and was well formed. `source` is the address to answer a datagram at."""
+    """A well-formed packet arrived. Responses to a datagram go to the address `source`."""
 
     packet: Packet
     source: Address
@@ -64,7 +69,9 @@ class Received(Struct, frozen=True, gc=False):
 
 
 class Rejected(Struct, frozen=True):
-    """Something arrived that is not for the core: nonsense, too long, or a fault took it."""
+    """The driver dropped incoming data because it was malformed, too large or hit by an injected
+    fault.
+    """
 
     reason: DropReason
     peer: str
@@ -74,9 +81,10 @@ class Rejected(Struct, frozen=True):
 
 
 class LinkClosed(Struct, frozen=True):
-    """A stream to a peer ended or could not be made. Evidence, never a verdict.
+    """A connection to a peer closed or couldn't be established.
 
-    `refused`: the peer's kernel said that nothing listens there.
+    This is evidence of a failure, but never enough to declare the peer dead. The reason `refused`
+    means that no process is listening at the address.
     """
 
     address: Address
@@ -84,31 +92,31 @@ class LinkClosed(Struct, frozen=True):
 
 
 class TimerFired(Struct, frozen=True, gc=False):
-    """A timer set by `SetTimer` came due at `due`; `now - due` is how late the driver is."""
+    """A timer that was scheduled for `due` expired. `now - due` is the driver's delay."""
 
     timer: TimerKey
     due: int
 
 
 class Persisted(Struct, frozen=True, gc=False):
-    """All writes up to and including this token are on disk."""
+    """Confirmation that all writes up to and including `token` are durable."""
 
     token: int
     trouble: str = ""
-    """Why it may refuse the next one all the same: it was full, and still is."""
+    """Reason that the next write may still fail, such as a full disk, or an empty string."""
     commits: int = 0
     """The disk's commit count after this write, or 0 if the driver doesn't count."""
     disk_full: bool = False
-    """Whether `trouble` is a full disk."""
+    """Whether `trouble` reports a full disk."""
 
 
 CorruptionKind = Literal["record", "hint", "memory"]
 
 
 class CorruptionFound(Struct, frozen=True):
-    """The disk gave back something that is not what was written: it reads as absent.
+    """The driver read corrupt data from disk and treated it as absent.
 
-    Told once for each thing found. `partition` is -1 where nobody can know it any more.
+    Each corrupt entry is reported once. `partition` is -1 if it can't be determined.
     """
 
     kind: CorruptionKind
@@ -117,48 +125,54 @@ class CorruptionFound(Struct, frozen=True):
 
 
 class PersistRefused(Struct, frozen=True):
-    """The disk did not take the writes of this token. They are undone, also for `Records`."""
+    """The writes with this token failed. They are rolled back and no longer visible through
+    `Records`.
+    """
 
     token: int
     reason: str
     disk_full: bool = False
-    """Whether `reason` is a full disk."""
+    """Whether `reason` reports a full disk."""
 
 
 class JoinCommand(Struct, frozen=True):
-    """An operator names a member of the cluster to join."""
+    """A request to join the cluster of the node at `address`."""
 
     address: Address
 
 
 class LeaveCommand(Struct, frozen=True):
-    """An operator (or SIGTERM) asks the node to leave: it drains first, within `drain_max_us`.
+    """A request to leave the cluster, from an operator or SIGTERM.
 
-    Answered when the farewell has spread.
+    The node first drains for up to `drain_max_us`. It responds after announcing its departure.
     """
 
 
 class DrainCommand(Struct, frozen=True):
-    """An operator asks the node to give up its places and stay (`on`), or to take places again.
+    """A request to move the node's partitions to other nodes, or to take partitions again if `on`
+    is false.
 
-    Answered at once; `SnapshotTaken.drain` says how far it is.
+    The node keeps running and responds immediately. `SnapshotTaken.drain` reports the progress.
     """
 
     on: bool
 
 
 class ForgetCommand(Struct, frozen=True):
-    """An operator says that these members are lost for good. Refused if one of them is known to live;
-    answered when it is stored here. The others hear of it by gossip.
+    """A request to declare members permanently lost.
+
+    The node rejects the request if any of the members is known to be alive. Otherwise it responds
+    once the change is persisted, and gossip informs the other nodes.
     """
 
     names: tuple[NodeId, ...]
 
 
 class TransferCommand(Struct, frozen=True):
-    """An operator cancels the filling of one partition, or lets it go on.
+    """A request to cancel or resume the transfer of one partition.
 
-    A cancelled partition stays unreadable here, also after a restart. Answered when that is stored.
+    After a cancellation, this node serves no reads for the partition, even after a restart. The
+    node responds once the change is persisted.
     """
 
     partition: int
@@ -166,14 +180,17 @@ class TransferCommand(Struct, frozen=True):
 
 
 class SnapshotQuery(Struct, frozen=True):
-    """An observer begins: answered with a `Fact` that holds a `SnapshotTaken`."""
+    """A request for the node's state. The response is a `Fact` that contains a `SnapshotTaken`."""
 
 
 class PublishCommand(Struct, frozen=True):
-    """Broadcast a message to every node. Answered with the `BroadcastItem` it became, or a `Refusal`.
+    """A request to broadcast a message to every node.
 
-    Not so with `apart`: then each of the subscribers, of whom each of these nodes has so many, is
-    sent a message of its own, and nothing is kept. Answered when they are sent.
+    The response is the resulting `BroadcastItem` or a `Refusal`.
+
+    If `apart` is set, it gives the number of subscribers on each node. The node then sends a
+    separate copy for each subscriber, doesn't retain the message, and responds once the copies are
+    sent.
     """
 
     topic: str
@@ -182,10 +199,11 @@ class PublishCommand(Struct, frozen=True):
 
 
 class ScatterCommand(Struct, frozen=True):
-    """Send a message to each subscriber apart, wherever it is: the naive way, to be compared.
+    """A request to send a separate copy of a message to every subscriber in the cluster.
 
-    The node first asks every member how many subscribers it has, and nothing is kept. Answered with
-    `ScatterResult` when everything is sent, or with a `Refusal`.
+    This naive method exists for comparison with the broadcast tree. The node first queries every
+    member for its subscriber count, and doesn't retain the message. The response is a
+    `ScatterResult` once all copies are sent, or a `Refusal`.
     """
 
     topic: str
@@ -193,9 +211,10 @@ class ScatterCommand(Struct, frozen=True):
 
 
 class SubscribeCommand(Struct, frozen=True):
-    """From now on so many subscribers of a topic are counted here (0: none), and handed nothing.
+    """A request to set the number of simulated subscribers to a topic on this node.
 
-    They come on top of those who really listen (`ListenCommand`). Answered at once.
+    These subscribers are counted in addition to real listeners (`ListenCommand`), but receive no
+    data. The node responds immediately.
     """
 
     topic: str
@@ -203,9 +222,10 @@ class SubscribeCommand(Struct, frozen=True):
 
 
 class ListenCommand(Struct, frozen=True):
-    """From now on so many listen to a topic through the driver (0: none): `DeliverToListeners` is for them.
+    """A request to set the number of listeners that receive a topic through the driver.
 
-    Answered at once.
+    While the number is above 0, the node emits `DeliverToListeners` for the topic's messages. The
+    node responds immediately.
     """
 
     topic: str
@@ -213,38 +233,44 @@ class ListenCommand(Struct, frozen=True):
 
 
 class TopicQuery(Struct, frozen=True):
-    """Asks for the latest messages of a topic. Answered with a `TopicHistory`."""
+    """A request for the latest messages of a topic. The response is a `TopicHistory`."""
 
     topic: str
 
 
 class LinksCommand(Struct, frozen=True):
-    """Push broadcasts along these links instead of a tree's; none: the tree's again."""
+    """A request to forward broadcasts to specific peers. An empty `links` restores the broadcast
+    tree.
+    """
 
     links: tuple[NodeId, ...]
 
 
 class RoomsQuery(Struct, frozen=True):
-    """Asks which rooms run where. Answered with a `ClusterRooms` when all live members have said it."""
+    """A request to list the rooms on all live members. The response is a `ClusterRooms`."""
 
 
 class FlowCommand(Struct, frozen=True):
-    """Declare a pipeline: all nodes are told, and each runs the stages that name it.
+    """A request to start a pipeline. Every node learns of it and runs the stages assigned to that
+    node.
 
-    Answered at once. Two of one name declared at two nodes at a time: the later one holds.
+    The node responds immediately. If two nodes concurrently declare the same name, the later
+    declaration wins.
     """
 
     spec: FlowSpec
 
 
 class FlowStop(Struct, frozen=True):
-    """Stop a pipeline everywhere; what its stages hold is gone. Answered at once."""
+    """A request to stop a pipeline on all nodes and discard its queued items. The response is
+    immediate.
+    """
 
     name: str
 
 
 class FlowQuery(Struct, frozen=True):
-    """Asks for the known pipelines, and the state of their stages at this node. See `KnownFlows`."""
+    """A request for the known pipelines and their local stages. The response is a `KnownFlows`."""
 
 
 FlowRequest = FlowCommand | FlowStop | FlowQuery
@@ -278,52 +304,53 @@ Request = (
 
 
 class Requested(Struct, frozen=True, gc=False):
-    """A client or operator asks; exactly one `Reply` with this id will follow."""
+    """A request from a client or an operator. The node emits exactly one `Reply` with the same ID."""
 
     id: RequestId
     request: Request
 
 
 class RequestAbandoned(Struct, frozen=True):
-    """The asker is gone: the reply to this id may be left out."""
+    """The client of a pending request disconnected, so the node may omit the reply."""
 
     id: RequestId
 
 
 class FaultChanged(Struct, frozen=True):
-    """The driver's own transport was hurt (or healed): the node only reports it."""
+    """A fault in the driver's transport was injected or removed. The node only reports the change."""
 
     kind: FaultKind
     peers: tuple[NodeId, ...]
     detail: str
     healed: bool
     in_force: tuple[str, ...]
-    """All faults now in force in this transport, in words."""
+    """Descriptions of all faults that are now active in the transport."""
     amounts: tuple[tuple[NodeId, int], ...] = ()
-    """As in `FaultInjected`."""
+    """The active loss or delay rules, as in `FaultInjected.amounts`."""
 
 
 class ProcessMeasured(Struct, frozen=True):
-    """The driver's measurements of its own process, before each pulse."""
+    """Process metrics that the driver supplies before each metrics report."""
 
     lag_us: int
     resident_bytes: int
     bytes_out: int = 0
-    """Sent over both channels since the last `ProcessMeasured`."""
+    """Bytes sent over both channels since the previous measurement."""
     missed: int = 0
-    """Messages that were dropped because a listener was too slow for them, since then."""
+    """Number of messages dropped for slow listeners since the previous measurement."""
     weights: dict[str, int] = {}
-    """What of `bytes_out` was which kind of message; empty where messages have no real size."""
+    """Breakdown of `bytes_out` by message kind. Empty on a simulated network."""
     disk_bytes: int = 0
-    """Brought to disk since then: keys and values."""
+    """Bytes of keys and values written to disk since the previous measurement."""
     trouble: str = ""
-    """As in `Persisted`: it may begin or end though nobody writes."""
+    """Reason that the next disk write may fail, as in `Persisted`. It can change without any write.
+    """
     commits: int = 0
-    """As in `Booted`."""
+    """Number of commits to the data directory so far, or 0 if the driver doesn't count them."""
     path_problems: tuple[PathProblem, ...] = ()
-    """Peers with which only a part of this node's traffic passes."""
+    """Peers for which only some of this node's traffic gets through."""
     disk_full: bool = False
-    """Whether `trouble` is a full disk."""
+    """Whether `trouble` reports a full disk."""
 
 
 Input = (

@@ -1,8 +1,8 @@
-"""Messages between nodes, and between clients and nodes over a stream.
+"""The messages that nodes exchange with each other and with clients.
 
-Each docstring is the message's conversation: who sends it, when, what must follow. Everything
-travels inside a `Packet`, in one MessagePack array per datagram or per 4-byte-length frame.
-Gossip and probes go by datagram; everything else by stream.
+Every message travels in a `Packet`, which is encoded as one MessagePack array per datagram or per
+frame. A frame starts with a 4-byte length. Gossip and probes use datagrams, and all other messages
+use streams.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from cluster.store.crdt import Update
 from cluster.store.versions import Context, ShownContext, Versions
 from cluster.streams.pipeline import FlowEntry, FlowName
 
-# Fields that many messages share. A packet beyond their limits is malformed.
+# These field types are shared by many messages. A packet that exceeds their limits is malformed.
 Number = Annotated[int, Meta(ge=-(2**62), le=2**62)]
 Partition = Annotated[int, Meta(ge=0, le=65_535)]
 RecordPage = Annotated[tuple[tuple[bytes, Versions], ...], Meta(max_length=65_536)]
@@ -38,37 +38,40 @@ Claims = Annotated[tuple[Claim, ...], Meta(max_length=4_096)]
 NOWHERE: Final = Address("")
 Identity = Annotated[str, Meta(pattern=r"^[0-9a-f-]{0,32}$")]
 Origin = tuple[NameOrNobody, Identity]
-"""Name and cluster identity of a packet's sender; `cluster.wire` refuses packets that say others."""
+"""The name and cluster identity of a packet's sender. `cluster.wire` validates both against this
+type.
+"""
 
 
-# --- who is alive: SWIM probes and gossip by datagram, whole views by stream ---------------------
+# --- membership: probes and gossip use datagrams, and push/pull uses streams ---------------------
 
 
 class Ping(Struct, frozen=True, array_like=True, tag=1):
-    """ "Are you there?" Sent by the prober each period, and by a proxy on another's behalf.
+    """A liveness probe, sent directly or on behalf of another node.
 
-    Must be answered with `Ack` of the same number, if `target` is the receiver.
+    If the receiver is `target`, it must respond with an `Ack` that has the same number.
     """
 
     number: Number
     target: Name
     commits: Count = 0
-    """The sender's commit count, as in `PushPull`."""
+    """Number of commits to the sender's disk, as in `PushPull.commits`."""
 
 
 class Ack(Struct, frozen=True, array_like=True, tag=2):
-    """The answer to `Ping`; a proxy passes it on to who asked."""
+    """The response to a `Ping`. After an indirect probe, the proxy forwards it to the requester."""
 
     number: Number
     target: Name
     commits: Count = 0
-    """The sender's commit count, as in `PushPull`."""
+    """Number of commits to the sender's disk, as in `PushPull.commits`."""
 
 
 class PingReq(Struct, frozen=True, array_like=True, tag=3):
-    """ "I cannot reach `target`; please try." Receiver pings and passes an `Ack` back (SWIM 3.1).
+    """A request to ping `target` on the sender's behalf and forward the `Ack` (SWIM, section 3.1).
 
-    `nack`: if it hears nothing in `nack_after_us`, it must say that with a `Nack`.
+    If `nack` is true, the receiver must send a `Nack` when the target doesn't respond within
+    `nack_after_us`.
     """
 
     number: Number
@@ -78,9 +81,10 @@ class PingReq(Struct, frozen=True, array_like=True, tag=3):
 
 
 class Nack(Struct, frozen=True, array_like=True, tag=14):
-    """ "I asked as you wished and heard nothing either." A proxy's answer to `PingReq`.
+    """A proxy's response to a `PingReq` when the target didn't respond in time.
 
-    It tells the asker that its own links work (Lifeguard 4.1); an `Ack` may still follow.
+    It shows the requester that its own network works (Lifeguard, section 4.1). An `Ack` may still
+    follow.
     """
 
     number: Number
@@ -88,31 +92,39 @@ class Nack(Struct, frozen=True, array_like=True, tag=14):
 
 
 class Gossip(Struct, frozen=True, array_like=True, tag=4):
-    """Carries only the claims in its packet, when no probe came along to carry them."""
+    """An empty message whose packet carries membership updates."""
 
 
 class PushPull(Struct, frozen=True, array_like=True, tag=5):
-    """A whole view. The first one asks for the other's (`answer` False); the other's comes back.
+    """A node's complete member list, sent as a request or, if `answer` is true, as the response.
 
-    Sent to seeds to join, to one random member periodically, and to the dead for ever.
+    A node sends requests to its seeds to join, to a random member periodically, and to dead members
+    to reconnect.
     """
 
     claims: Claims
     answer: bool
     joins: bool = False
-    """An operator sent the asker to this cluster: it may come from another one. Repeated in the answer."""
+    """Whether an operator told the requester to join this cluster, so that its cluster identity may
+    differ. The response repeats the value.
+    """
     at: Annotated[Address, Meta(max_length=106)] = NOWHERE
-    """Where the asker was told that a member is. Repeated in the answer: that member may call itself otherwise."""
+    """The seed address that the requester contacted. The response repeats it, because the responder
+    may advertise another address.
+    """
     partitions: Count = 0
-    """Into how many parts the sender's cluster divides its keys; 0: a release that does not tell."""
+    """Number of partitions in the sender's cluster, or 0 from releases that don't report it."""
     whole: bool = False
-    """The sender has all that it owns, from enough others that had everything."""
+    """Whether the sender has complete data for all partitions that it owns."""
     commits: Count = 0
-    """How often the sender's disk has been written; 0: a release or a driver that does not tell."""
+    """Number of commits to the sender's disk, or 0 if its release or driver doesn't count them."""
     known_commits: Count = 0
-    """In an answer: the most that its sender has heard so of the asker's disk."""
+    """In a response, the highest commit count that the responder has seen for the requester's disk.
+    """
     earlier_commits: Count = 0
-    """In an answer: the highest commit count that the asker's disk reported before its current boot."""
+    """In a response, the highest commit count that the requester's disk reported before its current
+    boot.
+    """
     founders: Annotated[tuple[Name, ...], Meta(max_length=4_096)] | None = None
     """The sender's voters, sorted. Empty if its architecture isn't `majority`. None from earlier releases."""
     established: bool = False
@@ -120,19 +132,22 @@ class PushPull(Struct, frozen=True, array_like=True, tag=5):
 
 
 class Hello(Struct, frozen=True, array_like=True, tag=28):
-    """The first packet on a link that a node dials: who calls, and under which gossip address.
+    """The first packet on an outgoing connection, which identifies the sender and its gossip
+    address.
 
-    Also sent back on a link on which something came and nothing else was to be said: a proof of life.
+    A node also sends it as a keepalive response when it has received data and has nothing else to
+    send.
     """
 
     address: WireAddress
     answers: bool = False
-    """The sender gives such proofs, so its silence means that the link is broken."""
+    """Whether the sender sends keepalive responses, so that silence indicates a broken connection.
+    """
     compound: bool = False
-    """The sender takes `Compound` on this link."""
+    """Whether the sender accepts `Compound` messages on this connection."""
 
 
-# --- clients, over a stream or through HTTP ------------------------------------------------------
+# --- client requests, over a stream or through HTTP ----------------------------------------------
 
 Quorum = Annotated[int, Meta(ge=0, le=64)]
 ContentType = Annotated[str, Meta(max_length=256)]
@@ -146,9 +161,9 @@ class Precondition(Struct, frozen=True, array_like=True):
     """
 
     present: bool = False
-    """The key must have a value."""
+    """Whether the key must have a value."""
     absent: bool = False
-    """The key must have no value."""
+    """Whether the key must have no value."""
     one_of: tuple[ShownContext, ...] | None = None
     """The key's context must equal one of these contexts. None allows any context."""
     none_of: tuple[ShownContext, ...] = ()
@@ -156,9 +171,11 @@ class Precondition(Struct, frozen=True, array_like=True):
 
 
 class PutRequest(Struct, frozen=True, array_like=True, gc=False, tag=20):
-    """A client writes. `context` is what it read (empty: it read nothing, so nothing is replaced).
+    """A client's request to write a value. The response is a `WriteResponse` or a `Refusal`.
 
-    `w`/`pw` 0 mean the cluster's default and none. Answered with `WriteResponse` or `Refusal`.
+    `context` is the causal context from the client's last read. An empty context replaces no
+    existing value. A `w` of 0 selects the cluster's default write quorum, and a `pw` of 0 requires
+    no primary replicas.
     """
 
     key: bytes
@@ -168,15 +185,16 @@ class PutRequest(Struct, frozen=True, array_like=True, gc=False, tag=20):
     w: Quorum = 0
     pw: Quorum = 0
     unchanged: bool = False
-    """Write only if the key still holds what `context` saw; empty: only if it holds nothing. Kept by the master of a
-    majority cluster alone, as nobody else knows."""
+    """Whether to write only if the key is unchanged since `context` was read. With an empty
+    context, the key must have no value. Only the `majority` architecture supports this.
+    """
     condition: Precondition | None = None
     trace: bool | None = None
     """Whether to trace this operation. None leaves the decision to sampling."""
 
 
 class DeleteRequest(Struct, frozen=True, array_like=True, tag=21):
-    """A client deletes: a tombstone is written under the same rules as a value."""
+    """A client's request to delete a key. It writes a tombstone under the same rules as a value."""
 
     key: bytes
     context: ShownContext = {}
@@ -187,10 +205,10 @@ class DeleteRequest(Struct, frozen=True, array_like=True, tag=21):
 
 
 class GetRequest(Struct, frozen=True, array_like=True, gc=False, tag=22):
-    """A client reads. Answered with `ReadResponse` or `Refusal`.
+    """A client's request to read a key. The response is a `ReadResponse` or a `Refusal`.
 
-    `here` asks nobody else: what this node's own disk holds, whether it is an owner or not. That
-    proves nothing about the key; it is for whoever looks at copies one by one.
+    If `here` is true, the node returns only its local copy, even if it doesn't own the key. Such a
+    read has no consistency guarantee and is meant for inspecting individual replicas.
     """
 
     key: bytes
@@ -202,10 +220,10 @@ class GetRequest(Struct, frozen=True, array_like=True, gc=False, tag=22):
 
 
 class UpdateRequest(Struct, frozen=True, array_like=True, tag=35):
-    """A client changes a typed value. No context: the change says by itself what it replaces.
+    """A client's request to update a typed value (CRDT). It needs no causal context.
 
-    Answered with `WriteResponse` or `Refusal`; 409 if the key holds something of another type.
-    Not idempotent: after "maybe written" the client decides whether to ask again.
+    The response is a `WriteResponse` or a `Refusal`, with status 409 if the key has another type.
+    Updates aren't idempotent, so after "maybe written" the client must decide whether to retry.
     """
 
     key: bytes
@@ -216,7 +234,9 @@ class UpdateRequest(Struct, frozen=True, array_like=True, tag=35):
 
 
 class WriteResponse(Struct, frozen=True, array_like=True, gc=False, tag=23):
-    """The proof of a write: which replicas have it on disk, how many of them are primaries."""
+    """The result of a write, with the replicas that persisted it and the number of primaries among
+    them.
+    """
 
     outcome: str
     replicas: tuple[NodeId, ...]
@@ -224,17 +244,19 @@ class WriteResponse(Struct, frozen=True, array_like=True, gc=False, tag=23):
     context: Context
     siblings: int
     detail: str = ""
-    """When it is not "ok": why, in a sentence."""
+    """Explanation of the outcome if it isn't "ok"."""
 
 
 class ReadResponse(Struct, frozen=True, array_like=True, gc=False, tag=24):
-    """The proof of a read. No siblings, or only tombstones: absent."""
+    """The result of a read. The key is absent if there are no siblings or only tombstones."""
 
     versions: Versions
     replicas: tuple[NodeId, ...]
     primaries: int
     out_of_reach: tuple[NodeId, ...] = ()
-    """With no siblings: members that nobody could ask, and that may have taken the key together since."""
+    """If the key wasn't found, the unreachable members that together could have accepted a write to
+    it.
+    """
 
 
 ErrorCode = Literal[
@@ -247,15 +269,15 @@ ErrorCode = Literal[
     "reserved topic", "too many observers", "too slow", "unknown parameter", "upgrade required",
     "version not supported", "wrong host", "wrong origin",
 ]  # fmt: skip
-"""The values of the `error` key in an HTTP error body: the codes of refusals, and those of the server.
+"""The values of the `error` key in an HTTP error body, from both refusals and the HTTP server.
 
-Clients and scripts depend on these codes, so they are never reworded. A node of a later release can
-send other codes, which is why the field itself is a plain string.
+Clients and scripts depend on these codes, so they never change. The field itself is a plain string,
+because a later release can send other codes.
 """
 
 
 class Refusal(Struct, frozen=True, array_like=True, tag=25):
-    """The request was not done. `status` is the HTTP status that says so."""
+    """An error response for a request that wasn't executed. `status` is the HTTP status code."""
 
     status: int
     error: str
@@ -267,64 +289,69 @@ class Refusal(Struct, frozen=True, array_like=True, tag=25):
 
 
 class RoomRequest(Struct, frozen=True, array_like=True, tag=60):
-    """A client speaks to a room. Answered with `RoomResponse` or `Refusal`.
+    """A client's request to a room. The response is a `RoomResponse` or a `Refusal`.
 
-    `open` makes the room if there is none (or it was given up), with `message` as its argument, and
-    finds it otherwise; `close` ends it and forgets its state. A `cast` is answered as soon as it is
-    in the room's mailbox, and may be lost with it.
+    `open` creates the room with `message` as its argument if the room doesn't exist or has failed
+    permanently. Otherwise it finds the existing room. `close` stops the room and deletes its state.
+    A `cast` is acknowledged as soon as it is in the room's mailbox, and is lost if the room fails
+    before processing it.
     """
 
     room: RoomName
     act: Literal["call", "cast", "open", "close"]
     message: bytes = b""
     behaviour: BehaviourName = "quiz"
-    """What a room that is opened shall be."""
+    """The kind of room that `open` creates."""
     keep: Keep = "checkpoint"
     again: bool = False
-    """Doing it twice is the same as once: it may be asked again of another node when nobody knows
-    whether it was done."""
+    """Whether the request is idempotent, so that it may be retried on another node if its outcome
+    is unknown.
+    """
 
 
 class RoomResponse(Struct, frozen=True, array_like=True, tag=61):
-    """A room's answer, and the process that gave it."""
+    """A room's response, with the node and the fencing token of the instance that sent it."""
 
     reply: bytes
     node: NodeId
-    """Who runs the room."""
+    """The node that runs the room."""
     token: Token = NO_TOKEN
-    """Of the process that answered; a later answer never bears a lower one."""
+    """Fencing token of the instance that responded. Later responses never have a lower token."""
     made: bool = False
-    """`open` has made it."""
+    """Whether `open` created the room."""
     revived: bool = False
-    """It had been given up, and `open` has started it again with the state that was kept."""
+    """Whether `open` restarted a permanently failed room from its saved state."""
 
 
 class ClientCall(Struct, frozen=True, array_like=True, gc=False, tag=26):
-    """A client on a stream asks; many may be outstanding. Answered with `ClientAnswer`."""
+    """A client's request on a stream connection, which can have many requests pending.
+
+    The response is a `ClientAnswer` with the same number.
+    """
 
     number: Number
     request: PutRequest | DeleteRequest | GetRequest | UpdateRequest | RoomRequest
     compound: bool = False
-    """The client takes `Compound` on this connection."""
+    """Whether the client accepts `Compound` messages on this connection."""
 
 
 class ClientAnswer(Struct, frozen=True, array_like=True, gc=False, tag=27):
-    """The answer to the `ClientCall` of the same number."""
+    """The response to the `ClientCall` with the same number."""
 
     number: Number
     response: WriteResponse | ReadResponse | Refusal | RoomResponse
     compound: bool = False
-    """The node takes `Compound` on this connection."""
+    """Whether the node accepts `Compound` messages on this connection."""
 
 
 # --- replicas ------------------------------------------------------------------------------------
 
 
 class ReplicaWrite(Struct, frozen=True, array_like=True, gc=False, tag=6):
-    """The coordinator (or a read repair, or a hint's keeper) gives a replica all it knows of a key.
+    """A request that a replica merge versions of a key, sent for writes, read repairs and hints.
 
-    Answered with `ReplicaWritten` once merged and on disk. A non-empty `hint_for` asks the
-    receiver to keep it for that absent owner too.
+    The replica responds with `ReplicaWritten` once the result is on disk. If `hint_for` is set, the
+    replica also stores a hint for that unreachable owner.
     """
 
     number: Number
@@ -332,11 +359,11 @@ class ReplicaWrite(Struct, frozen=True, array_like=True, gc=False, tag=6):
     key: bytes
     versions: Versions
     hint_for: NodeId = NOBODY
-    """As in `Origin`."""
+    """The owner to store a hint for, or an empty string. `cluster.wire` validates the name."""
 
 
 class ReplicaWritten(Struct, frozen=True, array_like=True, gc=False, tag=7):
-    """The write of that number is on disk here; `refused` says why it is not."""
+    """A replica's acknowledgement that a write is on disk, or its error message in `refused`."""
 
     number: Number
     refused: str = ""
@@ -346,11 +373,13 @@ class ReplicaWritten(Struct, frozen=True, array_like=True, gc=False, tag=7):
 
 
 REPAIR_NUMBERS: Final = -(2**60)
-"""A `ReplicaWritten` numbered below answers a `LeafPush`; other negative ones answer hints."""
+"""Boundary between request numbers. A `ReplicaWritten` below it responds to a `LeafPush`, and one
+with any other negative number responds to a hint.
+"""
 
 
 class ReplicaRead(Struct, frozen=True, array_like=True, gc=False, tag=8):
-    """The coordinator asks a replica what it holds of a key. Answered with `ReplicaValue`."""
+    """A coordinator's request for a replica's versions of a key. The response is a `ReplicaValue`."""
 
     number: Number
     partition: Partition
@@ -358,23 +387,27 @@ class ReplicaRead(Struct, frozen=True, array_like=True, gc=False, tag=8):
 
 
 class ReplicaValue(Struct, frozen=True, array_like=True, gc=False, tag=9):
-    """The replica's record. `filling` means that it is a new owner still merging the past.
+    """A replica's versions of a key, in response to a `ReplicaRead`.
 
-    A filling replica's versions count for the merge but not toward R until it has merged with enough of the previous owners.
+    `filling` means that the replica is a new owner that is still fetching the partition. Its
+    versions are merged into the result, but it doesn't count toward the read quorum.
     """
 
     number: Number
     versions: Versions
     filling: bool = False
     owner: bool = True
-    """By the ring that the replica follows. Who is none says nothing about what was never written."""
+    """Whether the replica owns the key according to its own ring. A non-owner's response can't show
+    that the key doesn't exist.
+    """
 
 
 class Compound(Struct, frozen=True, array_like=True, gc=False, tag=82):
-    """Messages of one kind that left for the receiver in one turn of their sender's loop, in order: about copies,
-    or between a client and a node.
+    """A batch of replica or client messages of one kind, from one iteration of the sender's event
+    loop.
 
-    Each is handled as if it had come alone. What is traced travels alone.
+    The receiver handles the messages in order, as if each had arrived separately. Traced messages
+    are never batched.
     """
 
     messages: Annotated[
@@ -387,9 +420,10 @@ class Compound(Struct, frozen=True, array_like=True, gc=False, tag=82):
 
 
 class Forward(Struct, frozen=True, array_like=True, tag=10):
-    """A node that owns nothing of this key passes a client's write to one that does.
+    """A client's write that a non-owner forwards to an owner of the key. The response is
+    `Forwarded`.
 
-    Answered with `Forwarded`. Only a holder of the key may make a dot (`cluster.store.versions`).
+    Only a node that stores the key may create a new version of it (see `cluster.store.versions`).
     """
 
     number: Number
@@ -397,20 +431,20 @@ class Forward(Struct, frozen=True, array_like=True, tag=10):
 
 
 class Forwarded(Struct, frozen=True, array_like=True, tag=11):
-    """The answer to `Forward`, for the client."""
+    """The response to a `Forward`, which the receiver passes to the client."""
 
     number: Number
     response: WriteResponse | Refusal
 
 
-# --- partitions that change owners ---------------------------------------------------------------
+# --- partition transfers -------------------------------------------------------------------------
 
 
 class Fetch(Struct, frozen=True, array_like=True, tag=12):
-    """A new owner asks a holder for the page of a partition that follows `after`.
+    """A new owner's request for the page of a partition that follows the key `after`.
 
-    Served only by a node that uses the same ring (`digest`): from then on that node treats late
-    writes of the old ring as hints for the new owners, so that no write falls between.
+    The source serves the request only if its ring has the same `digest`. Such a source turns late
+    writes for the old ring into hints for the new owners, so the transfer misses no write.
     """
 
     number: Number
@@ -418,13 +452,16 @@ class Fetch(Struct, frozen=True, array_like=True, tag=12):
     digest: str
     after: bytes
     only_if_whole: bool = False
-    """The asker has what this source lacked something of: an empty page says that it still does."""
+    """Whether to send records only if the source's copy is complete. Otherwise the page is empty.
+    """
 
 
 class FetchPage(Struct, frozen=True, array_like=True, tag=13):
-    """A page. `last`: nothing follows; `complete`: the source lacks nothing that the asker needs.
+    """A page of a partition's records, in response to a `Fetch`.
 
-    `refused` non-empty: the source does not use that ring (yet); ask again later.
+    `last` marks the final page. `complete` means that the source has all the data that the
+    requester needs. If `refused` is set, the source uses a different ring and the requester should
+    retry later.
     """
 
     number: Number
@@ -434,15 +471,17 @@ class FetchPage(Struct, frozen=True, array_like=True, tag=13):
     complete: bool
     refused: str = ""
     total: Count = 0
-    """Keys the source holds of the partition, for the asker's forecast."""
+    """Number of keys that the source stores for the partition, for estimating the remaining time.
+    """
 
 
 class DrainAsk(Struct, frozen=True, array_like=True, tag=16):
-    """A member that gives up its places asks an owner of the ring without it how far it is.
+    """A draining member's request for a remaining owner's progress. The response is a
+    `DrainAnswer`.
 
-    Sent to every ring member each retry period until nothing is left. `owed` are partitions of
-    which the receiver should take what the sender holds, whoever else it merges from. Answered
-    with `DrainAnswer`.
+    The member sends it to every ring member in each retry interval until the drain is complete.
+    `owed` lists the partitions that the receiver must fetch from the sender, regardless of its
+    other sources.
     """
 
     number: Number
@@ -450,9 +489,10 @@ class DrainAsk(Struct, frozen=True, array_like=True, tag=16):
 
 
 class DrainAnswer(Struct, frozen=True, array_like=True, tag=17):
-    """The owner's open work before the leaver is free: under its ring, `digest`.
+    """An owner's remaining work for a drain, under the ring with this `digest`.
 
-    `unfilled`: partitions it owns and cannot answer for; `owed`: those it has yet to take.
+    `unfilled` lists the partitions that it owns but can't serve yet. `owed` lists the partitions
+    that it must still fetch from the draining member.
     """
 
     number: Number
@@ -461,14 +501,14 @@ class DrainAnswer(Struct, frozen=True, array_like=True, tag=17):
     owed: Annotated[tuple[Partition, ...], Meta(max_length=65_536)]
 
 
-# --- anti-entropy: owners compare hash trees of what they hold -----------------------------------
+# --- anti-entropy: comparison of hash trees between owners ---------------------------------------
 
 
 class TreeRoots(Struct, frozen=True, array_like=True, tag=30):
-    """An owner begins a comparison: the roots of the partitions it owns together with the receiver.
+    """The root hashes of the partitions that two nodes both own, sent to start a comparison.
 
-    Only those that speak for all the sender should hold. Answered with `TreeLeaves`. If all are
-    equal that was all: one small pair of messages.
+    The sender includes only trees that cover all of its data. The response is a `TreeLeaves`. If
+    all roots match, the comparison ends after these two messages.
     """
 
     number: Number
@@ -477,10 +517,10 @@ class TreeRoots(Struct, frozen=True, array_like=True, tag=30):
 
 
 class TreeLeaves(Struct, frozen=True, array_like=True, tag=31):
-    """The roots that differ here, and the leaves of the first of them.
+    """The partitions whose root hashes differ, with the leaf hashes of the first few.
 
-    `unready` counts partitions of which the answerer's tree says nothing yet. `refused` non-empty:
-    it follows another ring, or has a comparison with the asker under way itself.
+    `unready` is the number of partitions whose tree isn't ready on the responder. If `refused` is
+    set, the responder uses another ring or has already started a comparison with the requester.
     """
 
     number: Number
@@ -493,9 +533,10 @@ class TreeLeaves(Struct, frozen=True, array_like=True, tag=31):
 
 
 class LeafKeys(Struct, frozen=True, array_like=True, tag=32):
-    """The asker's keys in a differing leaf: keys after `after`, up to `upto` (empty: the end).
+    """The sender's keys and their hashes in a leaf that differs. The response is a `LeafRecords`.
 
-    Answered with `LeafRecords`.
+    The message covers the keys after `after` and up to `upto`. An empty `upto` means the end of the
+    leaf.
     """
 
     number: Number
@@ -508,10 +549,10 @@ class LeafKeys(Struct, frozen=True, array_like=True, tag=32):
 
 
 class LeafRecords(Struct, frozen=True, array_like=True, tag=33):
-    """The answerer's differing records (`records`), and the keys that it wants because it lacks them.
+    """The responder's differing records in a leaf, and the keys that it lacks.
 
-    Speaks for keys up to `upto` (empty: the end of the leaf); the asker goes on from there, after
-    sending with `LeafPush` what the answerer lacks of the merged result.
+    The message covers the keys up to `upto`, or to the end of the leaf if `upto` is empty. The
+    requester sends any missing versions in a `LeafPush`, and then continues after `upto`.
     """
 
     number: Number
@@ -522,10 +563,10 @@ class LeafRecords(Struct, frozen=True, array_like=True, tag=33):
 
 
 class LeafPush(Struct, frozen=True, array_like=True, tag=34):
-    """Records for an owner that was found without them or behind.
+    """Records for an owner whose copies are missing or outdated.
 
-    Answered with `ReplicaWritten` of the same number (below `REPAIR_NUMBERS`) once all are merged
-    and on disk.
+    Once the records are merged and on disk, the owner responds with a `ReplicaWritten` that has the
+    same number, which is below `REPAIR_NUMBERS`.
     """
 
     number: Number
@@ -538,10 +579,10 @@ class LeafPush(Struct, frozen=True, array_like=True, tag=34):
 
 
 class ReapAsk(Struct, frozen=True, array_like=True, tag=36):
-    """A holder of old tombstones asks every member whether anybody has anything older.
+    """A proposal to remove tombstones, which asks every member whether it has older versions.
 
-    Answered with `ReapAnswer`. `members` are all that are asked: who knows another confirms
-    nothing.
+    The response is a `ReapAnswer`. `members` lists all recipients. A recipient that knows of
+    another member confirms no rows.
     """
 
     number: Number
@@ -551,7 +592,11 @@ class ReapAsk(Struct, frozen=True, array_like=True, tag=36):
 
 
 class ReapAnswer(Struct, frozen=True, array_like=True, tag=37):
-    """Rows (by index) that the member will refuse from now on, on disk; and rows it holds differently."""
+    """A member's response to a `ReapAsk`, as indexes into its rows.
+
+    The member has durably promised to reject the versions in `agreed`. It stores different versions
+    for the rows in `unlike`.
+    """
 
     number: Number
     agreed: RowIndexes
@@ -559,7 +604,10 @@ class ReapAnswer(Struct, frozen=True, array_like=True, tag=37):
 
 
 class ReapCommit(Struct, frozen=True, array_like=True, tag=38):
-    """Every member refuses these from now on: each drops what is still as it was. Not answered."""
+    """A notice that every member agreed to remove these tombstones. It has no response.
+
+    Each receiver deletes the records that haven't changed since the proposal.
+    """
 
     partition: Partition
     rows: RecordPage
@@ -568,13 +616,13 @@ class ReapCommit(Struct, frozen=True, array_like=True, tag=38):
 # --- architectures with a master -----------------------------------------------------------------
 
 
-# Between two nodes these arrive in the order in which they were sent, or the link is lost.
+# Between two nodes, these messages arrive in order unless the connection is lost.
 
 
 class Relay(Struct, frozen=True, array_like=True, tag=50):
-    """A node that may not decide passes a client's request to who it believes is master.
+    """A client's request that a node forwards to the master. The response is `Relayed`.
 
-    Answered with `Relayed`. Never passed on: a receiver that is not master refuses.
+    A receiver that isn't the master rejects the request instead of forwarding it again.
     """
 
     number: Number
@@ -582,23 +630,26 @@ class Relay(Struct, frozen=True, array_like=True, tag=50):
 
 
 class Relayed(Struct, frozen=True, array_like=True, tag=51):
-    """The master's answer to `Relay`, for the client."""
+    """The master's response to a `Relay`, which the receiver passes to the client."""
 
     number: Number
     response: WriteResponse | ReadResponse | Refusal
 
 
 class Heartbeat(Struct, frozen=True, array_like=True, tag=52):
-    """ "I am master of `term`; `seq` writes of it exist." To all members, each heartbeat.
+    """A master's periodic message to all members, with its term and its number of writes (`seq`).
 
-    Answered with `HeartbeatAck` of the same `round`. Whoever has had fewer writes than `seq` copies.
+    The response is a `HeartbeatAck` with the same `round`. A follower that has fewer writes copies
+    the master's data again.
     """
 
     term: Count
     seq: Count
     round: Count
     serves: bool = False
-    """A majority holds all that this term began with: writes may have been acknowledged."""
+    """Whether a majority has the term's initial data, so that the master may have acknowledged
+    writes.
+    """
     voters: Count = 0
     """The checksum of the sender's founders, or 0 from earlier releases."""
     origin: Count = 0
@@ -610,26 +661,29 @@ class Heartbeat(Struct, frozen=True, array_like=True, tag=52):
     founding: bool = False
     """Whether this master won the first election of a new cluster."""
     commits: Count = 0
-    """The sender's commit count, as in `PushPull`."""
+    """Number of commits to the sender's disk, as in `PushPull.commits`."""
 
 
 class HeartbeatAck(Struct, frozen=True, array_like=True, tag=53):
-    """ "I have heard you, and have had `seq` writes of your term"; or `term` is higher than yours."""
+    """A follower's response to a `Heartbeat`, with the number of writes that it has persisted.
+
+    If `term` is higher than the heartbeat's term, the master has been replaced.
+    """
 
     term: Count
     seq: Count
     round: Count
     counts: bool = True
-    """Whether the master may count this answer toward a majority."""
+    """Whether the master may count this response toward a majority."""
     commits: Count = 0
-    """The sender's commit count, as in `PushPull`."""
+    """Number of commits to the sender's disk, as in `PushPull.commits`."""
 
 
 class Accept(Struct, frozen=True, array_like=True, tag=54):
-    """The master of `term` gives a follower its `seq`th write. Answered with `Accepted`.
+    """A write that the master replicates to a follower. The response is `Accepted`.
 
-    `seq` has no gaps: a follower that finds one copies everything. The one sibling of `versions`
-    carries (term, seq) as its dot.
+    Sequence numbers are consecutive, and a follower that detects a gap copies all data again. The
+    only sibling in `versions` has (term, seq) as its dot.
     """
 
     number: Number
@@ -641,25 +695,25 @@ class Accept(Struct, frozen=True, array_like=True, tag=54):
 
 
 class Accepted(Struct, frozen=True, array_like=True, tag=55):
-    """The write is on disk here; `refused` says why it is not.
+    """A follower's acknowledgement that a write is on disk, or its error message in `refused`.
 
-    A `term` above the write's says that its master is master no more.
+    If `term` is higher than the write's term, the master has been replaced.
     """
 
     number: Number
     term: Count
     refused: str = ""
     counts: bool = True
-    """Whether the master may count this answer toward a majority."""
+    """Whether the master may count this response toward a majority."""
     commits: Count = 0
-    """The sender's commit count, as in `PushPull`."""
+    """Number of commits to the sender's disk, as in `PushPull.commits`."""
 
 
 class VoteRequest(Struct, frozen=True, array_like=True, tag=56):
-    """A candidate asks for a vote in `term` (Raft 5.2). Answered with `Vote`.
+    """A candidate's request for a vote in `term` (Raft, section 5.2). The response is a `Vote`.
 
-    `rehearsal`: would you? Nothing is promised yet, so that a node that was away does not depose
-    a master by its return (Ongaro 2014, 9.6, "PreVote").
+    If `rehearsal` is true, the request is a pre-vote that commits the voter to nothing. Pre-votes
+    keep a returning node from deposing a working master (Ongaro 2014, section 9.6).
     """
 
     term: Count
@@ -671,16 +725,16 @@ class VoteRequest(Struct, frozen=True, array_like=True, tag=56):
 
 
 class Vote(Struct, frozen=True, array_like=True, tag=57):
-    """The answer to `VoteRequest`; `promised` is the highest term the voter has promised itself to."""
+    """The response to a `VoteRequest`. `promised` is the highest term in which the voter has voted."""
 
     term: Count
     rehearsal: bool
     granted: bool
     promised: Count
     copied: bool = False
-    """The voter's disk has held all that a master held."""
+    """Whether the voter's disk has had a complete copy of a master's data."""
     served: bool = False
-    """The voter knows that a master has served."""
+    """Whether the voter knows that a master has served requests."""
     voters: Count = 0
     """The checksum of the sender's founders, or 0 from earlier releases."""
     origin: Count = 0
@@ -692,13 +746,15 @@ class Vote(Struct, frozen=True, array_like=True, tag=57):
     restored: bool = False
     """Whether the voter was started with `--restored` and hasn't caught up since."""
     commits: Count = 0
-    """The sender's commit count, as in `PushPull`."""
+    """Number of commits to the sender's disk, as in `PushPull.commits`."""
 
 
 class CopyRequest(Struct, frozen=True, array_like=True, tag=58):
-    """Asks for the page of a partition that follows `after`: to copy a master, or to find out what
-    a majority has before becoming one. Answered with `CopyPage`, or not by who heeds a higher
-    term."""
+    """A request for the page of a partition that follows the key `after`.
+
+    A follower sends it to copy the master, and a new master sends it to read a majority's data. The
+    response is a `CopyPage`. A node in a different term doesn't respond.
+    """
 
     number: Number
     term: Count
@@ -707,7 +763,10 @@ class CopyRequest(Struct, frozen=True, array_like=True, tag=58):
 
 
 class CopyPage(Struct, frozen=True, array_like=True, tag=59):
-    """A page. `last`: nothing follows. `seq`: how many writes of the term its sender has had."""
+    """A page of a partition's records, in response to a `CopyRequest`.
+
+    `last` marks the partition's final page. `seq` is the sender's number of writes in the term.
+    """
 
     number: Number
     partition: Partition
@@ -722,31 +781,32 @@ RoomRows = Annotated[tuple[RoomRow, ...], Meta(max_length=16_384)]
 
 
 class RoomAsk(Struct, frozen=True, array_like=True, tag=62):
-    """A client's message for a room, sent to the node where the room should live.
+    """A client's request for a room, forwarded to the node that should run the room.
 
-    `fence` is the highest token the asker has seen: whoever runs it under a lower one must not do
-    the work. Answered with `RoomAnswer` of the same number.
+    `fence` is the highest token that the sender has seen. An instance with a lower token must not
+    process the request. The response is a `RoomAnswer` with the same number.
     """
 
     number: Number
     request: RoomRequest
     fence: Token
     hops: Annotated[int, Meta(ge=0, le=16)] = 0
-    """How many nodes have passed it on because the room was elsewhere."""
+    """Number of times that the request was forwarded because the room was on another node."""
 
 
 class RoomAnswer(Struct, frozen=True, array_like=True, tag=63):
-    """The result of a `RoomAsk`."""
+    """The response to a `RoomAsk`."""
 
     number: Number
     response: RoomResponse | Refusal
 
 
 class RoomHandoff(Struct, frozen=True, array_like=True, tag=64):
-    """A process that stopped serving, with all it knows, for the node where its name belongs.
+    """The state of a stopped room, sent to the node that should run the room next.
 
-    The receiver merges it into its own process of that name if it runs one, claims the name above
-    both tokens, and says `RoomHandoffAck` when that is on W disks. Sent again until then.
+    The receiver merges the state into its own instance, if it has one, and claims the name with a
+    token above both. It responds with `RoomHandoffAck` once the claim is on W replicas. The sender
+    retries until then.
     """
 
     room: RoomName
@@ -756,31 +816,32 @@ class RoomHandoff(Struct, frozen=True, array_like=True, tag=64):
     argument: bytes
     state: bytes
     context: Context
-    """The causal context of its last checkpoint: what the receiver's replaces."""
+    """Causal context of the room's last checkpoint, which the receiver's checkpoint replaces."""
     again: bool = False
-    """Sent before. The receiver may have taken it then, and the room may have been closed since."""
+    """Whether this is a retry. If so, the room may already have been handed over and then closed.
+    """
 
 
 class RoomHandoffAck(Struct, frozen=True, array_like=True, tag=65):
-    """The answer to `RoomHandoff`: the giver's process may end, its name goes on under `by`.
+    """The response to a `RoomHandoff`. The room continues under the token `by`.
 
-    `refused` says why it did not take it; then `by` means nothing. Without a token: the room was closed
-    after this process had moved, so it ends and nothing goes on.
+    If `refused` is set, the receiver rejected the room and `by` has no meaning. If `by` is the
+    empty token, the room was closed after it moved, and the sender just stops its instance.
     """
 
     room: RoomName
     token: Token
-    """Of the process that was given."""
+    """Fencing token of the instance that was handed over."""
     by: Token
     refused: Annotated[str, Meta(max_length=256)] = ""
     twin: bool = False
-    """The receiver ran one of that name too: both are one now."""
+    """Whether the receiver also ran an instance of the room and merged the two."""
 
 
 class RoomRecall(Struct, frozen=True, array_like=True, tag=66):
-    """ "This name belongs here now, and its last claim was yours: give it to me, or say you cannot."
+    """A request to hand over a room, sent by its new home to the node that last claimed it.
 
-    Answered with `RoomHandoff` or `RoomNotHere`.
+    The response is a `RoomHandoff` or a `RoomNotHere`.
     """
 
     room: RoomName
@@ -788,30 +849,31 @@ class RoomRecall(Struct, frozen=True, array_like=True, tag=66):
 
 
 class RoomNotHere(Struct, frozen=True, array_like=True, tag=67):
-    """The answer to `RoomRecall`: "I run no such process (any more)." """
+    """The response to a `RoomRecall` from a node that doesn't run the room."""
 
     room: RoomName
     token: Token
 
 
 class RoomListAsk(Struct, frozen=True, array_like=True, tag=68):
-    """ "Which rooms do you run?" Asked of all members for `GET /rooms`. Answered with `RoomListAnswer`."""
+    """A request for a member's rooms, sent for `GET /rooms`. The response is a `RoomListAnswer`."""
 
     number: Number
 
 
 class RoomListAnswer(Struct, frozen=True, array_like=True, tag=69):
-    """All rooms of the sender."""
+    """The list of all rooms on the sender, in response to a `RoomListAsk`."""
 
     number: Number
     rows: RoomRows
 
 
 class RoomWatch(Struct, frozen=True, array_like=True, tag=80):
-    """ "Somebody listens to this room here." Sent to its home again and again while that is so.
+    """A periodic notice to a room's node that the sender has listeners for the room. It has no
+    response.
 
-    Not answered. A room that nobody has spoken of for a while publishes nothing: a thousand rooms
-    that broadcast every answer to nobody would keep all links busy.
+    A room stops publishing when these notices stop, so that rooms without listeners don't use
+    bandwidth.
     """
 
     room: RoomName
@@ -821,15 +883,19 @@ class RoomWatch(Struct, frozen=True, array_like=True, tag=80):
 
 TOPIC_CHARACTERS_MAX: Final = 128
 HOPS_MAX: Final = 255
-"""Links are counted up to here. A tree has a few; only given links (`LinksCommand`) make long ways."""
+"""Maximum value of a message's hop count. Only manually configured links (`LinksCommand`) make
+paths this long.
+"""
 Topic = Annotated[str, Meta(min_length=1, max_length=TOPIC_CHARACTERS_MAX)]
 
 
 class BroadcastItem(Struct, frozen=True, array_like=True):
-    """One broadcast message. Its origin numbers all it publishes in one life from 1, without gaps.
+    """One broadcast message.
 
-    Over all topics: so what was had of a node's messages is said in one `StreamPosition`, and a thousand rooms
-    with a topic each cost their digests nothing. 0 is the number of what was sent to each subscriber apart: that is kept nowhere.
+    Each boot of an origin numbers its messages consecutively from 1, across all topics. One
+    `StreamPosition` therefore describes everything received from that origin, and digests don't
+    grow with the number of topics. A message that was sent separately to each subscriber has the
+    number 0 and isn't retained.
     """
 
     topic: Topic
@@ -838,13 +904,17 @@ class BroadcastItem(Struct, frozen=True, array_like=True):
     number: Count
     payload: bytes
     hops: Annotated[int, Meta(ge=0, le=HOPS_MAX)] = 0
-    """Links it has crossed when its holder got it: what the receiver then keeps is one more."""
+    """Number of links that the message crossed to reach the node that has it. Each receiver adds
+    one.
+    """
     traced_at: Count = 0
-    """When it was published, by its origin's clock, if every node is to tell of its arrival; else 0."""
+    """Publication time on the origin's clock if the message is traced, and otherwise 0."""
 
 
 class StreamPosition(Struct, frozen=True, array_like=True):
-    """The messages of one stream that somebody has had: everything up to `floor`, and the numbers in `above`."""
+    """The messages that a node has received from one origin: all up to `floor`, and those in
+    `above`.
+    """
 
     origin: Name
     epoch: Count
@@ -856,11 +926,12 @@ StreamPositions = Annotated[tuple[StreamPosition, ...], Meta(max_length=65_536)]
 
 
 class BroadcastItems(Struct, frozen=True, array_like=True, tag=45):
-    """Broadcast messages, pushed along a tree's link or in answer to a `BroadcastDigest`.
+    """A batch of broadcast messages, sent along the tree or in response to a `BroadcastDigest`.
 
-    Not answered: what gets lost is found by a digest. `gone` are streams of which the asker missed
-    something that the sender no longer keeps. After `more` the receiver tells what it has had
-    again, because there was not room for everything. `mended`: in answer to a digest.
+    The batch isn't acknowledged, because digests detect any loss. `gone` lists streams with
+    messages that the receiver missed and the sender no longer retains. `more` means that not all
+    missing messages fit, so the receiver should send another digest. `mended` marks a response to a
+    digest.
     """
 
     items: Annotated[tuple[BroadcastItem, ...], Meta(max_length=65_536)]
@@ -870,10 +941,11 @@ class BroadcastItems(Struct, frozen=True, array_like=True, tag=45):
 
 
 class BroadcastDigest(Struct, frozen=True, array_like=True, tag=46):
-    """ "This is what I have had." To one random member each period, once anything was published.
+    """A summary of the broadcasts that the sender has received, sent periodically to a random
+    member.
 
-    Answered with a `BroadcastItems` of what the sender has missed, and with the receiver's own digest
-    (`answer`) if it has missed something itself; with nothing if both are equal.
+    The receiver responds with a `BroadcastItems` if the sender lacks messages. If the receiver
+    lacks messages itself, it also sends its own digest with `answer` set.
     """
 
     heads: StreamPositions
@@ -881,10 +953,11 @@ class BroadcastDigest(Struct, frozen=True, array_like=True, tag=46):
 
 
 class SubscriberMessage(Struct, frozen=True, array_like=True, tag=47):
-    """One message for one subscriber at the receiver, by its number there, from 1.
+    """A message for a single subscriber on the receiving node, where subscribers are numbered from
+    1.
 
-    Sent once for each subscriber by a publisher that does not group them by node
-    (`ScatterCommand`, `PublishCommand.apart`). Not answered, not kept, and not found again when it gets lost.
+    `ScatterCommand` and `PublishCommand.apart` send one for each subscriber. It isn't acknowledged,
+    retained or recovered after a loss.
     """
 
     topic: Topic
@@ -893,9 +966,9 @@ class SubscriberMessage(Struct, frozen=True, array_like=True, tag=47):
 
 
 class SubscribersAsk(Struct, frozen=True, array_like=True, tag=70):
-    """ "How many subscribers of this topic have you?" Asked of every member before a message is sent
+    """A request for a member's number of subscribers to a topic, sent for a `ScatterCommand`.
 
-    to each subscriber apart (`ScatterCommand`). Answered with `SubscribersAnswer`.
+    The response is a `SubscribersAnswer`.
     """
 
     number: Number
@@ -903,7 +976,7 @@ class SubscribersAsk(Struct, frozen=True, array_like=True, tag=70):
 
 
 class SubscribersAnswer(Struct, frozen=True, array_like=True, tag=71):
-    """The answer to the `SubscribersAsk` of the same number."""
+    """The response to the `SubscribersAsk` with the same number."""
 
     number: Number
     subscribers: Count
@@ -913,71 +986,76 @@ class SubscribersAnswer(Struct, frozen=True, array_like=True, tag=71):
 
 ITEMS_MAX: Final = 65_536
 NO_LIMIT: Final = 2**52
-"""Asked for by stages that do not ask: "send whatever you have"."""
+"""The demand that a stage without back-pressure sends to request all available items."""
 StageIndex = Annotated[int, Meta(ge=0, le=63)]
 
 
 class FlowAnnouncement(Struct, frozen=True, array_like=True, tag=75):
-    """ "These pipelines I know of." To all when one is declared or stopped, to a member that is back,
-    and all known ones to one random member each period. Not answered.
+    """A list of pipeline definitions. It has no response.
+
+    A node sends it to all members when a pipeline starts or stops, to a member that recovers, and
+    periodically to a random member.
     """
 
     entries: Annotated[tuple[FlowEntry, ...], Meta(max_length=256)]
 
 
 class FlowDemand(Struct, frozen=True, array_like=True, tag=76):
-    """A stage asks the one before it for items. Sent when it has room for more, and each period.
+    """A stage's request for items from the upstream stage, sent periodically and when capacity
+    frees up.
 
-    `link` numbers the asker's connections to that stage: a higher one begins anew, and what was
-    asked on earlier ones is forgotten. `asked` counts all that was ever asked for on this link, so
-    an ask that gets lost is made good by the next. Answered with `FlowItems` as there are any; and
-    with one without items when `had` says that some are missing.
+    `link` identifies the logical connection between the stages. A higher number replaces earlier
+    links and their demand. `asked` is the cumulative demand on the link, so the next request makes
+    up for a lost one. The upstream stage responds with `FlowItems` when it has items, or with an
+    empty `FlowItems` if `had` shows that items are missing.
     """
 
     flow: FlowName
     version: Count
     stage: StageIndex
-    """Of whom it is asked."""
+    """Index of the upstream stage."""
     epoch: Count
-    """The life of the node that is asked: to a later one this means nothing."""
+    """Boot epoch of the upstream node. A later boot of that node ignores the request."""
     link: Count
     asked: Count
     had: Count
-    """Items that came to the asker in its present life, over all links."""
+    """Number of items that the requester has received since it started, over all links."""
     settled: Count
-    """Of these, those it does not hold any more: sent on, done, or refused."""
+    """Number of received items that the requester has forwarded, completed or rejected."""
 
 
 class FlowItem(Struct, frozen=True, array_like=True):
-    """One item. Only its number and its age travel: what is shown is how many wait, and how long."""
+    """An item in a pipeline. It has only a number and an age, because pipelines demonstrate
+    queueing.
+    """
 
     number: Count
     age_us: Count
-    """Time spent in the stages before, by the clocks of their nodes."""
+    """Time that the item spent in earlier stages, in microseconds."""
 
 
 class FlowItems(Struct, frozen=True, array_like=True, tag=77):
-    """Items, never more than were asked for on this link. Not answered; sent at most once.
+    """A batch of items for the downstream stage, within its demand. It is sent at most once.
 
-    Without items it only says how many were sent: whoever has had fewer makes a new link, and what
-    was on the way is lost, and counted by the sender. `closed`: the sender took the receiver for
-    dead, and has forgotten what it asked; it must ask on a new link.
+    An empty batch only reports the number of items sent. A receiver that has fewer items opens a
+    new link, and the sender counts the missing items as lost. `closed` means that the sender
+    considered the receiver dead and discarded its demand, so the receiver must open a new link.
     """
 
     flow: FlowName
     version: Count
     stage: StageIndex
-    """For whom they are."""
+    """Index of the receiving stage."""
     link: Count
     batch: Count
-    """Counts the messages with items on this link, from 1; 0 for one without."""
+    """Sequence number of the batch on this link, starting at 1, or 0 for an empty batch."""
     sent: Count
-    """Items sent on this link, with these."""
+    """Total number of items sent on this link, including this batch."""
     items: Annotated[tuple[FlowItem, ...], Meta(max_length=ITEMS_MAX)] = ()
     closed: bool = False
 
 
-# --- all of them ---------------------------------------------------------------------------------
+# --- the union of all messages, and their envelope -----------------------------------------------
 
 Message = (
     Ping
@@ -1091,23 +1169,29 @@ KINDS: Final[dict[type[Message | Compound], str]] = {
     FlowDemand: "flowask",
     FlowItems: "flowitems",
 }
-"""What facts, counters, plots and recordings call each message. These words are a format: a class may be
-renamed, its word may not. `Compound` has none: what it holds is counted."""
+"""The name of each message type in facts, counters, plots and recordings. The names are a stable
+format, even if a class is renamed. `Compound` has no name, because the messages in it are counted
+instead.
+"""
 
 
 class Packet(Struct, frozen=True, array_like=True, gc=False):
-    """The envelope of every message. A client's has no sender and epoch 0."""
+    """The envelope of every message. A client's packets have an empty sender and epoch 0."""
 
     cluster: str
     sender: NodeId
-    """As in `Origin`, and so is `identity`."""
+    """Name of the sending node. `cluster.wire` validates it and `identity` against `Origin`."""
     epoch: Count
     number: Number
-    """Counts the sender's messages; with sender and epoch it names this one."""
+    """Sequence number of the message. Together with the sender and the epoch, it identifies the
+    message.
+    """
     hlc: Annotated[int, Meta(ge=0, le=2**62)]
     traced: bool
     body: Message | Compound
     claims: Claims = ()
-    """Rumours riding along."""
+    """Membership updates that are piggybacked on the message."""
     identity: str = ""
-    """Of the sender's cluster (`cluster.membership.identity`); empty from clients and old releases."""
+    """Identity of the sender's cluster (see `cluster.membership.identity`). Empty for clients and
+    earlier releases.
+    """

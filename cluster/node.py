@@ -1,12 +1,13 @@
-"""One node of the cluster: `Node.handle(input, now)` returns the effects it wants.
+"""The deterministic core of a node: `Node.handle(input, now)` returns a list of effects.
 
-That is its whole interface. A driver tells the node what happened (`cluster.inputs`: a packet came, a timer
-fired, a write is on disk, a client asks) and does what it returns (`cluster.effects`: send, set a timer,
-write, answer, state a fact). The node has no clock, socket or disk: the same inputs, `Random` and `Records`
-give the same effects, which is why a simulator can play and repeat whole clusters.
+That method is the node's whole interface. A driver passes in events (`cluster.inputs`), such as a
+received packet, an expired timer, a completed disk write or a client request. It then performs the
+returned effects (`cluster.effects`), such as sending a packet, setting a timer or writing to disk.
+The node has no clock, socket or disk of its own. The same inputs, `Random` and `Records` always
+produce the same effects, so a simulator can run and reproduce whole clusters.
 
-This file makes the parts of a node and passes each input on to one of them: packets by `cluster.inbox`,
-timers and requests here. Every rule is in the part that it belongs to.
+This module creates the node's components and routes timers and requests to them. `cluster.inbox`
+routes packets. The protocol logic is in the components.
 """
 
 from __future__ import annotations
@@ -95,7 +96,7 @@ from cluster.undecodable import UNDECODABLE
 
 
 class Node:
-    """A member of the cluster, without a clock, a socket or a disk of its own."""
+    """A cluster member, implemented as a state machine that performs no I/O."""
 
     def __init__(
         self,
@@ -126,7 +127,7 @@ class Node:
         self.transfers = Transfers(out, config.data, members, placement, records, replica)
         self.coordinator.reads.filling = self.transfers.filling
         self.trees = Trees(out, config.repair, cache, config.ring.partitions)
-        cache.on_change = self._record_changed
+        cache.on_change = self._on_record_changed
         self.misplaced = MisplacedCopies(out, config.repair, placement, cache, hints, self.trees)
         self.misplaced.on_drop = self.transfers.source.dropping
         self.antientropy = AntiEntropy(
@@ -160,11 +161,11 @@ class Node:
         )
         self.drain.rooms = self.rooms.left
         self._roster = members.roster
-        self._looked_at, self._looked_on = -1, placement.ring
-        """The version of the beliefs and the ring for which rooms looked at their homes last."""
+        self._checked_version, self._checked_ring = -1, placement.ring
+        """The membership version and the ring for which room placement was last checked."""
         self.flows = Pipelines(out, config.flow, members, rng)
-        self._follow_members()
-        placement.on_changed = self._ring_changed
+        self._connect_membership_callbacks()
+        placement.on_changed = self._on_ring_changed
         sources = ReportSources(
             members,
             placement,
@@ -197,55 +198,54 @@ class Node:
             self.flows,
             self.identity,
         )
-        # Tables, because a `match` pattern that does not match costs 80 ns with msgspec's classes, and the
-        # busiest inputs met a dozen: 7 % of what a simulated message costs.
-        self._input_handlers = self._handlers_of_inputs()
-        self._timer_handlers = self._handlers_of_timers()
+        # Lookup tables are faster than `match`, where each failed pattern costs 80 ns with msgspec
+        # classes. Matching would add 7% to the cost of a simulated message.
+        self._input_handlers = self._build_input_handlers()
+        self._timer_handlers = self._build_timer_handlers()
 
     def handle(self, event: Input, now: int) -> list[Effect]:
-        """Tell the node what happened at `now` (microseconds); returns what it wants done."""
+        """Process one input at the time `now`, in microseconds, and return the effects to perform."""
         out = self._out
         out.begin(now)
         if self._records.held:
             self._records.begin()
         self._input_handlers[type(event)](event)
-        if self._roster.version != self._looked_at or self.placement.ring is not self._looked_on:
-            self._looked_at, self._looked_on = self._roster.version, self.placement.ring
-            self.rooms.look()  # the home of a room may be another now
+        if (
+            self._roster.version != self._checked_version
+            or self.placement.ring is not self._checked_ring
+        ):
+            self._checked_version, self._checked_ring = self._roster.version, self.placement.ring
+            self.rooms.look()  # A room may now belong on another node.
         effects, out.effects = out.effects, []
         return effects
 
-    def _follow_members(self) -> None:
+    def _connect_membership_callbacks(self) -> None:
         self.members.on_ring_changed = self.placement.members_changed
-        self.members.on_alive = self._member_alive
-        self.members.on_removed = self._doubt_all
-        self.members.on_forgotten = self._remember
-        self.view_exchange.on_all_whole = self._remember
+        self.members.on_alive = self._on_member_alive
+        self.members.on_removed = self._mark_all_incomplete
+        self.members.on_forgotten = self._save_state
+        self.view_exchange.on_all_whole = self._save_state
         self.view_exchange.whole = self.transfers.whole
 
-    def _handlers_of_inputs(self) -> Mapping[type, Callable[..., None]]:
-        """The handler of each sort of input: all of `Input`.
-
-        Inputs, messages and timers find their machine by a table and not by `match`: each pattern that does not
-        match costs 80 ns with msgspec's classes, which was 7 % of a simulated message's instructions.
-        """
+    def _build_input_handlers(self) -> Mapping[type, Callable[..., None]]:
+        """Return a table that maps every `Input` type to its handler."""
         return {
             Received: self._inbox.received,
             TimerFired: self._timer,
-            Persisted: self._persisted,
-            Requested: self._requested,
-            LinkClosed: self._link_closed,
-            ProcessMeasured: self._measured,
+            Persisted: self._on_persisted,
+            Requested: self._on_request,
+            LinkClosed: self._on_link_closed,
+            ProcessMeasured: self._on_process_measured,
             Booted: self._boot,
-            NamesChanged: self._names_changed,
+            NamesChanged: self._on_names_changed,
             Rejected: self._report.reject,
-            PersistRefused: self._persist_refused,
-            CorruptionFound: self._corruption_found,
-            RequestAbandoned: self._abandoned,
-            FaultChanged: self._fault_changed,
+            PersistRefused: self._on_persist_refused,
+            CorruptionFound: self._on_corruption_found,
+            RequestAbandoned: self._on_request_abandoned,
+            FaultChanged: self._on_fault_changed,
         }
 
-    def _persisted(self, event: Persisted) -> None:
+    def _on_persisted(self, event: Persisted) -> None:
         self._report.trouble, self._report.disk_full = event.trouble, event.disk_full
         self._count_commits(event.commits)
         self._out.persisted(event.token)
@@ -255,7 +255,7 @@ class Node:
         if commits > disks.commits:
             disks.commits = commits
 
-    def _persist_refused(self, event: PersistRefused) -> None:
+    def _on_persist_refused(self, event: PersistRefused) -> None:
         self._report.trouble, self._report.disk_full = event.reason, event.disk_full
         self._out.emit(PersistFailed(event.reason, event.disk_full))
         self.replica.distrust_actors()
@@ -263,23 +263,23 @@ class Node:
         self.trees.doubt_all()
         self.reaper.doubt_all()
 
-    def _measured(self, event: ProcessMeasured) -> None:
+    def _on_process_measured(self, event: ProcessMeasured) -> None:
         self._report.measured, self._report.trouble = event, event.trouble
         self._report.disk_full = event.disk_full
         self._count_commits(event.commits)
         self.members.health.measured(event.lag_us)
 
-    def _corruption_found(self, event: CorruptionFound) -> None:
+    def _on_corruption_found(self, event: CorruptionFound) -> None:
         self._report.rotted += event.count
         self._out.emit(RecordCorrupted(event.kind, event.partition, event.count))
         if event.kind == "record":
             self.trees.doubt((event.partition,))
             self.policy.damaged()
 
-    def _abandoned(self, event: RequestAbandoned) -> None:
+    def _on_request_abandoned(self, event: RequestAbandoned) -> None:
         self.coordinator.operations.abandon(event.id)
 
-    def _fault_changed(self, event: FaultChanged) -> None:
+    def _on_fault_changed(self, event: FaultChanged) -> None:
         self._report.faults = event.in_force
         if event.healed:
             self._out.emit(FaultHealed(event.kind, self.name, event.peers))
@@ -287,7 +287,7 @@ class Node:
             fact = FaultInjected(event.kind, self.name, event.peers, event.detail, event.amounts)
             self._out.emit(fact)
 
-    # --- beginning and end --------------------------------------------------------------------
+    # --- startup ------------------------------------------------------------------------------
 
     def _boot(self, event: Booted) -> None:
         out = self._out
@@ -301,7 +301,7 @@ class Node:
         drained = bool(self._records.meta("left"))
         keys = 0
         if drained:
-            # All it held is elsewhere, and may have been deleted there since.
+            # The node's data was transferred to other nodes, which may have deleted keys since.
             out.persist((DropAll(), PutMeta("left", b"")))
         else:
             self.hints.load()
@@ -312,26 +312,26 @@ class Node:
             self.trees.boot()
             self.antientropy.boot()
             out.set_timer(("reap",), out.now + self.config.reap.period_us)
-        memory = self._recall()
-        # With nothing on it a disk is as good as new, also after a first life that ended at once.
-        # A restored disk also gets a new identity, so that peers don't compare its commit count with the old one.
-        # A voter's disk is not new even without keys, because it might be an older copy.
-        new_disk = drained or event.restored or not (keys or memory or self.policy.stores_vote())
+        state = self._load_state()
+        # An empty disk counts as new, even if an earlier boot used it briefly. A restored disk also
+        # gets a new identity, so that peers don't compare its commit count with the old one. A
+        # voter's disk isn't new even without keys, because it might be an older copy.
+        new_disk = drained or event.restored or not (keys or state or self.policy.stores_vote())
         disks.may_be_older_copy = not new_disk
-        self.members.began(self._disk_began(new=new_disk))
-        if memory is not None:
-            self.members.restore(memory.claims)
+        self.members.began(self._load_disk_epoch(new=new_disk))
+        if state is not None:
+            self.members.restore(state.claims)
         self.identity.boot(event, self._records)
-        if memory is not None:
-            self.placement.restore(memory.ring)
-            # Who was remembered after a farewell of its own is no member of that ring, and is now.
+        if state is not None:
+            self.placement.restore(state.ring)
+            # If this node left before the restart, the saved ring excludes it and must be updated.
             self.placement.members_changed()
             self.view_exchange.greet_all()
-            self.transfers.restore(memory.complete, memory.unproven)
-            if memory.drained:
+            self.transfers.restore(state.complete, state.unproven)
+            if state.drained:
                 self.drain.begin(leaving=False)
-        if drained or (memory is None and (event.seeds or event.joins or self._report.rotted)):
-            self._doubt_all()
+        if drained or (state is None and (event.seeds or event.joins or self._report.rotted)):
+            self._mark_all_incomplete()
         self.view_exchange.follow(event.seeds, sent=self.identity.alone)
         config = self.config.membership
         out.set_timer(("probe",), out.now + config.probe_period_us)
@@ -344,16 +344,18 @@ class Node:
             self.view_exchange.join(event.seeds, sent=True)
         self.rooms.boot()
 
-    def _disk_began(self, *, new: bool) -> int:
-        """The boot epoch with which this disk began; 0: with a release that did not note it."""
-        known = self._records.meta(DISK_BEGAN)
-        if known and not new:
-            return int(known)
-        began = self.epoch if new else 0
-        self._out.persist((PutMeta(DISK_BEGAN, b"%d" % began),))
-        return began
+    def _load_disk_epoch(self, *, new: bool) -> int:
+        """Return the boot epoch in which this disk was first used, or 0 if an earlier release
+        created it.
+        """
+        saved_epoch = self._records.meta(DISK_BEGAN)
+        if saved_epoch and not new:
+            return int(saved_epoch)
+        disk_epoch = self.epoch if new else 0
+        self._out.persist((PutMeta(DISK_BEGAN, b"%d" % disk_epoch),))
+        return disk_epoch
 
-    def _names_changed(self, event: NamesChanged) -> None:
+    def _on_names_changed(self, event: NamesChanged) -> None:
         self.members.move(event.gossip, event.window)
         self.view_exchange.follow(event.seeds, sent=self._is_newcomer())
 
@@ -366,37 +368,41 @@ class Node:
         founders = self.members.founders
         return self.identity.alone or (bool(founders.names) and not founders.established)
 
-    def _doubt_all(self) -> None:
-        """Takes nothing that this node holds for complete: it merges with others before it answers."""
+    def _mark_all_incomplete(self) -> None:
+        """Mark all local partitions as incomplete, so that they are merged with other replicas
+        before reads.
+        """
         if self.policy.merges:
             self.transfers.doubt_all()
 
-    def _recall(self) -> SavedState | None:
-        """Restores what an earlier life stored. A damaged memory is none, and everything is in doubt."""
+    def _load_state(self) -> SavedState | None:
+        """Load the state that the previous boot saved. Return None if it is missing or corrupt."""
         blob = self._records.meta(SAVED_STATE)
-        memory = read_saved_state(blob) if blob is not None else None
-        if blob is not None and memory is None:
-            self._corruption_found(CorruptionFound("memory", -1, 1))
-        return memory
+        state = read_saved_state(blob) if blob is not None else None
+        if blob is not None and state is None:
+            self._on_corruption_found(CorruptionFound("memory", -1, 1))
+        return state
 
-    def _remember(self) -> None:
-        stored = self.members.replaced.remembered
-        claims = tuple(stored(c) for n, c in sorted(self.members.claims.items()) if n != self.name)
+    def _save_state(self) -> None:
+        claim_to_persist = self.members.replaced.remembered
+        claims = tuple(
+            claim_to_persist(c) for n, c in sorted(self.members.claims.items()) if n != self.name
+        )
         complete = tuple(sorted(self.transfers.source.complete))
-        stays = self.drain.row()
-        drained = stays is not None and not stays.leaving
-        memory = SavedState(
+        drain_status = self.drain.row()
+        drained = drain_status is not None and not drain_status.leaving
+        state = SavedState(
             claims,
             self.placement.ring.members,
             complete,
             drained,
             tuple(sorted(self.transfers.unproven)),
         )
-        self._out.persist((PutMeta(SAVED_STATE, memory.blob()),))
+        self._out.persist((PutMeta(SAVED_STATE, state.blob()),))
 
-    # --- reactions that concern several machines ----------------------------------------------
+    # --- events that affect several components ------------------------------------------------
 
-    def _record_changed(
+    def _on_record_changed(
         self, partition: int, key: bytes, old: Record | None, new: Record | None
     ) -> None:
         self.rooms.record_changed(partition, key, new)
@@ -404,7 +410,7 @@ class Node:
             self.trees.changed(partition, key, old, new)
             self.reaper.changed(partition, new)
 
-    def _member_alive(self, name: NodeId) -> None:
+    def _on_member_alive(self, name: NodeId) -> None:
         self.view_exchange.met(name)
         self.prober.newcomer(name)
         self.flows.met(name)
@@ -413,15 +419,15 @@ class Node:
             self.transfers.pump()
             self.antientropy.peer_alive(name)
 
-    def _ring_changed(self, old: Ring, new: Ring) -> None:
+    def _on_ring_changed(self, old: Ring, new: Ring) -> None:
         if self.policy.merges:
             self.transfers.ring_changed(old, new)
             self.hints.ring_changed(new)
             self.antientropy.ring_changed()
             self.drain.ring_changed()
-        self._remember()
+        self._save_state()
 
-    def _link_closed(self, event: LinkClosed) -> None:
+    def _on_link_closed(self, event: LinkClosed) -> None:
         name = self.members.name_at(event.address)
         if name is None or name == self.name:
             return
@@ -438,13 +444,13 @@ class Node:
 
     # --- requests -----------------------------------------------------------------------------
 
-    def _requested(self, event: Requested) -> None:
+    def _on_request(self, event: Requested) -> None:
         match event.request:
             case GetRequest() | PutRequest() | DeleteRequest() | UpdateRequest() as request:
                 self.coordinator.request(ReplyTo(event.id), request)
             case JoinCommand(address):
                 if len(self.placement.ring.members) == 1:
-                    self._doubt_all()
+                    self._mark_all_incomplete()
                 self.identity.go_as_newcomer()
                 self.view_exchange.join((address,), sent=True)
                 self._out.reply(event.id, None)
@@ -454,8 +460,8 @@ class Node:
                 self._drain(event.id, on=on)
             case ForgetCommand(names):
                 self._forget(event.id, names)
-            case TransferCommand() as order:
-                self.transfers.command(event.id, order)
+            case TransferCommand() as command:
+                self.transfers.command(event.id, command)
             case SnapshotQuery():
                 self._out.reply(event.id, self._out.as_of_now(self._report.snapshot()))
             case RoomRequest() | RoomsQuery() as request:
@@ -470,58 +476,63 @@ class Node:
 
     def _drain(self, request: RequestId, *, on: bool) -> None:
         if not self.policy.merges:
-            why = "no node of this cluster has places that others could take"
-            self._out.reply(request, Refusal(409, "nothing to drain", why))
+            reason = "no node of this cluster has places that others could take"
+            self._out.reply(request, Refusal(409, "nothing to drain", reason))
             return
         if on:
             self.drain.begin(leaving=False)
         else:
             self.drain.undo()
         self.departure.tell_all()
-        self._remember()
+        self._save_state()
         self._out.reply(request, None)
 
     def _forget(self, request: RequestId, names: tuple[NodeId, ...]) -> None:
-        founded = "" if self.policy.merges else "this cluster counts on those that founded it"
+        unsupported = "" if self.policy.merges else "this cluster counts on those that founded it"
         for name in names:
-            if why := founded or self.members.unforgettable(name):
-                self._out.reply(request, Refusal(409, "not forgotten", why))
+            if reason := unsupported or self.members.unforgettable(name):
+                self._out.reply(request, Refusal(409, "not forgotten", reason))
                 return
         for name in names:
             self.members.forget(name)
 
-        def stored(refused: str) -> None:
-            wrong = Refusal(503, "not stored", f"a restart would undo it: {refused}")
-            self._out.reply(request, wrong if refused else None)
+        def on_stored(error: str) -> None:
+            refusal = Refusal(503, "not stored", f"a restart would undo it: {error}")
+            self._out.reply(request, refusal if error else None)
 
-        self._out.persist((), stored)
+        self._out.persist((), on_stored)
 
     # --- timers -------------------------------------------------------------------------------
 
     def _timer(self, event: TimerFired) -> None:
         self._timer_handlers[event.timer[0]](event.timer, self._out.now - event.due)
 
-    def _probe(self, _timer: TimerKey, late: int) -> None:
-        if late > self.config.membership.stall_us:
-            self._out.emit(StallNoticed(late))
-        if late > self.config.rooms.doubt_us:
+    def _on_probe_timer(self, _timer: TimerKey, late_us: int) -> None:
+        if late_us > self.config.membership.stall_us:
+            self._out.emit(StallNoticed(late_us))
+        if late_us > self.config.rooms.doubt_us:
             self.rooms.stalled()
         self.prober.tick()
 
-    def _pulse(self, _timer: TimerKey, _late: int) -> None:
+    def _on_pulse_timer(self, _timer: TimerKey, _late: int) -> None:
         self._report.pulse()
         self.flows.pulse()
 
-    def _handlers_of_timers(self) -> Mapping[str, Callable[[TimerKey, int], None]]:
-        """The handler of each timer, by its first word; each is told the timer and how late it is."""
+    def _build_timer_handlers(self) -> Mapping[str, Callable[[TimerKey, int], None]]:
+        """Return a table that maps the first element of each timer key to its handler.
+
+        A handler receives the timer key and the timer's delay in microseconds.
+        """
         return {
-            "probe": self._probe,
-            "ping": lambda timer, late: self.prober.ping_timed_out(int(timer[1]), late),
-            "probed": lambda timer, late: self.prober.probe_ended(int(timer[1]), late),
+            "probe": self._on_probe_timer,
+            "ping": lambda timer, late_us: self.prober.ping_timed_out(int(timer[1]), late_us),
+            "probed": lambda timer, late_us: self.prober.probe_ended(int(timer[1]), late_us),
             "gossip": lambda _timer, _late: self.prober.gossip(),
-            "suspect": lambda timer, late: self.members.suspicion_expired(NodeId(timer[1]), late),
-            "evict": lambda timer, late: self.members.evict(NodeId(timer[1]), late),
-            "pulse": self._pulse,
+            "suspect": lambda timer, late_us: self.members.suspicion_expired(
+                NodeId(timer[1]), late_us
+            ),
+            "evict": lambda timer, late_us: self.members.evict(NodeId(timer[1]), late_us),
+            "pulse": self._on_pulse_timer,
             "flow": lambda timer, _late: self.flows.wake(timer[1]),
             "ops": lambda _timer, _late: self.coordinator.sweep(),
             "ring": lambda _timer, _late: self.placement.settle(),
@@ -529,7 +540,7 @@ class Node:
             "reap": lambda _timer, _late: self.reaper.tick(),
             "push-pull": lambda _timer, _late: self.view_exchange.push_pull(),
             "reconnect": lambda _timer, _late: self.view_exchange.reconnect(),
-            "remember": lambda _timer, _late: self._remember(),
+            "remember": lambda _timer, _late: self._save_state(),
             "left": lambda _timer, _late: self.departure.left(),
             "hints": lambda timer, _late: self.hints.retry(NodeId(timer[1])),
             "transfers": lambda _timer, _late: self.transfers.pump(),
@@ -545,7 +556,7 @@ class Node:
 
 
 class Departure:
-    """Leaves the cluster: drains, marks the disk, tells everybody, ends."""
+    """The graceful leave sequence: drain, mark the disk, notify the other members and halt."""
 
     def __init__(
         self,
@@ -559,12 +570,14 @@ class Departure:
         self._members = members
         self._placement = placement
         self._drain = drain
-        self._tell = tell
-        """Send what is new to one member, now."""
+        self._send_gossip = tell
+        """Callback that immediately sends pending membership updates to one member."""
         self._waiting: list[RequestId] = []
 
     def leave(self, request: RequestId, *, drain: bool) -> None:
-        """Somebody asks the node to go: answered when the farewell has spread."""
+        """Start leaving the cluster. The request gets its reply after the departure has been
+        announced.
+        """
         self._waiting.append(request)
         if not drain:
             self._depart(drained=False)
@@ -573,14 +586,17 @@ class Departure:
             self.tell_all()
 
     def tell_all(self) -> None:
-        """The own claim has changed: everybody should know soon."""
+        """Send pending membership updates to every live member immediately."""
         for name in self._members.others(MemberState.SUSPECT):
-            self._tell(name)
+            self._send_gossip(name)
 
     def ready(self, how: DrainOutcome) -> None:
-        """Nothing is left to wait for: go, and remember if nothing here is needed any more."""
+        """Leave after the drain has ended, first recording on disk if the local data is no longer
+        needed.
+        """
         if how == "drained" and self._placement.has_quorum_of_members():
-            # On disk before it is said: others then count on this node to return with nothing.
+            # The mark must be durable before the announcement, because peers then expect this node
+            # to return without data.
             mark = PutMeta("left", how.encode())
             self._out.persist((mark,), lambda refused: self._depart(drained=not refused))
         else:
@@ -592,37 +608,37 @@ class Departure:
         self._out.set_timer(("left",), self._out.now + self._out.config.membership.leave_linger_us)
 
     def left(self) -> None:
-        """Everybody has heard it."""
+        """Reply to the pending leave requests and halt the node."""
         self._out.emit(NodeStopped("left"))
-        for leaver in self._waiting:
-            self._out.reply(leaver, None)
+        for request_id in self._waiting:
+            self._out.reply(request_id, None)
         self._out.halt("left the cluster", failed=False, kind="left")
 
 
 DISK_BEGAN = "disk"
-"""The name of the stored number."""
+"""Metadata key of the boot epoch in which the disk was first used."""
 SAVED_STATE = "memory"
-"""The name of the stored blob."""
+"""Metadata key of the encoded `SavedState`."""
 
 
 class SavedState(msgspec.Struct, frozen=True, array_like=True):
-    """A node's memory of the cluster, on disk: its peers, the ring it followed, complete partitions."""
+    """The cluster state that a node keeps across restarts: its peers, ring and complete partitions."""
 
     claims: tuple[Claim, ...]
     ring: tuple[NodeId, ...]
     complete: tuple[int, ...]
     drained: bool = False
-    """It had given up its places and was to stay."""
+    """Whether the node was drained without leaving the cluster."""
     unproven: tuple[int, ...] = ()
-    """Partitions that may lack something (`Transfers.unproven`)."""
+    """Partitions whose data may be incomplete (see `Transfers.unproven`)."""
 
     def blob(self) -> bytes:
-        """The state as it is stored."""
+        """Encode the state for storage."""
         return msgspec.msgpack.encode(self)
 
 
 def read_saved_state(blob: bytes) -> SavedState | None:
-    """The state that an earlier life stored; None if it is damaged."""
+    """Decode a stored `SavedState`, or return None if it is corrupt."""
     try:
         return msgspec.msgpack.decode(blob, type=SavedState)
     except UNDECODABLE:
@@ -632,11 +648,12 @@ def read_saved_state(blob: bytes) -> SavedState | None:
 def policy_of(
     out: Outbox, members: Membership, coordinator: Coordinator, records: Records, rng: Random
 ) -> Policy:
-    """The ownership policy of the configured architecture.
+    """Create the policy for the configured architecture.
 
-    To add one: a `Policy` in `cluster.masters`, its ownership table in `cluster.store.ring.lay_out`, what it
-    implies in `cluster.config.with_architecture`, and a case here. No other part of a node knows which one it
-    runs; what makes sense only where nodes merge what they hold asks `Policy.merges`.
+    To add an architecture, write a `Policy` in `cluster.masters`, add its ownership table to
+    `cluster.store.ring.lay_out`, add its settings to `cluster.config.with_architecture`, and add a
+    case here. Other components don't depend on the architecture. They check `Policy.merges` if they
+    only apply to replicas that merge.
     """
     config = out.config.architecture
     operations = coordinator.operations

@@ -1,9 +1,10 @@
-"""The effects of one input, collected from all machines of a node, numbered and stamped.
+"""The outbox, which collects the effects that a node's components produce for one input.
 
-Decides the numbers that make facts and messages nameable (sequence, message number, hybrid clock)
-and which messages are traced. A message is traced at both ends or at neither, because its sender
-marks it; the rest are counted by kind, so that totals are exact whatever the sampling.
-Machines share one outbox; it holds no protocol state of its own.
+The outbox assigns fact sequence numbers, message numbers and hybrid logical clock values, and
+decides which messages are traced. The sender marks a traced message, so both ends report it or
+neither does. All messages are counted by kind, so totals are exact regardless of sampling.
+
+All components of a node share one outbox, which has no protocol state of its own.
 """
 
 from __future__ import annotations
@@ -33,55 +34,60 @@ from cluster.membership.members import NOBODY, Address, Claim, NodeId
 from cluster.messages import KINDS, BroadcastItem, Compound, Message, Packet
 
 NUMBERS_PER_MS = 4_096
-"""Epochs are milliseconds: no node asks more in one, so no two boots use one number."""
+"""Request numbers reserved per millisecond of boot epoch. A node issues fewer requests than this
+per millisecond, so two boots never share a number.
+"""
 
 OnDisk = Callable[[str], None]
-"""Called when a `Persist` ended, with "" or why the disk refused."""
+"""Callback for a completed `Persist`. It receives the error message, or an empty string on success.
+"""
 
 
 class Outbox:
-    """Collects the effects of one `Node.handle`, in order."""
+    """An ordered collection of the effects of one call to `Node.handle`."""
 
     def __init__(self, name: NodeId, epoch: int, config: Config) -> None:
         self.name = name
         self.epoch = epoch
         self.config = config
         self.identity = ""
-        """Of this node's cluster (`cluster.membership.identity`)."""
+        """Identity of this node's cluster (see `cluster.membership.identity`)."""
         self.numbers = epoch * NUMBERS_PER_MS
-        """From here this boot counts what it asks. An answer to a question of an earlier life would
-        otherwise be taken for the answer to one of this life with the same number: a read once
-        returned another key's value so, and an acknowledgement may count a disk that has nothing.
+        """First request number of this boot. Distinct numbers keep a late response to an earlier
+        boot from being matched to a new request, which could return the wrong value or count a
+        false acknowledgement.
         """
         self.now = 0
         self.sent: dict[str, int] = {}
         self.received: dict[str, int] = {}
         self.untraced = 0
         self.delivered = 0
-        """Messages handed to subscribers of topics since the last pulse."""
+        """Number of messages delivered to topic subscribers since the last metrics report."""
         self.published = 0
-        """Messages that clients and rooms of this node published since the last pulse."""
+        """Number of messages that this node's clients and rooms published since the last metrics
+        report.
+        """
         self.piggyback: Callable[[int], tuple[Claim, ...]] = lambda _room: ()
         self.on_writes: Callable[[tuple[DiskWrite, ...]], None] = lambda _writes: None
-        """Called with every batch of writes, before it is on its way to the disk."""
+        """Callback that receives every batch of writes before it is passed to the driver."""
         self.effects: list[Effect] = []
-        """What this input has asked for so far; `Node.handle` takes it."""
+        """The effects of the current input so far. `Node.handle` returns and clears them."""
         self._hlc = 0
         self._seq = 0
         self._number = 0
         self._token = 0
-        self._waiting: dict[int, tuple[tuple[FactId, ...], OnDisk]] = {}
+        self._callbacks: dict[int, tuple[tuple[FactId, ...], OnDisk]] = {}
         self._trace_tokens = 0.0
         self._trace_at = 0
         self._cause: tuple[FactId, ...] = ()
 
-    # --- one input ---------------------------------------------------------------------------
+    # --- per-input state ---------------------------------------------------------------------
 
     def begin(self, now: int) -> None:
         self.now = now
         self._cause = ()
 
-    def _tick(self) -> int:
+    def _advance_clock(self) -> int:
         hlc = self._hlc + 1
         if hlc < self.now:
             hlc = self.now
@@ -91,13 +97,14 @@ class Outbox:
     # --- facts -------------------------------------------------------------------------------
 
     def because(self, causes: tuple[FactId, ...]) -> tuple[FactId, ...]:
-        """From here to the end of the input this is what facts come of; returns what it was.
+        """Set the default causes of the facts that the current input emits, and return the previous
+        causes.
 
-        Called where a timer or an operation stands between cause and fact, so that a story can be followed
-        from a ping that nobody answered to the suspicion.
+        Use this when a timer or a pending operation separates a fact from its cause, such as a
+        missed ping from the resulting suspicion.
         """
-        was, self._cause = self._cause, causes
-        return was
+        previous, self._cause = self._cause, causes
+        return previous
 
     @property
     def cause(self) -> tuple[FactId, ...]:
@@ -108,25 +115,32 @@ class Outbox:
         return self._seq
 
     def emit(self, payload: Payload, causes: tuple[FactId, ...] | None = None) -> Fact:
-        """State a fact; returns it so that later facts can name its id as a cause."""
+        """Emit a fact and return it, so that later facts can list its ID as a cause."""
         self._seq += 1
         if causes is None:
             causes = self._cause
-        fact = Fact(self.name, self.epoch, self._seq, self.now, self._tick(), payload, causes)
+        fact = Fact(
+            self.name, self.epoch, self._seq, self.now, self._advance_clock(), payload, causes
+        )
         self.effects.append(Emit(fact))
         return fact
 
     def as_of_now(self, payload: Payload) -> Fact:
-        """A fact for one asker only. It carries the number of the last fact that it includes and takes none
-        of its own, so that a node's numbers have no gaps."""
-        return Fact(self.name, self.epoch, self._seq, self.now, self._tick(), payload)
+        """Return a fact for a single requester, without emitting it.
+
+        The fact reuses the latest sequence number, so that the node's emitted facts have no gaps.
+        """
+        return Fact(self.name, self.epoch, self._seq, self.now, self._advance_clock(), payload)
 
     # --- messages ----------------------------------------------------------------------------
 
     def heard(self, packet: Packet) -> None:
-        """Count an arrival, follow its clock, and make it the cause of what comes of it."""
+        """Count a received packet and advance the logical clock.
+
+        If the packet is traced, its arrival becomes the cause of the facts that follow.
+        """
         body, received = packet.body, self.received
-        if type(body) is Compound:  # of one kind, and never traced
+        if type(body) is Compound:  # A batch has one kind of message and is never traced.
             kind = KINDS[type(body.messages[0])]
             received[kind] = received.get(kind, 0) + len(body.messages)
         else:
@@ -139,15 +153,15 @@ class Outbox:
             self._cause = (fact.id,)
 
     def may_trace(self, cost: int = 1) -> bool:
-        """Take `cost` messages from this second's budget of traced messages, if it has them."""
+        """Take `cost` messages from the tracing budget, and return whether the budget had enough."""
         rate = self.config.observe.traced_messages_per_s
         tokens = self._trace_tokens + (self.now - self._trace_at) * rate / 1_000_000
         if tokens > rate:
             tokens = float(rate)
         self._trace_at = self.now
-        taken = tokens >= cost
-        self._trace_tokens = tokens - cost if taken else tokens
-        return taken
+        allowed = tokens >= cost
+        self._trace_tokens = tokens - cost if allowed else tokens
+        return allowed
 
     def send(
         self,
@@ -162,25 +176,27 @@ class Outbox:
         claims: tuple[Claim, ...] = (),
         room: int = 0,
     ) -> tuple[FactId, ...]:
-        """Send a message. `traced` None asks the budget; `room` > 0 lets rumours ride along.
+        """Send a message, and return the ID of its `MessageSent` fact, or an empty tuple if it
+        isn't traced.
 
-        Returns the fact that says so, if one does.
+        If `traced` is None, the tracing budget decides. `room` is the number of bytes available for
+        piggybacked membership updates.
         """
         kind, sent = KINDS[type(body)], self.sent
         sent[kind] = sent.get(kind, 0) + 1
         number = self._number = self._number + 1
         if traced is None:
             traced = self.may_trace()
-        told: tuple[FactId, ...] = ()
+        fact_ids: tuple[FactId, ...] = ()
         if traced:
-            shown = key_text(key) if key else ""
-            told = (self.emit(MessageSent(number, to, kind, 0, shown, about)).id,)
+            key_label = key_text(key) if key else ""
+            fact_ids = (self.emit(MessageSent(number, to, kind, 0, key_label, about)).id,)
         else:
             self.untraced += 1
         if room:
-            known = {claim.name for claim in claims}
-            claims += tuple(c for c in self.piggyback(room) if c.name not in known)
-        hlc = self._hlc + 1  # as `_tick`, once for each message
+            included = {claim.name for claim in claims}
+            claims += tuple(c for c in self.piggyback(room) if c.name not in included)
+        hlc = self._hlc + 1  # This inlines `_advance_clock`, because it runs for every message.
         if hlc < self.now:
             hlc = self.now
         self._hlc = hlc
@@ -196,50 +212,53 @@ class Outbox:
             self.identity,
         )
         self.effects.append(Send(to, address, channel, packet))
-        return told
+        return fact_ids
 
-    # --- timers, disk, answers ---------------------------------------------------------------
+    # --- timers, disk writes and replies -----------------------------------------------------
 
     def set_timer(self, timer: TimerKey, due: int) -> None:
-        """Wake this node with `TimerFired(timer)` at `due`."""
+        """Schedule a `TimerFired` input for the time `due`."""
         self.effects.append(SetTimer(timer, due))
 
     def cancel_timer(self, timer: TimerKey) -> None:
         self.effects.append(CancelTimer(timer))
 
     def persist(self, writes: tuple[DiskWrite, ...], then: OnDisk | None = None) -> None:
-        """Bring writes to disk; `then` is called with "" once they are, or with the refusal.
+        """Request disk writes, and call `then` with an empty string on success or with an error
+        message.
 
-        With no writes it waits for those already asked for.
+        If `writes` is empty, `then` is called once all earlier writes are durable.
         """
         self._token += 1
         if writes:
             self.on_writes(writes)
         if then is not None:
-            self._waiting[self._token] = (self._cause, then)
+            self._callbacks[self._token] = (self._cause, then)
         self.effects.append(Persist(self._token, writes))
 
     def persisted(self, token: int) -> None:
-        """Everything up to `token` is on disk: go on with what waited for it, in order."""
-        while self._waiting:
-            first = next(iter(self._waiting))
+        """Run the callbacks of all writes up to and including `token`, in order."""
+        while self._callbacks:
+            first = next(iter(self._callbacks))
             if first > token:
                 return
-            self._cause, then = self._waiting.pop(first)
-            then("")
+            self._cause, callback = self._callbacks.pop(first)
+            callback("")
 
     def persist_refused(self, token: int, reason: str) -> None:
-        """The disk refused exactly this token."""
-        waiting = self._waiting.pop(token, None)
-        if waiting is not None:
-            self._cause, then = waiting
-            then(reason)
+        """Run the callback of the failed write `token` with its error message."""
+        entry = self._callbacks.pop(token, None)
+        if entry is not None:
+            self._cause, callback = entry
+            callback(reason)
 
     def reply(self, request: RequestId, response: Response) -> None:
         self.effects.append(Reply(request, response))
 
     def hand_over(self, item: BroadcastItem, listener: int = 0) -> None:
-        """Give a message to those who listen here: all of them, or one."""
+        """Deliver a message to one local listener, or to all listeners of its topic if `listener`
+        is 0.
+        """
         self.effects.append(DeliverToListeners(item, listener))
 
     def halt(
@@ -251,13 +270,13 @@ class Outbox:
         older_copy: bool = False,
         kind: HaltKind = "other",
     ) -> None:
-        """Ask the driver to end this node."""
+        """Request that the driver stop this node."""
         self.effects.append(Halt(reason, failed, outlived_by, older_copy, kind))
 
 
 @lru_cache(maxsize=4_096)
 def key_text(key: bytes) -> str:
-    """A key as the screens show it: at most 40 characters, never control characters."""
+    """Format a key for display, with at most 40 characters and no control characters."""
     text = key[:64].decode("utf-8", "replace")
     if not text.isprintable():
         text = "".join(c if c.isprintable() else "·" for c in text)

@@ -1,6 +1,6 @@
-"""Snapshots of a whole node, from which an observer starts, and its periodic totals (pulses).
+"""Snapshots of a node's state, and its periodic metrics reports (pulses).
 
-Totals here are exact, whatever was traced. Ignores single events; machines state those themselves.
+The totals are exact regardless of tracing. Each component reports its own individual events.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ OTHER_SECRETS_MAX = 64
 REFUSAL_LASTS_US = 2 * SECOND
 REFUSAL_AGAIN_US = 600 * SECOND
 RECENT_US = 10 * SECOND
-"""The span of `RecentOperations`."""
+"""Time span that `RecentOperations` covers, in microseconds."""
 DROPS_TOLD_PER_PULSE = 5
-"""Dropped packets reported one by one; the rest are only counted."""
+"""Maximum number of dropped packets that are reported individually per metrics interval."""
 
 
 class ReportSources(Struct, frozen=True):
-    """The parts of a node whose figures are reported."""
+    """The components of a node that supply data for its reports."""
 
     members: Membership
     placement: Placement
@@ -52,7 +52,7 @@ class ReportSources(Struct, frozen=True):
 
 
 class NodeReport(Struct):
-    """The running totals of one node."""
+    """A node's running totals, from which it builds snapshots and metrics reports."""
 
     out: Outbox
     config: Config
@@ -67,20 +67,22 @@ class NodeReport(Struct):
     pulsed_at: int = 0
     dropped: dict[str, int] = field(default_factory=dict[str, int])
     refusals: dict[str, int] = field(default_factory=dict[str, int])
-    """When each refusal of another cluster's node is told next."""
+    """For each message that rejects another cluster's node, the time when it may next be reported.
+    """
     other_secrets: dict[str, int] = field(default_factory=dict[str, int])
-    """When each address last spoke under another secret, the latest last."""
+    """Time at which each address last used a different secret, with the most recent entry last."""
     operations: deque[tuple[int, int, int]] = field(default_factory=deque[tuple[int, int, int]])
-    """Of each recent pulse that had any: when it was, how many operations ended, and how many of them failed."""
+    """(time, finished operations, failed operations) for each recent interval that had operations.
+    """
     disk_full: bool = False
-    """Whether `trouble` is a full disk."""
+    """Whether `trouble` reports a full disk."""
 
     def boot(self, pid: int) -> None:
         self.pid = pid
         self.started_at = self.pulsed_at = self.out.now
 
     def reject(self, event: Rejected) -> None:
-        """Count something that was not taken; tell the first few of each pulse one by one."""
+        """Count a dropped packet, and emit a fact for the first few in each metrics interval."""
         drop = MessageDropped(event.reason, event.peer[:128], event.detail[:256], event.code)
         if drop.other_secret:
             self.other_secrets.pop(drop.peer, None)
@@ -90,14 +92,16 @@ class NodeReport(Struct):
         count = self.dropped.get(event.reason, 0) + 1
         self.dropped[event.reason] = count
         if count <= DROPS_TOLD_PER_PULSE and (
-            event.reason != "foreign" or self._lasts(event.detail)
+            event.reason != "foreign" or self._should_report_rejection(event.detail)
         ):
             self.out.emit(drop)
 
-    def _lasts(self, refusal: str) -> bool:
-        """Whether nodes are still refused for this after a while: then it is told, and again seldom.
+    def _should_report_rejection(self, refusal: str) -> bool:
+        """Return whether a rejection has persisted long enough to be reported, and wasn't reported
+        recently.
 
-        A newcomer is refused by members that have yet to hear of it; a neighbour calls for ever.
+        Members briefly reject a new node until they learn of it. A node of another cluster keeps
+        retrying indefinitely.
         """
         due = self.refusals.get(refusal)
         if due is None:
@@ -110,16 +114,16 @@ class NodeReport(Struct):
         self.refusals[refusal] = self.out.now + REFUSAL_AGAIN_US
         return True
 
-    def _keys(self) -> int:
+    def _count_owned_keys(self) -> int:
         return sum(map(self.sources.records.keys, self.sources.placement.owned()))
 
-    def _trees(self) -> tuple[TreeComparison, ...]:
-        """Nothing is compared where copies follow a master."""
+    def _tree_comparisons(self) -> tuple[TreeComparison, ...]:
+        """Return the hash tree comparisons, which are empty if replicas follow a master."""
         merges = self.sources.coordinator.policy.merges
         return self.sources.antientropy.table() if merges else ()
 
     def snapshot(self) -> SnapshotTaken:
-        """The whole state, as an observer needs it."""
+        """Return a snapshot of the node's complete state."""
         sources = self.sources
         own = sources.members.own
         return SnapshotTaken(
@@ -134,7 +138,7 @@ class NodeReport(Struct):
             read_quorum=self.config.data.read_quorum,
             members=sources.members.fates(),
             ring=sources.placement.table(),
-            keys=self._keys(),
+            keys=self._count_owned_keys(),
             filling=sources.transfers.waiting(),
             hints=sources.hints.depths(),
             faults=self.faults,
@@ -142,7 +146,7 @@ class NodeReport(Struct):
             trouble=self.trouble,
             disk_full=self.disk_full,
             transfers=sources.transfers.rows(),
-            trees=self._trees(),
+            trees=self._tree_comparisons(),
             drain=sources.drain.row(),
             architecture=self.config.architecture.kind,
             rule=sources.coordinator.policy.rule(),
@@ -153,29 +157,29 @@ class NodeReport(Struct):
             other_secrets=dict(self.other_secrets),
             new_disks=sources.members.replaced.names(),
             unproven=len(sources.transfers.unproven),
-            recent=self._recent(),
+            recent=self._recent_operations(),
             path_problems=self.measured.path_problems,
             voting=sources.coordinator.policy.voting_state(),
         )
 
-    def _recent(self) -> RecentOperations:
-        now, told = self.out.now, self.operations
-        while told and told[0][0] <= now - RECENT_US:
-            told.popleft()
+    def _recent_operations(self) -> RecentOperations:
+        now, intervals = self.out.now, self.operations
+        while intervals and intervals[0][0] <= now - RECENT_US:
+            intervals.popleft()
         return RecentOperations(
-            sum(tried for _, tried, _ in told),
-            sum(failed for _, _, failed in told),
-            sum(failed for at, _, failed in told if at > now - RECENT_US // 2),
+            sum(total for _, total, _ in intervals),
+            sum(failed for _, _, failed in intervals),
+            sum(failed for at, _, failed in intervals if at > now - RECENT_US // 2),
         )
 
     def _take_rates(self) -> OperationRates:
         rates = self.sources.coordinator.operations.latencies.take()
-        if tried := rates.puts + rates.gets:
-            self.operations.append((self.out.now, tried, rates.failed))
+        if total := rates.puts + rates.gets:
+            self.operations.append((self.out.now, total, rates.failed))
         return rates
 
     def pulse(self) -> None:
-        """State the totals of the period that ends now, and begin the next."""
+        """Emit the metrics report for the current interval, and start the next interval."""
         out, sources, measured = self.out, self.sources, self.measured
         out.set_timer(("pulse",), out.now + self.config.observe.pulse_period_us)
         out.emit(
@@ -189,7 +193,7 @@ class NodeReport(Struct):
                 bytes_out=measured.bytes_out,
                 bytes_in=self.bytes_in,
                 untraced=out.untraced,
-                keys=self._keys(),
+                keys=self._count_owned_keys(),
                 filling=len(sources.transfers.filling),
                 hints=sources.hints.depths(),
                 heard=dict(sources.members.last_heard),
@@ -198,7 +202,7 @@ class NodeReport(Struct):
                 lag_us=measured.lag_us,
                 resident_bytes=measured.resident_bytes,
                 health=sources.members.health.score,
-                trees=self._trees(),
+                trees=self._tree_comparisons(),
                 rotted=self.rotted,
                 queue=sources.coordinator.policy.queued(),
                 delivered=out.delivered,
@@ -212,7 +216,7 @@ class NodeReport(Struct):
                 disk_full=self.disk_full,
                 new_disks=sources.members.replaced.names(),
                 unproven=len(sources.transfers.unproven),
-                recent=self._recent(),
+                recent=self._recent_operations(),
                 path_problems=measured.path_problems,
                 voting=sources.coordinator.policy.voting_state(),
             )

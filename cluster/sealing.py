@@ -1,19 +1,21 @@
-"""Encrypts and authenticates what nodes send each other, under a secret that they share.
+"""Encryption and authentication of the traffic between nodes, using a shared secret.
 
-Everything is sealed with AES-256-GCM under keys derived from the secret (HKDF-SHA256), one for each boot
-of each sender or for each connection, so that a nonce is a plain counter and is never used twice.
+All traffic is encrypted with AES-256-GCM. HKDF-SHA256 derives a separate key for each boot of each
+sender and for each connection, so the nonce can be a simple counter that never repeats.
 
-A datagram says which boot of its sender it comes from and which boot of its receiver it is for. One that
-comes a second time is refused by a window of the counters seen, as IPsec does it (RFC 4303, 3.4.3); one
-that was recorded before the receiver's boot is not for this boot. Whoever does not know the other's boot
-yet, or knows an old one, is told it, and repeats what it sent last.
+A datagram identifies the boot of its sender and the boot of its receiver. A sliding window of
+counters rejects replays, as in IPsec (RFC 4303, section 3.4.3), and the boot ID rejects datagrams
+that were recorded before a restart. If a datagram has a missing or outdated boot ID, the receiver
+responds with its current ID, and the sender retransmits its last datagram.
 
-A connection begins with a greeting each way: a random number, and which secrets the caller knows. Both
-greetings go into its keys, so that nothing of it can be played again or changed.
+A connection starts with a handshake in which each side sends a random number, and the initiator
+lists the secrets that it knows. The keys are derived from both handshake messages, so the handshake
+can't be replayed or modified.
 
-Several secrets are known at a time while they are changed: the first of the file seals, all of them open.
-Who knows only an old one is answered under that one. The word `clear` stands in the file for no secret at
-all, so that a running cluster can get its first one in the same steps.
+During a rotation, the secret file lists several secrets. The node encrypts with the first and
+decrypts with any of them. It responds to a peer that knows only an older secret with that secret.
+The keyword `clear` in the file stands for no encryption, so the same rotation steps can add the
+first secret to a running cluster.
 """
 
 from __future__ import annotations
@@ -34,59 +36,65 @@ from cluster.wire import DATAGRAM_MARK, GREETING, Deframer, MalformedMessageErro
 
 SECRET_CHARACTERS_MIN: Final = 24
 SECRETS_MAX: Final = 8
-"""In one file. A greeting names them all."""
+"""Maximum number of secrets in one file. The handshake lists the IDs of all of them."""
 CLEAR: Final = b"clear"
 KEY_BYTES: Final = 32
 ID_BYTES: Final = 4
 TAG_BYTES: Final = 16
 
 Place = tuple[str, int]
-"""Host and port."""
+"""A socket address, as (host, port)."""
 
 
 class Secret:
-    """One secret, known by a few bytes that do not give it away."""
+    """A shared secret, with a short ID that doesn't reveal it."""
 
     __slots__ = ("_secret", "id")
 
     def __init__(self, secret: bytes) -> None:
         self._secret = secret
-        self.id = self._derived(b"id", b"", ID_BYTES)
+        self.id = self._derive_key(b"id", b"", ID_BYTES)
 
-    def _derived(self, purpose: bytes, salt: bytes, length: int) -> bytes:
+    def _derive_key(self, purpose: bytes, salt: bytes, length: int) -> bytes:
         info = b"masterless " + purpose
         return HKDF(SHA256(), length, salt or None, info).derive(self._secret)
 
     def cipher(self, purpose: bytes, salt: bytes) -> AESGCM:
-        return AESGCM(self._derived(purpose, salt, KEY_BYTES))
+        return AESGCM(self._derive_key(purpose, salt, KEY_BYTES))
 
 
 class Keyring:
-    """The secrets of a file, read again when it changes."""
+    """The secrets in a file, which is reloaded when it changes."""
 
     def __init__(self, path: Path) -> None:
         self._file = SecretFile(path)
         self.speaks_clear = self.takes_clear = False
-        """`clear` stands first, or somewhere: this node does not seal, or takes what is not sealed."""
+        """Whether `clear` is the first entry, so the node sends unencrypted (`speaks_clear`), and
+        whether it is any entry, so the node accepts unencrypted traffic (`takes_clear`).
+        """
         self.secrets = self._read()
         self._unreadable = False
-        """The last attempt to read the file failed, for example for lack of file descriptors."""
+        """Whether the last attempt to read the file failed, for example for lack of file
+        descriptors.
+        """
 
     @property
     def first(self) -> Secret:
-        """The key with which this node seals."""
+        """The secret that this node encrypts with by default."""
         return self.secrets[0]
 
     def find(self, secret_id: bytes) -> Secret | None:
         return next((secret for secret in self.secrets if secret.id == secret_id), None)
 
     def refresh(self) -> bool:
-        """Look whether the file has changed; True: there are other secrets now. Raises SecretError once
-        if it cannot be used: then those that were there stay in force."""
+        """Reload the file if it has changed, and return whether the secrets are now different.
+
+        If the changed file is unusable, raise `SecretError` once and keep the previous secrets.
+        """
         changed = self._file.changed()
         if not changed and not self._unreadable:
             return False
-        before = self._in_force()
+        before = self._fingerprint()
         try:
             self.secrets = self._read()
         except SecretError as error:
@@ -95,30 +103,30 @@ class Keyring:
                 raise
             return False
         self._unreadable = False
-        return before != self._in_force()
+        return before != self._fingerprint()
 
-    def _in_force(self) -> tuple[object, ...]:
+    def _fingerprint(self) -> tuple[object, ...]:
         return (self.speaks_clear, self.takes_clear, *(secret.id for secret in self.secrets))
 
     def _read(self) -> tuple[Secret, ...]:
         lines, path = self._file.lines(), self._file.path
-        found = [line for line in lines if line != CLEAR]
-        way = f"openssl rand -base64 32 > {path}"  # verbatim
-        if not found:
-            raise SecretError(f"{path} holds no secret; make one with: {way}", kind="no-secret")
-        if min(map(len, found)) < SECRET_CHARACTERS_MIN:
+        secrets = [line for line in lines if line != CLEAR]
+        command = f"openssl rand -base64 32 > {path}"  # verbatim
+        if not secrets:
+            raise SecretError(f"{path} holds no secret; make one with: {command}", kind="no-secret")
+        if min(map(len, secrets)) < SECRET_CHARACTERS_MIN:
             rule = f"less than {SECRET_CHARACTERS_MIN} characters can be guessed"
             raise SecretError(
-                f"{path} holds a secret that is too short: {rule}; make one with: {way}",
+                f"{path} holds a secret that is too short: {rule}; make one with: {command}",
                 kind="secret-too-short",
             )
-        if len(found) > SECRETS_MAX:
+        if len(secrets) > SECRETS_MAX:
             raise SecretError(
                 f"{path} holds more than {SECRETS_MAX} secrets; remove the oldest.",
                 kind="too-many-secrets",
             )
         self.speaks_clear, self.takes_clear = lines[0] == CLEAR, CLEAR in lines
-        return tuple(Secret(secret) for secret in dict.fromkeys(found))
+        return tuple(Secret(secret) for secret in dict.fromkeys(secrets))
 
     def datagrams(self, send: Callable[[bytes, Place], None]) -> DatagramSeal:
         return DatagramSeal(self, send)
@@ -135,20 +143,22 @@ def _nonce(counter: int) -> bytes:
 
 BOOT_BYTES: Final = 8
 NOT_KNOWN: Final = bytes(BOOT_BYTES)
-_HEAD: Final = Layout(f">c{ID_BYTES}s{BOOT_BYTES}s{BOOT_BYTES}sQ")
-"""Mark, secret, sender's boot, receiver's boot, counter."""
-DATAGRAM_OVERHEAD: Final = _HEAD.size + TAG_BYTES
+_HEADER: Final = Layout(f">c{ID_BYTES}s{BOOT_BYTES}s{BOOT_BYTES}sQ")
+"""Datagram header: marker byte, secret ID, sender's boot ID, receiver's boot ID and counter."""
+DATAGRAM_OVERHEAD: Final = _HEADER.size + TAG_BYTES
 WINDOW: Final = 1_024
-"""A datagram may be overtaken by so many of its sender's; one that is later is refused."""
+"""Size of the replay window, in datagrams. A datagram that is reordered by more than this is
+rejected.
+"""
 SESSIONS_MAX: Final = 8_192
-"""Boots of senders whose counters are remembered at once."""
+"""Maximum number of sender boots for which a replay window is kept."""
 PLACES_MAX: Final = 8_192
 ANSWERS_MAX: Final = 256
-"""Datagrams of others that this node answers with its boot, between two calls of `refresh`."""
+"""Maximum number of boot ID responses that this node sends between two calls to `refresh`."""
 
 
 class Session:
-    """The packets of one boot of one sender."""
+    """The cipher and the replay window for one boot of one sender."""
 
     __slots__ = ("_highest", "_seen", "cipher")
 
@@ -156,10 +166,14 @@ class Session:
         self.cipher = cipher
         self._highest = 0
         self._seen = 0
-        """A bit for each of the last `WINDOW` counters, the highest first."""
+        """Bit mask of the received counters in the replay window. Bit 0 stands for the highest
+        counter.
+        """
 
     def is_new(self, counter: int) -> bool:
-        """Whether this counter did not come yet; from now on it did."""
+        """Record a counter as received. Return False if it is a replay or is older than the replay
+        window.
+        """
         ahead = counter - self._highest
         if ahead > 0:
             self._seen = (self._seen << ahead | 1) & (1 << WINDOW) - 1 if ahead < WINDOW else 1
@@ -172,108 +186,121 @@ class Session:
 
 
 class _Peer:
-    """The sender at one address."""
+    """The encryption state for the peer at one address."""
 
     __slots__ = ("boot", "last", "secret")
 
     def __init__(self) -> None:
         self.boot = NOT_KNOWN
         self.secret: Secret | None = None
-        """The one that it asked for; None: our first."""
+        """The secret that the peer requested, or None to use the keyring's first secret."""
         self.last = b""
-        """Sent last, in clear: repeated when it says that it could not take it."""
+        """Plaintext of the last datagram sent, which is retransmitted if the peer couldn't accept
+        it.
+        """
 
 
 class DatagramSeal:
-    """Seals and opens the datagrams of one node."""
+    """Encryption and decryption of one node's datagrams."""
 
     def __init__(self, ring: Keyring, send: Callable[[bytes, Place], None]) -> None:
-        self._ring = ring
+        self._keyring = ring
         self._send = send
         self._boot = os.urandom(BOOT_BYTES)
         self._counter = 0
         self._ciphers: dict[bytes, AESGCM] = {}
-        """To seal with, by secret."""
+        """Ciphers for outgoing datagrams, by secret ID."""
         self._sessions: dict[tuple[bytes, bytes], Session] = {}
-        """By secret and sender's boot."""
+        """Sessions for incoming datagrams, by secret ID and sender's boot ID."""
         self._peers: dict[Place, _Peer] = {}
-        self._answers = 0
+        self._responses_sent = 0
 
     def refresh(self, *, changed: bool) -> None:
-        """To be called now and then; `changed`: the ring has other secrets than before."""
-        self._answers = 0
+        """Reset the response limit, and reset all sessions if the secrets have `changed`. Call this
+        periodically.
+        """
+        self._responses_sent = 0
         if changed:
-            self._begin_anew()
+            self._reset_sessions()
             for peer in self._peers.values():
                 peer.secret = None
 
     def seal(self, data: bytes, place: Place) -> bytes:
-        if self._ring.speaks_clear:
+        if self._keyring.speaks_clear:
             return data
-        peer = self._peer(place)
+        peer = self._get_peer(place)
         peer.last = data
-        return self._sealed(peer.secret or self._ring.first, peer.boot, data)
+        return self._encrypt(peer.secret or self._keyring.first, peer.boot, data)
 
     def open(self, data: bytes, place: Place) -> bytes | None:
-        """The opened packet; None when it was meant for this module. Raises SealError."""
-        if data[:1] != DATAGRAM_MARK and self._ring.takes_clear:
+        """Decrypt a datagram, or return None if it only served to exchange boot IDs.
+
+        Raise `SealError` if the datagram is unencrypted, uses an unknown secret, is corrupt or is a
+        replay.
+        """
+        if data[:1] != DATAGRAM_MARK and self._keyring.takes_clear:
             return data
         if data[:1] != DATAGRAM_MARK or len(data) < DATAGRAM_OVERHEAD:
             raise SealError("speaks in clear, and this node has a secret", "unencrypted")
-        _, secret_id, sender, receiver, counter = _HEAD.unpack_from(data)
+        _, secret_id, sender, receiver, counter = _HEADER.unpack_from(data)
         session = self._sessions.get((secret_id, sender))
-        secret = self._ring.find(secret_id)
+        secret = self._keyring.find(secret_id)
         if secret is None:
-            self._answer(data, place, self._ring.first, sender)
+            self._send_boot_id(data, place, self._keyring.first, sender)
             raise SealError("knows another secret than this node", "other-secret")
         cipher = session.cipher if session is not None else secret.cipher(b"datagram", sender)
-        head, sealed = data[: _HEAD.size], data[_HEAD.size :]
+        header, sealed = data[: _HEADER.size], data[_HEADER.size :]
         try:
-            plain = cipher.decrypt(_nonce(counter), sealed, head)
+            plaintext = cipher.decrypt(_nonce(counter), sealed, header)
         except InvalidTag:
             raise SealError("sent what does not open under our secret", "damaged") from None
         if receiver != self._boot:
-            self._answer(data, place, secret, sender)
+            self._send_boot_id(data, place, secret, sender)
             return None
         if session is None:
-            session = self._begun(secret_id, sender, cipher)
+            session = self._start_session(secret_id, sender, cipher)
         if not session.is_new(counter):
             raise SealError("sent something that came before", "replayed")
-        return self._taken(plain, place, secret, sender)
+        return self._accept_plaintext(plaintext, place, secret, sender)
 
-    def _taken(self, plain: bytes, place: Place, secret: Secret, sender: bytes) -> bytes | None:
-        peer = self._peer(place)
-        if plain:
+    def _accept_plaintext(
+        self, plaintext: bytes, place: Place, secret: Secret, sender: bytes
+    ) -> bytes | None:
+        peer = self._get_peer(place)
+        if plaintext:
             peer.boot = sender
-            if secret is self._ring.first:
+            if secret is self._keyring.first:
                 peer.secret = None
-            return plain
-        # It could not take what came from here, and says how it will.
-        if (peer.boot, peer.secret or self._ring.first) != (sender, secret):
+            return plaintext
+        # An empty datagram means that the peer rejected the last one. Its header gives the boot ID
+        # and the secret to use.
+        if (peer.boot, peer.secret or self._keyring.first) != (sender, secret):
             peer.boot, peer.secret = sender, secret
             if peer.last:
-                self._send(self._sealed(secret, sender, peer.last), place)
+                self._send(self._encrypt(secret, sender, peer.last), place)
         return None
 
-    def _begun(self, secret_id: bytes, sender: bytes, cipher: AESGCM) -> Session:
+    def _start_session(self, secret_id: bytes, sender: bytes, cipher: AESGCM) -> Session:
         if len(self._sessions) >= SESSIONS_MAX:
-            self._begin_anew()
+            self._reset_sessions()
         session = self._sessions[secret_id, sender] = Session(cipher)
         return session
 
-    def _begin_anew(self) -> None:
-        """Forget what came. It could be played again, so whatever comes must be for another boot now."""
+    def _reset_sessions(self) -> None:
+        """Discard all sessions and choose a new boot ID, so that earlier datagrams can't be
+        replayed.
+        """
         self._boot = os.urandom(BOOT_BYTES)
         self._ciphers.clear()
         self._sessions.clear()
 
-    def _answer(self, data: bytes, place: Place, secret: Secret, sender: bytes) -> None:
-        """Say which boot this is, and which secret it knows; but never in answer to just that."""
-        self._answers += 1
-        if len(data) > DATAGRAM_OVERHEAD and self._answers <= ANSWERS_MAX:
-            self._send(self._sealed(secret, sender, b""), place)
+    def _send_boot_id(self, data: bytes, place: Place, secret: Secret, sender: bytes) -> None:
+        """Send this node's boot ID and secret ID to a peer, unless `data` is itself such a notice."""
+        self._responses_sent += 1
+        if len(data) > DATAGRAM_OVERHEAD and self._responses_sent <= ANSWERS_MAX:
+            self._send(self._encrypt(secret, sender, b""), place)
 
-    def _peer(self, place: Place) -> _Peer:
+    def _get_peer(self, place: Place) -> _Peer:
         peer = self._peers.get(place)
         if peer is None:
             if len(self._peers) >= PLACES_MAX:
@@ -281,13 +308,13 @@ class DatagramSeal:
             peer = self._peers[place] = _Peer()
         return peer
 
-    def _sealed(self, secret: Secret, receiver: bytes, data: bytes) -> bytes:
+    def _encrypt(self, secret: Secret, receiver: bytes, data: bytes) -> bytes:
         cipher = self._ciphers.get(secret.id)
         if cipher is None:
             cipher = self._ciphers[secret.id] = secret.cipher(b"datagram", self._boot)
         self._counter += 1
-        head = _HEAD.pack(DATAGRAM_MARK, secret.id, self._boot, receiver, self._counter)
-        return head + cipher.encrypt(_nonce(self._counter), data, head)
+        header = _HEADER.pack(DATAGRAM_MARK, secret.id, self._boot, receiver, self._counter)
+        return header + cipher.encrypt(_nonce(self._counter), data, header)
 
 
 # --- connections ---------------------------------------------------------------------------------
@@ -297,102 +324,107 @@ CALL_BYTES: Final = len(GREETING) + NUMBER_BYTES + SECRETS_MAX * ID_BYTES
 REPLY_BYTES: Final = len(GREETING) + NUMBER_BYTES + ID_BYTES
 NO_SECRET: Final = bytes(ID_BYTES)
 RECORD_BYTES_MAX: Final = 262_144
-"""Sealed at once: what a stranger can make a node keep before it proves anything."""
+"""Maximum plaintext size of one encrypted record, in bytes. It limits how much an unauthenticated
+peer can make a node buffer.
+"""
 
 
 class LinkSeal:
-    """Seals and opens one connection's bytes, at either end of it."""
+    """Encryption and decryption for one end of a stream connection."""
 
     def __init__(self, ring: Keyring, send: Callable[[bytes], None], *, dialled: bool) -> None:
-        self._ring = ring
+        self._keyring = ring
         self._send = send
         self._dialled = dialled
         self._greeting = b""
-        """What this end has sent."""
-        self._came = b""
-        """Of the other end's greeting."""
+        """The handshake message that this end sent."""
+        self._peer_greeting = b""
+        """The part of the peer's handshake message that has arrived so far."""
         self._records = Deframer(RECORD_BYTES_MAX + TAG_BYTES)
-        self._outward: AESGCM | None = None
-        self._inward: AESGCM | None = None
+        self._send_cipher: AESGCM | None = None
+        self._receive_cipher: AESGCM | None = None
         self._sent = self._opened = 0
         self._secret: Secret | None = None
         self._clear = False
 
     @property
     def ready(self) -> bool:
-        """Whether something can be sealed: the caller waits for the other's greeting."""
-        return self._clear or self._outward is not None
+        """Whether data can be sent. The initiator must first receive the peer's handshake message."""
+        return self._clear or self._send_cipher is not None
 
     @property
     def revoked(self) -> bool:
-        """Its secret is not in the file any more."""
+        """Whether the connection's secret has been removed from the secret file."""
         if self._clear:
-            return not self._ring.takes_clear
-        return self._secret is not None and self._ring.find(self._secret.id) is None
+            return not self._keyring.takes_clear
+        return self._secret is not None and self._keyring.find(self._secret.id) is None
 
     def begin(self) -> None:
-        """The connection was made."""
-        if self._dialled and self._ring.speaks_clear:
+        """Start the handshake if this end initiated the connection."""
+        if self._dialled and self._keyring.speaks_clear:
             self._clear = True
         elif self._dialled:
-            known = b"".join(secret.id for secret in self._ring.secrets)
+            known = b"".join(secret.id for secret in self._keyring.secrets)
             number = os.urandom(NUMBER_BYTES)
             self._greeting = GREETING + number + known.ljust(SECRETS_MAX * ID_BYTES, b"\0")
             self._send(self._greeting)
 
     def seal(self, data: bytes) -> bytes:
-        """Bytes as they go over the connection."""
+        """Encrypt data and return the bytes to send on the connection."""
         if self._clear:
             return data
-        outward = self._outward
-        assert outward is not None, "sealed before the greetings"
+        cipher = self._send_cipher
+        assert cipher is not None, "sealed before the greetings"
         if len(data) <= RECORD_BYTES_MAX:
             self._sent += 1
-            sealed = outward.encrypt(self._sent.to_bytes(12, "big"), data, None)
+            sealed = cipher.encrypt(self._sent.to_bytes(12, "big"), data, None)
             return len(sealed).to_bytes(4, "big") + sealed
         starts = range(0, len(data), RECORD_BYTES_MAX)
-        return b"".join([self.seal(data[at : at + RECORD_BYTES_MAX]) for at in starts])
+        return b"".join([self.seal(data[offset : offset + RECORD_BYTES_MAX]) for offset in starts])
 
     def open(self, data: bytes) -> bytes:
-        """The opened bytes, as far as they are complete. Raises SealError."""
-        if self._inward is None and not self._clear:
-            data = self._greeted(data)
+        """Decrypt received bytes and return the plaintext of all complete records.
+
+        Raise `SealError` if the handshake or authentication fails.
+        """
+        if self._receive_cipher is None and not self._clear:
+            data = self._read_handshake(data)
         if self._clear:
             return data
-        inward = self._inward
-        if not data or inward is None:
+        cipher = self._receive_cipher
+        if not data or cipher is None:
             return b""
         try:
             if self._records.empty and int.from_bytes(data[:4], "big") == len(data) - 4:
-                # One record, as nearly always: half of what cutting a stream into records costs.
+                # The data is usually exactly one record, and this path handles it in half the time.
                 self._opened += 1
-                return inward.decrypt(self._opened.to_bytes(12, "big"), data[4:], None)
+                return cipher.decrypt(self._opened.to_bytes(12, "big"), data[4:], None)
             opened = self._opened
             parts: list[bytes] = []
             for record in self._records.feed(data):
                 opened += 1
-                parts.append(inward.decrypt(opened.to_bytes(12, "big"), record, None))
+                parts.append(cipher.decrypt(opened.to_bytes(12, "big"), record, None))
             self._opened = opened
         except (MalformedMessageError, InvalidTag):
             raise SealError("sent what does not open under our secret", "damaged") from None
         return parts[0] if len(parts) == 1 else b"".join(parts)
 
-    def _greeted(self, data: bytes) -> bytes:
-        """Take the other end's greeting; returns what follows it."""
-        came = self._came + data
+    def _read_handshake(self, data: bytes) -> bytes:
+        """Process the peer's handshake message, and return the bytes that follow it."""
+        received = self._peer_greeting + data
         size = REPLY_BYTES if self._dialled else CALL_BYTES
-        if came[: len(GREETING)] != GREETING[: len(came)]:
-            if self._ring.takes_clear and not self._dialled:
+        if received[: len(GREETING)] != GREETING[: len(received)]:
+            if self._keyring.takes_clear and not self._dialled:
                 self._clear = True
-                return came
+                return received
             if not self._dialled:
-                self._send(GREETING)  # so that it can say what is wrong
+                self._send(GREETING)  # This lets the peer report that a secret is required.
             raise SealError("speaks in clear, and this node has a secret", "unencrypted")
-        if len(came) < size:
-            self._came = came
+        if len(received) < size:
+            self._peer_greeting = received
             return b""
-        greeting, rest = came[:size], came[size:]
-        secret = self._agreed(greeting)
+        greeting, rest = received[:size], received[size:]
+        secret = self._choose_secret(greeting)
         if secret is None:
             if not self._dialled:
                 self._send(GREETING + os.urandom(NUMBER_BYTES) + NO_SECRET)
@@ -400,16 +432,25 @@ class LinkSeal:
         if not self._dialled:
             self._greeting = GREETING + os.urandom(NUMBER_BYTES) + secret.id
             self._send(self._greeting)
-        both = self._greeting + greeting if self._dialled else greeting + self._greeting
-        there, back = secret.cipher(b"dialled", both), secret.cipher(b"accepted", both)
+        transcript = self._greeting + greeting if self._dialled else greeting + self._greeting
+        initiator_cipher, acceptor_cipher = (
+            secret.cipher(b"dialled", transcript),
+            secret.cipher(b"accepted", transcript),
+        )
         self._secret = secret
-        self._outward, self._inward = (there, back) if self._dialled else (back, there)
+        self._send_cipher, self._receive_cipher = (
+            (initiator_cipher, acceptor_cipher)
+            if self._dialled
+            else (acceptor_cipher, initiator_cipher)
+        )
         return rest
 
-    def _agreed(self, greeting: bytes) -> Secret | None:
-        """The secret of this connection: the first of the node that was called that the caller knows."""
+    def _choose_secret(self, greeting: bytes) -> Secret | None:
+        """Return the connection's secret, which is the acceptor's first secret that the initiator
+        also knows.
+        """
         ids = greeting[len(GREETING) + NUMBER_BYTES :]
         if self._dialled:
-            return self._ring.find(ids)
-        known = {ids[at : at + ID_BYTES] for at in range(0, len(ids), ID_BYTES)}
-        return next((secret for secret in self._ring.secrets if secret.id in known), None)
+            return self._keyring.find(ids)
+        known = {ids[offset : offset + ID_BYTES] for offset in range(0, len(ids), ID_BYTES)}
+        return next((secret for secret in self._keyring.secrets if secret.id in known), None)

@@ -1,10 +1,11 @@
-"""Reads text files as people save them: with a byte order mark, in UTF-16, in a Western code page.
+"""Decoding of user-written text files, and reading of secret files.
 
-Blanks that look like a space become one, because a cue or a claim is read word by word; who wants words to stay together
-writes `&nbsp;`. A code page is never guessed where it could be another: then the file is refused.
+A text file may be in UTF-8, UTF-16, UTF-32 or Windows-1252, with or without a byte order mark. A
+file that appears to use another code page is rejected. Unicode spaces are converted to plain
+spaces, because cues and claims are split into words. Use `&nbsp;` to keep words together.
 
-A file of secrets has one a line, without empty lines and those that begin with #. It is read again when it changes, so
-that secrets can be replaced while nodes run.
+A secret file has one secret per line. Empty lines and lines that start with `#` are ignored. The
+file is reloaded when it changes, so secrets can be rotated while nodes are running.
 """
 
 from __future__ import annotations
@@ -24,24 +25,26 @@ MARKS: Final = (
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
-"""What a file may begin with; that of UTF-32 begins like that of UTF-16."""
+"""Byte order marks and their encodings. UTF-32 is checked before UTF-16, whose mark is a prefix of
+it.
+"""
 WESTERN: Final = "cp1252"
-"""The code page of Windows in Western Europe and the Americas."""
-_FOREIGN: Final = re.compile(r"[^\W\d_a-zA-Z]{3}")
-"""Three letters beyond ASCII in a row, as no Western language has them."""
+"""The Windows code page for Western Europe and the Americas."""
+_NON_WESTERN_TEXT: Final = re.compile(r"[^\W\d_a-zA-Z]{3}")
+"""Pattern for three consecutive non-ASCII letters, which indicate a non-Western code page."""
 _BLANKS: Final = {
-    **dict.fromkeys(map(ord, "\xa0\u2007\u202f"), " "),  # do not break
-    **dict.fromkeys(map(ord, "\xad\u200b\u2060\ufeff"), None),  # have no width
+    **dict.fromkeys(map(ord, "\xa0\u2007\u202f"), " "),  # These are non-breaking spaces.
+    **dict.fromkeys(map(ord, "\xad\u200b\u2060\ufeff"), None),  # These are zero-width characters.
     **dict.fromkeys(map(ord, "\u2028\u2029"), "\n"),
 }
 
 
 class UnknownTextError(ValueError):
-    """The encoding of a file cannot be known from its bytes."""
+    """The encoding of a file can't be determined from its content."""
 
 
-def _told_encoding(data: bytes) -> str:
-    """The encoding that its first bytes tell; empty if they tell none."""
+def _detect_encoding(data: bytes) -> str:
+    """Return the encoding that the first bytes indicate, or an empty string if they indicate none."""
     marked = next((name for mark, name in MARKS if data.startswith(mark)), "")
     if not marked and b"\0" in data[:2]:
         return "utf-16-be" if data[:1] == b"\0" else "utf-16-le"
@@ -49,38 +52,40 @@ def _told_encoding(data: bytes) -> str:
 
 
 def is_marked(data: bytes) -> bool:
-    """Whether a file tells by its first bytes how its text is encoded."""
-    return _told_encoding(data) != ""
+    """Return whether the first bytes of a file indicate its encoding."""
+    return _detect_encoding(data) != ""
 
 
 def decoded(data: bytes) -> str:
-    """The text of a file, its lines ended by newlines. Raises UnicodeError or UnknownTextError."""
-    encoding = _told_encoding(data)
-    text = _text(data, encoding) if encoding else _unmarked(data)
+    """Decode a text file and normalize its line endings. Raise `UnicodeError` or
+    `UnknownTextError`.
+    """
+    encoding = _detect_encoding(data)
+    text = _decode(data, encoding) if encoding else _decode_without_bom(data)
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-def _text(data: bytes, encoding: str) -> str:
-    """The bytes as text, without a letter that is cut off at their end."""
+def _decode(data: bytes, encoding: str) -> str:
+    """Decode bytes, ignoring an incomplete character at the end."""
     return codecs.getincrementaldecoder(encoding)().decode(data)
 
 
-def _unmarked(data: bytes) -> str:
+def _decode_without_bom(data: bytes) -> str:
     try:
-        return _text(data, "utf-8")
+        return _decode(data, "utf-8")
     except UnicodeDecodeError:
         pass
     try:
         text = data.decode(WESTERN)
     except UnicodeDecodeError:
         text = ""
-    if not text or _FOREIGN.search(text):
+    if not text or _NON_WESTERN_TEXT.search(text):
         raise UnknownTextError("letters of an unknown code page: save it as UTF-8")
     return text
 
 
 def plain_blanks(text: str) -> str:
-    """The same text with spaces that are spaces."""
+    """Replace Unicode spaces and line separators with ASCII ones, and remove zero-width characters."""
     return text.translate(_BLANKS)
 
 
@@ -94,18 +99,21 @@ SecretErrorKind = Literal[
 
 
 class SecretError(ClassifiedError[SecretErrorKind], ValueError):
-    """The file cannot be used. One sentence that says what to do."""
+    """A file with secrets, tokens or certificates is unusable. The message explains how to fix it."""
 
 
 class SecretFile:
+    """A file with one secret per line, which can be checked for changes."""
+
     def __init__(self, path: Path) -> None:
         self.path = path
-        self._stamp = self._look()
+        self._stamp = self._read_stamp()
 
     def lines(self) -> list[bytes]:
         try:
             data = read_file(self.path, SECRET_FILE_BYTES_MAX)
-            if is_marked(data):  # else a secret may be any bytes
+            # In a file without a byte order mark, a secret may contain arbitrary bytes.
+            if is_marked(data):
                 data = decoded(data).encode()
         except OSError as error:
             raise SecretError(
@@ -115,17 +123,17 @@ class SecretFile:
             raise SecretError(
                 f"{self.path} is no text; save it as UTF-8.", kind="file-not-text"
             ) from None
-        found = (line.strip() for line in data.splitlines())
-        return [line for line in found if line and not line.startswith(b"#")]
+        stripped = (line.strip() for line in data.splitlines())
+        return [line for line in stripped if line and not line.startswith(b"#")]
 
     def changed(self) -> bool:
-        """Whether it is another file than at the last call."""
-        before, self._stamp = self._stamp, self._look()
+        """Return whether the file was modified or replaced since the previous call."""
+        before, self._stamp = self._stamp, self._read_stamp()
         return self._stamp != before
 
-    def _look(self) -> tuple[int, int, int]:
+    def _read_stamp(self) -> tuple[int, int, int]:
         try:
-            found = self.path.stat()
+            status = self.path.stat()
         except OSError:
             return (0, 0, 0)
-        return (found.st_mtime_ns, found.st_size, found.st_ino)
+        return (status.st_mtime_ns, status.st_size, status.st_ino)

@@ -1,7 +1,8 @@
-"""Bytes on the wire: one MessagePack array per datagram, the same in 4-byte-length frames on a stream.
+"""Encoding and framing of packets, shared by nodes and clients.
 
-Decides what is well formed, and nothing else: what cannot be a `Packet` raises one error,
-`MalformedMessageError`. Ignores sockets, and who sent it. Nodes and clients share it.
+A datagram contains one MessagePack array. On a stream, each array is preceded by a 4-byte length.
+Any data that isn't a well-formed `Packet` raises `MalformedMessageError`. This module performs no
+I/O and doesn't authenticate senders.
 """
 
 from __future__ import annotations
@@ -21,22 +22,22 @@ from cluster.undecodable import UNDECODABLE
 
 LENGTH_BYTES: Final = 4
 _LENGTH: Final = Layout(">I")
-_length = _LENGTH.pack
+_pack_length = _LENGTH.pack
 
 
 COMPOUND_BYTES_MAX: Final = 1_048_576
-"""Longest `Compound`; longer messages travel in packets of their own."""
+"""Maximum size of a `Compound` message, in bytes. Larger batches are sent as separate packets."""
 
 
 class MalformedMessageError(ValueError):
-    """The bytes are no message. The text says why, for people."""
+    """The received bytes aren't a valid message."""
 
 
 SealErrorCode = Literal["", "unencrypted", "other-secret", "no-secret", "damaged", "replayed"]
 
 
 class SealError(MalformedMessageError):
-    """It does not come from who shares this node's secret, or came before (`cluster.sealing`)."""
+    """A message failed authentication or was replayed (see `cluster.sealing`)."""
 
     def __init__(self, message: str = "", code: SealErrorCode = "") -> None:
         super().__init__(message)
@@ -44,30 +45,32 @@ class SealError(MalformedMessageError):
 
 
 DATAGRAM_MARK: Final = b"\xc1"
-"""Begins a sealed datagram. No MessagePack value begins with it, so none in clear does."""
+"""First byte of an encrypted datagram. No MessagePack value starts with this byte."""
 GREETING: Final = b"MLS1"
-"""Begins a sealed connection. As the length of a frame in clear it is far too long."""
+"""First bytes of an encrypted connection. As the length of an unencrypted frame, they would be
+invalid.
+"""
 
-_body = attrgetter("body")
+_get_body = attrgetter("body")
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(Packet).decode
 
 
 def encode(packet: Packet) -> bytes:
-    """A packet as one datagram's bytes."""
+    """Encode a packet as a datagram."""
     return _encode(packet)
 
 
 def encode_frame(packet: Packet) -> bytes:
-    """A packet as a frame: its length, then its bytes."""
+    """Encode a packet as a length-prefixed frame."""
     body = _encode(packet)
-    return _length(len(body)) + body
+    return _pack_length(len(body)) + body
 
 
 def encode_compound(packets: list[Packet]) -> bytes:
-    """The packets of one sender as one frame."""
+    """Encode several packets from one sender as a single frame with a `Compound` message."""
     first, hlc = packets[0], packets[-1].hlc
-    messages: Any = tuple(map(_body, packets))
+    messages: Any = tuple(map(_get_body, packets))
     body = Compound(messages)
     return encode_frame(
         Packet(
@@ -85,12 +88,12 @@ def encode_compound(packets: list[Packet]) -> bytes:
 
 
 def encode_call(call: ClientCall) -> bytes:
-    """A client's call, to be sent by `encode_calls`."""
+    """Encode a client's call, which `encode_calls` can then put into a frame."""
     return _encode(call)
 
 
 def encode_calls(cluster: str, calls: list[bytes], *, compound: bool) -> bytes:
-    """Calls as frames. `compound`: they may share one."""
+    """Put encoded calls into frames. If `compound` is true, the calls may share one frame."""
     bodies: list[Any] = [msgspec.Raw(call) for call in calls]
     if compound and len(calls) > 1 and sum(map(len, calls)) <= COMPOUND_BYTES_MAX:
         bodies = [Compound(tuple(bodies))]
@@ -120,29 +123,31 @@ _decode_call = msgspec.msgpack.Decoder(ClientCall).decode
 
 
 def sound_calls(data: bytes | memoryview) -> list[ClientCall]:
-    """The well-formed calls of a malformed `Compound`: one bad call must not take others with it."""
-    sound: list[ClientCall] = []
+    """Return the valid calls in a malformed `Compound`, so that one invalid call doesn't fail the
+    rest.
+    """
+    calls: list[ClientCall] = []
     with suppress(*UNDECODABLE):
         for call in _decode_unread(data).body.messages:
             with suppress(*UNDECODABLE):
-                sound.append(_decode_call(call))
-    return sound
+                calls.append(_decode_call(call))
+    return calls
 
 
 def frame(body: bytes) -> bytes:
-    """Bytes that are already encoded, as a frame."""
-    return _length(len(body)) + body
+    """Add the length prefix to an encoded packet."""
+    return _pack_length(len(body)) + body
 
 
 def decode(data: bytes | memoryview) -> Packet:
-    """The packet in `data`, each field checked, or `MalformedMessageError`."""
+    """Decode and validate a packet. Raise `MalformedMessageError` if it is invalid."""
     try:
         packet = _decode(data)
         _check_origin(packet.sender, packet.identity)
         body = packet.body
-        for each in body.messages if type(body) is Compound else (body,):
-            if type(each) is ReplicaWrite and each.hint_for:
-                _check_origin(each.hint_for, "")
+        for message in body.messages if type(body) is Compound else (body,):
+            if type(message) is ReplicaWrite and message.hint_for:
+                _check_origin(message.hint_for, "")
     except UNDECODABLE as error:
         raise MalformedMessageError(str(error)) from None
     return packet
@@ -150,68 +155,74 @@ def decode(data: bytes | memoryview) -> Packet:
 
 @lru_cache(maxsize=1_024)
 def _check_origin(name: str, identity: str) -> None:
-    """Match them against their patterns. The same few come with every packet: to match them each time took
-    two thirds of what a short packet costs to decode.
+    """Validate a node name and a cluster identity against their patterns.
+
+    The result is cached, because matching would take two thirds of the time to decode a short
+    packet.
     """
     msgspec.convert((name, identity), Origin)
 
 
 class Deframer:
-    """Cuts a byte stream into frames, however the bytes arrive.
+    """An incremental parser that splits a byte stream into length-prefixed frames.
 
-    Whole frames are views into what arrived. Only an unfinished one is copied, into a buffer that
-    grows in place, so a long frame in many pieces costs one more copy and not one per piece.
+    Complete frames are returned as views of the input. Only an incomplete frame is copied, into a
+    buffer that grows in place, so a large frame that arrives in many pieces is copied only once
+    more.
     """
 
-    __slots__ = ("_bytes_max", "_held", "_later_bytes_max", "_needed")
+    __slots__ = ("_buffer", "_bytes_max", "_later_bytes_max", "_needed")
 
     def __init__(
         self, frame_bytes_max: int = FRAME_BYTES_MAX, first_frame_bytes_max: int | None = None
     ) -> None:
         self._later_bytes_max = frame_bytes_max
         self._bytes_max = first_frame_bytes_max or frame_bytes_max
-        self._held = bytearray()
+        self._buffer = bytearray()
         self._needed = LENGTH_BYTES
 
     @property
     def empty(self) -> bool:
-        """Whether no unfinished frame waits."""
-        return not self._held
+        """Whether the buffer contains no partial frame."""
+        return not self._buffer
 
     def restrict(self, frame_bytes_max: int) -> None:
-        """Take no longer frames than this from now on."""
+        """Set the maximum size of all further frames, in bytes."""
         self._bytes_max = self._later_bytes_max = frame_bytes_max
 
     def feed(self, data: bytes) -> list[memoryview]:
-        """The frames completed by `data`; a length over the limit is a `MalformedMessageError`."""
-        if self._held:
-            self._held += data
-            if len(self._held) < self._needed:
+        """Add received bytes and return the frames that they complete.
+
+        Raise `MalformedMessageError` if a frame exceeds the size limit.
+        """
+        if self._buffer:
+            self._buffer += data
+            if len(self._buffer) < self._needed:
                 return []
-            data = bytes(self._held)
-            self._held = bytearray()
+            data = bytes(self._buffer)
+            self._buffer = bytearray()
         if len(data) >= LENGTH_BYTES:
-            whole = len(data) - LENGTH_BYTES
-            if whole <= self._bytes_max and _LENGTH.unpack_from(data)[0] == whole:
+            body_length = len(data) - LENGTH_BYTES
+            if body_length <= self._bytes_max and _LENGTH.unpack_from(data)[0] == body_length:
                 self._bytes_max = self._later_bytes_max
                 return [
                     memoryview(data)[LENGTH_BYTES:]
-                ]  # as nearly always: the rest takes thrice the time
+                ]  # This common case of exactly one frame is three times as fast as the loop.
         frames: list[memoryview] = []
         view = memoryview(data)
-        at, end = 0, len(data)
+        offset, end = 0, len(data)
         self._needed = LENGTH_BYTES
-        while end - at >= LENGTH_BYTES:
-            (length,) = _LENGTH.unpack_from(data, at)
+        while end - offset >= LENGTH_BYTES:
+            (length,) = _LENGTH.unpack_from(data, offset)
             if length > self._bytes_max:
                 raise MalformedMessageError(f"a frame of {length} bytes")
-            stop = at + LENGTH_BYTES + length
-            if stop > end:
-                self._needed = stop - at
+            frame_end = offset + LENGTH_BYTES + length
+            if frame_end > end:
+                self._needed = frame_end - offset
                 break
-            frames.append(view[at + LENGTH_BYTES : stop])
+            frames.append(view[offset + LENGTH_BYTES : frame_end])
             self._bytes_max = self._later_bytes_max
-            at = stop
-        if at < end:
-            self._held += view[at:]
+            offset = frame_end
+        if offset < end:
+            self._buffer += view[offset:]
         return frames

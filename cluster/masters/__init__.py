@@ -1,1 +1,1 @@
-"""The architectures with a master, and the one without."""
+"""The policies for the four architectures with a master, and for the masterless architecture."""

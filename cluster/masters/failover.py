@@ -1,10 +1,13 @@
-"""The third architecture: failover on a timeout, with asynchronous replication.
+"""The `failover` architecture: timeout-based failover with asynchronous replication.
 
-The master acknowledges a write when it is on its own disk, and sends it to the others without waiting. A
-follower that has not heard a master for a while, and knows of no live node with a lower name, makes itself
-master. It asks nobody, so a pause or a split makes two masters. When two masters hear of each other, the one
-with the lower name stays, and the other throws away the writes that it has acknowledged meanwhile. Many real
-systems began like this (Redis with Sentinel: Kingsbury 2013). It is here to show what goes wrong.
+The master acknowledges a write once it is on the master's own disk, and replicates it without
+waiting. A follower promotes itself if it receives no heartbeat in time and knows no live node with
+a lower name. There is no election, so a pause or a network partition produces two masters. When
+they reconnect, the master with the lower name stays, and the other discards the writes that it
+acknowledged in the meantime.
+
+Many real systems started with this design (see Kingsbury 2013 on Redis with Sentinel). It is
+included to demonstrate how it loses data.
 """
 
 from __future__ import annotations
@@ -31,13 +34,15 @@ from cluster.outbox import Outbox
 from cluster.snapshot import FollowedMaster, VotingState
 from cluster.store.operations import Operation, Operations
 
-_TERM = "reign"
-"""The key on disk that keeps the highest term known."""
+_TERM_KEY = "reign"
+"""Metadata key of the highest known term."""
 _STALL_PERIODS = 5
-"""If a tick comes so many periods late, this node was stopped itself, and the master was not silent."""
+"""Timer delay, in heartbeat intervals, above which the node assumes that it was paused itself."""
 
 
 class Failover:
+    """The policy of the `failover` architecture."""
+
     merges = False
 
     def __init__(
@@ -58,115 +63,122 @@ class Failover:
         )
         self._copy = MasterCopy(out, members, records, alone=True)
         self._term = 0
-        """The highest term known."""
+        """The highest term that this node knows of."""
         self._master: NodeId = NOBODY
-        self._leads = False
-        self._heard_at = 0
-        """When a master was last heard, or this node began to wait for one."""
+        self._is_master = False
+        self._last_contact_at = 0
+        """Time of the last message from a master, or the time when this node started waiting for
+        one.
+        """
         self._ticked_at = 0
 
     def stores_vote(self) -> bool:
         return False
 
     def boot(self) -> None:
-        blob = self._records.meta(_TERM)
+        blob = self._records.meta(_TERM_KEY)
         self._term = int(blob) if blob and blob.isdigit() else 0
-        self._heard_at = self._ticked_at = self._out.now
-        self._wake()
+        self._last_contact_at = self._ticked_at = self._out.now
+        self._schedule_tick()
 
-    def _wake(self) -> None:
+    def _schedule_tick(self) -> None:
         self._out.set_timer(("policy", "tick"), self._out.now + self._config.herald_period_us)
 
     def voting_state(self) -> VotingState | None:
         return None
 
     def rule(self) -> FollowedMaster:
-        return FollowedMaster(self._master, self._term, self._leads)
+        return FollowedMaster(self._master, self._term, self._is_master)
 
     def queued(self) -> int:
         return 0
 
-    # --- who is master ------------------------------------------------------------------------
+    # --- choosing the master ------------------------------------------------------------------
 
     def timer(self, words: TimerKey) -> None:
-        """Once a period: send a heartbeat as master, or become master if there is none.
+        """Send a heartbeat if this node is the master, or take over if the master has timed out.
 
-        A node that returns follows whoever sends heartbeats, whatever its name, as with Redis Sentinel.
+        As in Redis Sentinel, a returning node follows the node that sends heartbeats, regardless of
+        its name.
         """
         del words
         now = self._out.now
         if now - self._ticked_at > _STALL_PERIODS * self._config.herald_period_us:
-            self._heard_at = now
+            self._last_contact_at = now
         self._ticked_at = now
-        if self._leads:
+        if self._is_master:
             self._writes.heartbeat()
-        elif now - self._heard_at >= self._config.failover_after_us * (1 + self._rank()):
-            was = self._master
+        elif now - self._last_contact_at >= self._config.failover_after_us * (1 + self._rank()):
+            previous_master = self._master
             self._become_master(
-                f"{was} has been silent too long" if was else "nobody else is there"
+                f"{previous_master} has been silent too long"
+                if previous_master
+                else "nobody else is there"
             )
-        self._wake()
+        self._schedule_tick()
 
     def _rank(self) -> int:
-        """The number of live nodes with a lower name, without the silent master. A founder that this node has
-        not met yet counts as live: it may only be slow to start."""
-        live = set(self._members.others(MemberState.SUSPECT))
-        unmet = {NodeId(n) for n in self._config.founders} - self._members.claims.keys()
-        return sum(1 for name in live | unmet if name < self._out.name and name != self._master)
+        """Return the number of live nodes with a lower name, excluding the current master.
 
-    def _become_master(self, why: str) -> None:
-        """Become master, in a term above all that this node knows of."""
+        A founder that this node hasn't seen yet counts as live, because it may still be starting.
+        """
+        live = set(self._members.others(MemberState.SUSPECT))
+        unseen = {NodeId(n) for n in self._config.founders} - self._members.claims.keys()
+        return sum(1 for name in live | unseen if name < self._out.name and name != self._master)
+
+    def _become_master(self, reason: str) -> None:
+        """Promote this node to master, in a term above every term that it knows of."""
         self._term += 1
         term = self._term
-        self._master, self._leads = self._out.name, True
+        self._master, self._is_master = self._out.name, True
         self._copy.leave()
         self._writes.begin(term)
-        self._out.persist((PutMeta(_TERM, str(term).encode()),))
-        self._out.emit(MasterChosen(self._master, term, why))
+        self._out.persist((PutMeta(_TERM_KEY, str(term).encode()),))
+        self._out.emit(MasterChosen(self._master, term, reason))
         self._out.emit(TermBegan(term))
         self._writes.heartbeat()
 
-    def _yield_to(self, master: NodeId, term: int, why: str) -> None:
-        if self._leads:
-            self._leads = False
+    def _follow(self, master: NodeId, term: int, reason: str) -> None:
+        if self._is_master:
+            self._is_master = False
             self._writes.end()
-            self._out.emit(TermEnded(self._writes.term, why))
+            self._out.emit(TermEnded(self._writes.term, reason))
         self._master, self._term = master, max(self._term, term)
-        self._out.emit(MasterChosen(master, term, why))
+        self._out.emit(MasterChosen(master, term, reason))
         self._copy.follow(master, term)
 
     def _on_heartbeat(self, body: Heartbeat, sender: NodeId) -> None:
         now = self._out.now
-        if self._leads:
+        if self._is_master:
             if sender > self._out.name:
-                # The other will yield once it hears of a term above its own. A term above both also keeps
-                # the order of writes from running backwards.
+                # The other master steps down when it sees a higher term than its own. A term above
+                # both also keeps writes in order.
                 if body.term >= self._writes.term:
                     self._term = max(self._term, body.term)
                     self._out.emit(TermEnded(self._writes.term, f"{sender} reigned beside it"))
                     self._become_master(f"{sender} is master too, and has the higher name")
                 return
-            self._yield_to(sender, body.term, f"{sender} is master too, and has the lower name")
+            self._follow(sender, body.term, f"{sender} is master too, and has the lower name")
         elif sender != self._master:
-            fresh = now - self._heard_at < self._config.failover_after_us
-            if self._master and fresh and self._master < sender:
+            master_is_recent = now - self._last_contact_at < self._config.failover_after_us
+            if self._master and master_is_recent and self._master < sender:
                 return
-            self._yield_to(sender, body.term, f"{sender} says that it is master")
+            self._follow(sender, body.term, f"{sender} says that it is master")
         elif body.term != self._copy.term:
-            self._yield_to(sender, body.term, f"{sender} began a new term")
-        self._heard_at = now
+            self._follow(sender, body.term, f"{sender} began a new term")
+        self._last_contact_at = now
         self._copy.heartbeat(body.seq)
         ack = HeartbeatAck(body.term, self._copy.durable, body.round)
         self._out.send(sender, self._members.address(sender), "stream", ack)
 
     def damaged(self) -> None:
-        """A follower copies its master again. What a master's disk has lost is lost for all."""
+        """Copy the master's data again after disk corruption. A master can't recover its own data."""
         self._copy.again()
 
     # --- operations ---------------------------------------------------------------------------
 
     def takes(self, op: Operation) -> bool:
-        if not self._leads:
+        if not self._is_master:
             self._relays.pass_on(op, self._master)
             return False
         match op.request:
@@ -182,7 +194,7 @@ class Failover:
     def peer_lost(self, name: NodeId) -> None:
         self._relays.lost(name)
 
-    # --- what others say ----------------------------------------------------------------------
+    # --- messages from peers ------------------------------------------------------------------
 
     def heard(self, body: PolicyMessage, sender: NodeId) -> None:
         match body:
@@ -192,20 +204,20 @@ class Failover:
                 self._on_heartbeat(body, sender)
             case Accept():
                 if sender == self._copy.master and body.term == self._copy.term:
-                    self._heard_at = self._out.now
-                    self._copy.accept(body, (), _ignore)
+                    self._last_contact_at = self._out.now
+                    self._copy.accept(body, (), _ignore_write_result)
             case CopyRequest():
-                if self._leads and body.term == self._writes.term:
+                if self._is_master and body.term == self._writes.term:
                     page = copy_page(self._out.config, self._records, body, self._writes.seq)
                     if page is not None:
                         self._out.send(sender, self._members.address(sender), "stream", page)
             case CopyPage():
                 self._copy.page(body, sender)
             case HeartbeatAck() | Accepted():
-                pass  # this master does not wait for its followers
+                pass  # The master doesn't wait for its followers.
             case _:
-                pass  # nobody votes here
+                pass  # This architecture has no elections.
 
 
-def _ignore(_refused: str) -> None:
-    """This master does not wait for the disks of its followers."""
+def _ignore_write_result(_refused: str) -> None:
+    """Ignore the result of a follower's disk write, because the master doesn't wait for it."""

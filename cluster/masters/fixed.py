@@ -1,10 +1,12 @@
-"""The first two architectures: one fixed master, `single` by itself or `primary` with workers.
+"""The architectures with a fixed master: `single` and `primary`.
 
-All other nodes forward every request to it. Under `primary` the master is one process, like a GenServer that
-calls its workers: it takes the next request when the one before is answered, and the others wait in its
-mailbox. A bounded mailbox refuses requests when it is full. An unbounded one accepts everything, and goes on
-working for clients that have given up. One request at a time makes the queue a real one: there is no invented
-service time.
+All other nodes forward every request to the master. In `single`, the master stores all data. In
+`primary`, it behaves like a GenServer that calls workers: it handles one request at a time, and the
+other requests wait in its mailbox.
+
+A bounded mailbox rejects requests when it is full. An unbounded mailbox accepts every request, and
+the master keeps working on requests whose clients have timed out. The queue comes from real request
+latency, not from a simulated service time.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ from cluster.store.ring import fixed_master
 
 
 class SingleMaster:
-    """`single`: the master holds all data and takes requests as they come."""
+    """The policy of the `single` architecture, in which one master stores all data."""
 
     merges = False
 
@@ -36,7 +38,7 @@ class SingleMaster:
         self._master = fixed_master(config)
 
     @property
-    def _leads(self) -> bool:
+    def _is_master(self) -> bool:
         return self._out.name == self._master
 
     def stores_vote(self) -> bool:
@@ -46,9 +48,9 @@ class SingleMaster:
         self._out.emit(MasterChosen(self._master, 0, "founded so"))
 
     def takes(self, op: Operation) -> bool:
-        if not self._leads:
+        if not self._is_master:
             self._relays.pass_on(op, self._master)
-        return self._leads
+        return self._is_master
 
     def expired(self, op: Operation) -> None:
         self._relays.expired(op)
@@ -57,27 +59,29 @@ class SingleMaster:
         self._relays.lost(name)
 
     def timer(self, words: TimerKey) -> None:
-        """Sets none."""
+        """Do nothing, because this policy sets no timers."""
 
     def heard(self, body: PolicyMessage, sender: NodeId) -> None:
         if isinstance(body, Relayed):
             self._relays.answered(body, sender)
 
     def damaged(self) -> None:
-        """There is no second copy."""
+        """Do nothing, because there is no other replica to recover from."""
 
     def voting_state(self) -> VotingState | None:
         return None
 
     def rule(self) -> FollowedMaster:
-        return FollowedMaster(self._master, 0, self._leads)
+        return FollowedMaster(self._master, 0, self._is_master)
 
     def queued(self) -> int:
         return 0
 
 
 class Primary(SingleMaster):
-    """`primary`: the master holds no data and asks one worker at a time."""
+    """The policy of the `primary` architecture, whose master passes one request at a time to a
+    worker.
+    """
 
     merges = True
 
@@ -91,73 +95,77 @@ class Primary(SingleMaster):
     ) -> None:
         super().__init__(out, config, relays)
         self._operations = operations
-        self._carry_out = carry_out
+        self._execute = carry_out
         self._queue: deque[Operation] = deque()
         self._serving: Operation | None = None
-        """The request under way."""
+        """The request that is being processed."""
         self._suboperation = 0
-        """The number of the operation by which a worker is asked for it; 0: none."""
-        self._turning = False
-        operations.on_suboperation = self._back
+        """Number of the worker operation for the current request, or 0 if there is none."""
+        self._processing = False
+        operations.on_suboperation = self._on_worker_result
 
     def takes(self, op: Operation) -> bool:
-        """Always queued, so that requests are done one at a time."""
-        if not self._leads:
+        """Queue, forward or reject the operation. Return False, because it never runs immediately."""
+        if not self._is_master:
             self._relays.pass_on(op, self._master)
         elif self._config.queue_max and len(self._queue) >= self._config.queue_max:
-            full = f"{len(self._queue)} requests wait for {self._out.name} already"
-            self._relays.refuse(op, "overload", full)
+            reason = f"{len(self._queue)} requests wait for {self._out.name} already"
+            self._relays.refuse(op, "overload", reason)
         else:
             self._queue.append(op)
-            self._turn()
+            self._process_queue()
         return False
 
-    def _turn(self) -> None:
-        """Begin the next request if none is under way.
+    def _process_queue(self) -> None:
+        """Start the next queued request unless one is in progress.
 
-        An unbounded mailbox also takes requests whose clients have given up: it does not know. The worker
-        has the full timeout to answer, however long the request has waited. With the client's own deadline
-        old requests were given up as soon as they began, and the queue stopped growing.
+        An unbounded mailbox also processes requests whose clients have timed out. The worker gets
+        the full timeout however long the request has waited. With the client's deadline, old
+        requests would fail immediately and hide the growth of the queue.
         """
-        if self._turning:
+        if self._processing:
             return
-        self._turning = True
+        self._processing = True
         timeout = self._out.config.data.operation_timeout_us
         while self._queue and not self._suboperation:
             op = self._queue.popleft()
             if self._config.queue_max and self._out.now - op.started >= timeout:
-                self._too_late(op)
+                self._reject_expired(op)
                 continue
             suboperation = self._operations.suboperation(op)
             self._serving, self._suboperation = op, suboperation.number
-            self._carry_out(suboperation)
-        self._turning = False
+            self._execute(suboperation)
+        self._processing = False
 
-    def _back(self, suboperation: Operation, response: ClientResponse, outcome: Outcome) -> None:
-        """The worker has answered, or has not in time."""
-        served = self._serving
-        if suboperation.number != self._suboperation or served is None:
+    def _on_worker_result(
+        self, suboperation: Operation, response: ClientResponse, outcome: Outcome
+    ) -> None:
+        """Finish the current request with the worker's response or timeout, and start the next one."""
+        request = self._serving
+        if suboperation.number != self._suboperation or request is None:
             return
         self._serving, self._suboperation = None, 0
-        if served.number in self._operations.open:
-            served.done, served.primaries = suboperation.done, suboperation.primaries
-            served.versions = suboperation.versions
-            self._operations.finish(served, response, outcome)
-        self._turn()
+        if request.number in self._operations.open:
+            request.done, request.primaries = suboperation.done, suboperation.primaries
+            request.versions = suboperation.versions
+            self._operations.finish(request, response, outcome)
+        self._process_queue()
 
     def expired(self, op: Operation) -> None:
-        """It has waited too long. A bounded mailbox drops the request, an unbounded one keeps it."""
-        if not self._leads:
+        """Handle the timeout of a request. A bounded mailbox drops it, and an unbounded one keeps
+        it.
+        """
+        if not self._is_master:
             self._relays.expired(op)
         elif op is self._serving:
             self._relays.doubt(op, "its worker has not answered yet")
         elif self._config.queue_max:
             self._queue.remove(op)
-            self._too_late(op)
+            self._reject_expired(op)
         else:
             self._relays.doubt(op, f"its turn at {self._out.name} has not come yet")
 
-    def _too_late(self, op: Operation) -> None:
+    def _reject_expired(self, op: Operation) -> None:
         self._relays.refuse(op, "overload", f"its turn at {self._out.name} did not come")
 
     def queued(self) -> int:

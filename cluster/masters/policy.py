@@ -1,9 +1,9 @@
-"""The interface between a node and its architecture: who may accept an operation, and who is master.
+"""The interface between a node and its architecture.
 
-The coordinator asks `Policy.takes` for each operation. Everything that an architecture keeps on disk, sends to
-other nodes or waits for goes through its policy, so that no other part of a node knows which of the five
-architectures it runs. Membership, disks, links and clients are the same for all five, so that a comparison
-compares the rule and nothing else.
+A policy decides which node is master and which node may execute an operation. The coordinator calls
+`Policy.takes` for each operation. All architecture-specific storage, messages and timers belong to
+the policy, so no other component depends on the architecture. The five architectures share
+membership, storage, networking and clients, so a comparison between them measures only the policy.
 """
 
 from __future__ import annotations
@@ -45,13 +45,15 @@ PolicyMessage = (
     | CopyRequest
     | CopyPage
 )
-"""What policies say to each other. (`Relay` is handled like a client's request.)"""
+"""A message between the policies of two nodes. `Relay` is handled as a client request instead."""
 
 
 class Policy(Protocol):
+    """The architecture-specific behaviour of a node."""
+
     @property
     def merges(self) -> bool:
-        """Whether nodes merge what each holds. Only then are there hints, transfers and hash trees."""
+        """Whether replicas merge their data, which enables hints, transfers and anti-entropy."""
         ...
 
     def stores_vote(self) -> bool:
@@ -59,54 +61,55 @@ class Policy(Protocol):
         ...
 
     def boot(self) -> None:
-        """The node has started and knows its members again."""
+        """Start the policy, after the node has restored its member list."""
         ...
 
     def takes(self, op: Operation) -> bool:
-        """Whether this node is to carry out the operation now, with the owners on the ring.
+        """Return whether the coordinator should execute the operation now, on the key's owners.
 
-        False: the policy forwards, queues, refuses or carries it out itself, and finishes it.
+        If the result is False, the policy is responsible for finishing the operation. It may
+        forward, queue, reject or execute it.
         """
         ...
 
     def expired(self, op: Operation) -> None:
-        """An operation that `takes` kept has timed out: finish it."""
+        """Finish an operation that timed out while the policy was responsible for it."""
         ...
 
     def peer_lost(self, name: NodeId) -> None:
-        """The connection to a member broke: it may never answer what it was asked."""
+        """Handle a broken connection to a member, whose pending responses may never arrive."""
         ...
 
     def timer(self, words: TimerKey) -> None:
-        """A timer set as ("policy", *words) came due."""
+        """Handle the expiry of a timer with the key `("policy", *words)`."""
         ...
 
     def heard(self, body: PolicyMessage, sender: NodeId) -> None:
-        """The policy of another node sent a message."""
+        """Handle a message from another node's policy."""
         ...
 
     def damaged(self) -> None:
-        """A record on this node's disk was found to be damaged."""
+        """Handle the discovery of a corrupt record on this node's disk."""
         ...
 
     def rule(self) -> FollowedMaster:
-        """The node that this one takes for the master."""
+        """Return the master that this node currently follows."""
         ...
 
     def voting_state(self) -> VotingState | None:
-        """Return this node's part in elections, or None if the architecture has no voters."""
+        """Return this node's role in elections, or None if the architecture has no voters."""
         ...
 
     def queued(self) -> int:
-        """The number of requests that wait for the master's one process."""
+        """Return the number of requests in the master's queue."""
         ...
 
 
 class Masterless:
+    """The policy of the `masterless` architecture, in which any node coordinates any operation."""
+
     def stores_vote(self) -> bool:
         return False
-
-    """The fifth architecture: any node takes any operation, and the ring says who holds the data."""
 
     merges = True
 
@@ -121,16 +124,18 @@ class Masterless:
         raise AssertionError(f"operation {op.number} was not carried out")
 
     def peer_lost(self, name: NodeId) -> None:
-        """The coordinator answers what the member was asked."""
+        """Do nothing, because the coordinator handles the member's pending requests."""
 
     def timer(self, words: TimerKey) -> None:
-        """Sets none."""
+        """Do nothing, because this policy sets no timers."""
 
     def heard(self, body: PolicyMessage, sender: NodeId) -> None:
-        """Ignored: that member is configured for another architecture."""
+        """Ignore the message, which comes from a member that is configured with another
+        architecture.
+        """
 
     def damaged(self) -> None:
-        """Comparing hash trees repairs it."""
+        """Do nothing, because anti-entropy repairs corrupt records."""
 
     def rule(self) -> FollowedMaster:
         return NO_MASTER
@@ -143,10 +148,11 @@ class Masterless:
 
 
 class ForwardedRequests:
-    """Forwards requests to the master, and answers them when the master does not.
+    """Requests that this node has forwarded to the master.
 
-    Each request is sent to one master, once: another try might do it again. If the master is gone before it
-    has answered, nobody knows whether a write was done. A request that was never sent is refused for certain.
+    Each request is forwarded only once, because a retry could apply it twice. If the master fails
+    before it responds, the outcome of a write is unknown. A request that was never sent is rejected
+    with a definite error.
     """
 
     def __init__(self, out: Outbox, members: Membership, operations: Operations) -> None:
@@ -155,15 +161,15 @@ class ForwardedRequests:
         self._operations = operations
 
     def pass_on(self, op: Operation, master: NodeId) -> None:
-        """Forward to the master. Refused if there is none, or if it is believed gone."""
+        """Forward an operation to the master, or reject it if no live master is known."""
         if op.reply_to.relayed:
-            why = f"{self._out.name} is not the master"
-            self.refuse(op, "not the master", why)
+            reason = f"{self._out.name} is not the master"
+            self.refuse(op, "not the master", reason)
             return
         state = self._members.state(master)
         if state is None or state > MemberState.SUSPECT:
-            gone = f"the master, {master}, is believed {state.word}" if state else ""
-            self.refuse(op, "no master", gone or "no master is known")
+            dead_reason = f"the master, {master}, is believed {state.word}" if state else ""
+            self.refuse(op, "no master", dead_reason or "no master is known")
             return
         op.relayed_to = master
         body = Relay(op.number, op.request)
@@ -172,20 +178,20 @@ class ForwardedRequests:
         self._out.send(master, address, "stream", body, traced=op.traced, key=key)
 
     def refuse(self, op: Operation, error: RefusalCode, why: str) -> None:
-        """Finish an operation that was certainly not done."""
+        """Finish an operation with an error that guarantees that it wasn't applied."""
         is_read = isinstance(op.request, GetRequest)
-        done = "not read" if is_read else "not written"
+        prefix = "not read" if is_read else "not written"
         outcome: Outcome = "failed" if is_read else "not written"
-        self._operations.finish(op, Refusal(503, error, f"{done}: {why}"), outcome)
+        self._operations.finish(op, Refusal(503, error, f"{prefix}: {why}"), outcome)
 
     def doubt(self, op: Operation, why: str) -> None:
-        """Finish an operation that may have been done."""
+        """Finish an operation whose outcome is unknown."""
         if isinstance(op.request, GetRequest):
             self._operations.finish(op, Refusal(503, "no answer", f"not read: {why}"), "failed")
             return
         context = op.versions.context
-        maybe = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, why)
-        self._operations.finish(op, maybe, "maybe written")
+        response = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, why)
+        self._operations.finish(op, response, "maybe written")
 
     def answered(self, body: Relayed, sender: NodeId) -> None:
         op = self._operations.open.get(body.number)
@@ -194,24 +200,26 @@ class ForwardedRequests:
         match body.response:
             case ReadResponse(versions) as response:
                 op.versions, op.done = versions, list(response.replicas)
-                live = any(s.value is not None for s in versions.siblings)
-                self._operations.finish(op, response, "ok" if live else "absent")
+                has_value = any(sibling.value is not None for sibling in versions.siblings)
+                self._operations.finish(op, response, "ok" if has_value else "absent")
             case WriteResponse() as response:
                 op.done, op.primaries = list(response.replicas), response.primaries
                 outcome: Outcome = "ok" if response.outcome == "ok" else "maybe written"
                 self._operations.finish(op, response, outcome)
             case Refusal() as response:
-                read = isinstance(op.request, GetRequest)
-                self._operations.finish(op, response, "failed" if read else "not written")
+                is_read = isinstance(op.request, GetRequest)
+                self._operations.finish(op, response, "failed" if is_read else "not written")
 
     def lost(self, name: NodeId) -> None:
-        """The connection to a node broke: nobody knows what became of the requests sent to it."""
+        """Finish the operations that were forwarded to a node whose connection broke."""
         for op in list(self._operations.open.values()):
             if op.relayed_to == name:
                 self.doubt(op, f"the master, {name}, was lost before it answered")
 
     def expired(self, op: Operation, here: str = "") -> None:
-        """The master has not answered in time. `here`: why, if this node is the master."""
+        """Finish an operation that timed out. `here` is the reason to report if this node is the
+        master.
+        """
         if here and not op.relayed_to:
             self.doubt(op, op.trouble or here)
             return

@@ -1,12 +1,13 @@
-"""Replication from a master: its numbered writes, and the copies that followers keep.
+"""Replication from a master to its followers, for the `failover` and `majority` architectures.
 
-`failover` and `majority` share this. A master numbers its writes without gaps, stores each and sends it to all
-members at once (`MasterWrites`). A follower stores them in order, and copies everything again if it misses one
-(`MasterCopy`). The policy decides who is master, and how many disks a write needs.
+The master numbers its writes consecutively, stores each one and sends it to all members
+(`MasterWrites`). A follower stores the writes in order, and copies all data again if it misses one
+(`MasterCopy`). The policy decides which node is master and how many disks must store a write.
 
-Writes are ordered by (term, sequence number). A record is a `Versions` like any other, so that disks, clients
-and exports need not know about masters: it has one sibling, whose actor names the master and the term and
-whose counter is the sequence number. A later write replaces it; there is nothing to merge.
+Writes are ordered by (term, sequence number). A record is an ordinary `Versions`, so storage,
+clients and exports work without knowing about masters. It has one sibling, whose actor encodes the
+master and the term, and whose counter is the sequence number. A later write replaces the record
+instead of merging with it.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ from cluster.store.versions import EMPTY, Record, Sibling, Versions
 
 
 class WriteStamp(NamedTuple):
-    """The place of a write in the order of all writes."""
+    """The position of a write in the total order of writes."""
 
     term: int
     seq: int
@@ -51,33 +52,37 @@ class WriteStamp(NamedTuple):
 
 
 NO_WRITE: Final = WriteStamp(0, 0, NOBODY)
-"""Before every write."""
+"""A stamp that sorts before the stamp of every write."""
 _ACTOR: Final = re.compile(r"([A-Za-z0-9_.-]{1,64})\.([0-9a-f]{1,14})\.0")
 
 
 def actor_of(master: NodeId, term: int) -> str:
-    """The actor of a master's writes. It has the form of every actor: node, epoch, serial."""
+    """Return the actor ID for a master's writes, in the usual `node.epoch.serial` format."""
     return f"{master}.{term:x}.0"
 
 
 def stamp_of(versions: Versions) -> WriteStamp:
-    """The write that made this record; `NO_WRITE` if it is empty or no master made it."""
+    """Return the stamp of a record, or `NO_WRITE` if the record is empty or wasn't written by a
+    master.
+    """
     if not versions.siblings:
         return NO_WRITE
     sibling = versions.siblings[0]
-    found = _parse_actor(sibling.actor)
-    return NO_WRITE if found is None else WriteStamp(found[0], sibling.counter, found[1])
+    match = _parse_actor(sibling.actor)
+    return NO_WRITE if match is None else WriteStamp(match[0], sibling.counter, match[1])
 
 
 @lru_cache(maxsize=256)
 def _parse_actor(actor: str) -> tuple[int, NodeId] | None:
-    """Return the term and the master that an actor names. A follower needs them three times per write."""
-    found = _ACTOR.fullmatch(actor)
-    return None if found is None else (int(found[2], 16), NodeId(found[1]))
+    """Return the term and the master in an actor ID. Cached, because each write needs it three
+    times.
+    """
+    match = _ACTOR.fullmatch(actor)
+    return None if match is None else (int(match[2], 16), NodeId(match[1]))
 
 
 def is_stamped(versions: Versions) -> bool:
-    """Whether a master can have made this record: one sibling, and no other context."""
+    """Return whether a record has the form that a master writes: one sibling and no other context."""
     if len(versions.siblings) != 1 or stamp_of(versions) == NO_WRITE:
         return False
     sibling = versions.siblings[0]
@@ -85,14 +90,14 @@ def is_stamped(versions: Versions) -> bool:
 
 
 def stamped(stamp: WriteStamp, value: bytes | None, content_type: str, at: int) -> Versions:
-    """The record that a write makes."""
+    """Return a record that contains `value` as the write with this stamp."""
     actor = actor_of(stamp.master, stamp.term)
     sibling = Sibling(actor, stamp.seq, value, content_type, at)
     return Versions({actor: stamp.seq}, (sibling,))
 
 
 def restamped(stamp: WriteStamp, versions: Versions) -> Versions:
-    """The same value as if written anew."""
+    """Return a copy of a record with a new stamp."""
     old = versions.siblings[0]
     return stamped(stamp, old.value, old.content_type, old.written_at)
 
@@ -100,7 +105,7 @@ def restamped(stamp: WriteStamp, versions: Versions) -> Versions:
 def apply_write(
     held: Versions, request: WriteRequest, stamp: WriteStamp, now: int, limits: DataConfig
 ) -> Versions | Refusal:
-    """The record after a write, or why nothing was written."""
+    """Return the record that results from a write, or a `Refusal` if the write is rejected."""
     if (refusal := check_precondition(request, held)) is not None:
         return refusal
     match request:
@@ -110,25 +115,25 @@ def apply_write(
             return stamped(stamp, None, "", now)
         case request:
             actor = actor_of(stamp.master, stamp.term)
-            after = updated(held, actor, request.update, now, limits)
-            if isinstance(after, Misfit):
-                return Refusal(409, "does not fit", f"not written: {after.why}")
-            made = after.siblings[-1]
-            return stamped(stamp, made.value, made.content_type, now)
+            result = updated(held, actor, request.update, now, limits)
+            if isinstance(result, Misfit):
+                return Refusal(409, "does not fit", f"not written: {result.why}")
+            newest = result.siblings[-1]
+            return stamped(stamp, newest.value, newest.content_type, now)
 
 
 PartitionCopy = dict[bytes, Versions]
 
 
 def belongs_to(config: Config, partition: int, key: bytes) -> bool:
-    """Whether this is a valid key of this partition."""
+    """Return whether the key has a valid length and belongs to the partition."""
     if not 0 < len(key) <= config.data.key_bytes_max:
         return False
     return partition_of(key, config.ring.partitions) == partition
 
 
 def copy_page(config: Config, records: Records, ask: CopyRequest, seq: int) -> CopyPage | None:
-    """A page of this node's copy; None: there is no such partition."""
+    """Return the requested page of this node's records, or None if the partition doesn't exist."""
     if ask.partition >= config.ring.partitions:
         return None
     size = config.architecture.survey_bytes
@@ -139,7 +144,7 @@ def copy_page(config: Config, records: Records, ask: CopyRequest, seq: int) -> C
 
 
 class CopyReader:
-    """Reads the whole copy of another node, partition by partition, one page at a time."""
+    """A reader that fetches all of another node's records, one page at a time."""
 
     def __init__(
         self,
@@ -156,26 +161,28 @@ class CopyReader:
         self.holder = holder
         self.number = number
         self._term = term
-        self._taken = taken
-        """Called with each complete partition: its number, its records, and the `seq` of its last page."""
+        self._on_partition = taken
+        """Callback for each complete partition. It receives the partition, its records and the last
+        page's `seq`.
+        """
         self.partition = 0
         self._after = b""
         self._copy: PartitionCopy = {}
-        self._asked_at = 0
+        self._requested_at = 0
 
     @property
     def done(self) -> bool:
         return self.partition >= self._out.config.ring.partitions
 
     def ask(self) -> None:
-        self._asked_at = self._out.now
+        self._requested_at = self._out.now
         if self.holder in self._members.claims:
             body = CopyRequest(self.number, self._term, self.partition, self._after)
             self._out.send(self.holder, self._members.address(self.holder), "stream", body)
 
     def look(self) -> None:
-        """Ask again if the page takes too long."""
-        if not self.done and self._out.now - self._asked_at >= self._config.survey_timeout_us:
+        """Request the current page again if it has timed out."""
+        if not self.done and self._out.now - self._requested_at >= self._config.survey_timeout_us:
             self.ask()
 
     def page(self, page: CopyPage) -> None:
@@ -192,17 +199,18 @@ class CopyReader:
             return
         copy, self._copy, self._after = self._copy, {}, b""
         self.partition += 1
-        self._taken(page.partition, copy, page.seq)
+        self._on_partition(page.partition, copy, page.seq)
         if not self.done:
             self.ask()
 
 
 class MasterCopy:
-    """A follower's copy of its master's data.
+    """A follower's copy of the master's data.
 
-    A follower that misses a write, or gets another master, copies everything. Each partition is then replaced
-    at once, and what the master does not have is thrown away, even if this node had acknowledged it as master.
-    To merge instead would repair the very losses that `failover` is there to show.
+    A follower copies all data when it misses a write or changes master. Each partition is replaced
+    as a whole. Records that the master lacks are discarded, even if this node acknowledged them as
+    an earlier master. Merging them would hide the data loss that `failover` is meant to
+    demonstrate.
     """
 
     def __init__(self, out: Outbox, members: Membership, records: Records, *, alone: bool) -> None:
@@ -212,31 +220,34 @@ class MasterCopy:
         self._number = out.numbers
         self.master: NodeId = NOBODY
         self.term = 0
-        self._had = -1
-        """All writes up to this number were received; -1: a whole copy has begun."""
+        self._received_seq = -1
+        """Sequence number up to which all writes were received, or -1 at the start of a full copy.
+        """
         self.durable = 0
-        """All writes up to this number are on disk here; 0: the copy is not complete."""
+        """Sequence number up to which all writes are on disk, or 0 while the copy is incomplete."""
         self._reader: CopyReader | None = None
         self._settled = True
         self._discarded = 0
-        self._alone = alone
-        """Masters acknowledge writes alone (`failover`), so throwing them away is worth a fact."""
+        self._report_discards = alone
+        """Whether a master acknowledges writes without followers. If so, discarded writes are
+        reported.
+        """
 
     def follow(self, master: NodeId, term: int) -> None:
         self.master, self.term = master, term
         self._copy_all()
 
     def leave(self) -> None:
-        """Follow nobody."""
-        self.master, self._reader, self._had, self.durable = NOBODY, None, -1, 0
+        """Stop following the master."""
+        self.master, self._reader, self._received_seq, self.durable = NOBODY, None, -1, 0
 
     def again(self) -> None:
-        """Copy everything again: this copy may have lost data."""
+        """Copy all data from the master again, because the local copy may be incomplete."""
         if self.master:
             self._copy_all()
 
     def _copy_all(self) -> None:
-        self._had, self.durable, self._discarded = -1, 0, 0
+        self._received_seq, self.durable, self._discarded = -1, 0, 0
         self._number += 1
         number = self._number
         self._reader = CopyReader(
@@ -245,90 +256,96 @@ class MasterCopy:
             self.master,
             self.term,
             number,
-            lambda partition, copy, seq: self._take(number, partition, copy, seq),
+            lambda partition, copy, seq: self._replace_partition(number, partition, copy, seq),
         )
         self._reader.ask()
 
     def heartbeat(self, seq: int) -> None:
-        """A heartbeat: the master has sent `seq` writes so far. Copy everything if some are missing."""
+        """Handle a heartbeat with the master's write count, and start a full copy if writes are
+        missing.
+        """
         if self._reader is not None:
             self._reader.look()
-        elif self._had < seq:
+        elif self._received_seq < seq:
             self._copy_all()
 
     def accept(self, body: Accept, extra: tuple[DiskWrite, ...], then: OnDisk) -> None:
-        """Store a write of the master. `extra`: what else has to be on disk before it is answered."""
-        possible = belongs_to(self._out.config, body.partition, body.key)
-        if not possible or not is_stamped(body.versions):
-            return  # invalid: not answered
-        held = self._records.load(body.partition, body.key)
+        """Store a write from the master together with the writes in `extra`, and then call `then`."""
+        is_valid_key = belongs_to(self._out.config, body.partition, body.key)
+        if not is_valid_key or not is_stamped(body.versions):
+            return  # An invalid write gets no response.
+        existing = self._records.load(body.partition, body.key)
         writes = extra
-        if held is None or stamp_of(held.versions) < stamp_of(body.versions):
+        if existing is None or stamp_of(existing.versions) < stamp_of(body.versions):
             writes = (PutRecord(body.partition, body.key, Record(body.versions)), *extra)
-        if self._had >= 0 and body.seq > self._had:
-            if body.seq > self._had + 1:
+        if self._received_seq >= 0 and body.seq > self._received_seq:
+            if body.seq > self._received_seq + 1:
                 self._copy_all()
             else:
-                self._had = body.seq
-        number, had = self._number, self._had
+                self._received_seq = body.seq
+        number, received_seq = self._number, self._received_seq
 
-        def stored(refused: str) -> None:
-            if not refused and number == self._number and self._reader is None:
-                self.durable = max(self.durable, had)
-            elif refused and number == self._number:
+        def on_stored(error: str) -> None:
+            if not error and number == self._number and self._reader is None:
+                self.durable = max(self.durable, received_seq)
+            elif error and number == self._number:
                 self._copy_all()
-            then(refused)
+            then(error)
 
-        self._out.persist(writes, stored)
+        self._out.persist(writes, on_stored)
 
     def page(self, page: CopyPage, sender: NodeId) -> None:
         reader = self._reader
         if reader is not None and sender == reader.holder:
-            if self._had < 0 and page.number == reader.number:
-                self._had = page.seq  # later writes are sent after this page
+            if self._received_seq < 0 and page.number == reader.number:
+                self._received_seq = page.seq  # The master sends all later writes after this page.
             reader.page(page)
 
-    def _take(self, number: int, partition: int, copy: PartitionCopy, _seq: int) -> None:
-        """Make a partition equal to the master's."""
-        writes = tuple(self._changes(partition, copy))
+    def _replace_partition(
+        self, number: int, partition: int, copy: PartitionCopy, _seq: int
+    ) -> None:
+        """Replace the local records of a partition with the master's records."""
+        writes = tuple(self._diff_partition(partition, copy))
         if number != self._number or self._reader is None:
             return
         last = self._reader.done
         if last:
             self._reader = None
-            if self._discarded and self._alone:
+            if self._discarded and self._report_discards:
                 self._out.emit(WritesDiscarded(self._discarded, self.master))
             self._discarded = 0
-        had = self._had
+        received_seq = self._received_seq
 
-        def stored(refused: str) -> None:
+        def on_stored(error: str) -> None:
             if number != self._number:
                 return
-            if refused:
+            if error:
                 self._copy_all()
             elif last:
-                self.durable = max(self.durable, had)
+                self.durable = max(self.durable, received_seq)
 
-        self._out.persist(writes, stored)
+        self._out.persist(writes, on_stored)
 
-    def _changes(self, partition: int, copy: PartitionCopy) -> Iterator[DiskWrite]:
-        present = (self.term, self.master)
-        for key, held in self._held(partition):
-            mine = stamp_of(held)
-            theirs = stamp_of(copy[key]) if key in copy else None
-            if (mine.term, mine.master) == present and (theirs is None or theirs <= mine):
-                copy.pop(key, None)  # written while the copy was on its way
-            elif theirs == mine:
+    def _diff_partition(self, partition: int, copy: PartitionCopy) -> Iterator[DiskWrite]:
+        current_term = (self.term, self.master)
+        for key, local_versions in self._scan_partition(partition):
+            local_stamp = stamp_of(local_versions)
+            master_stamp = stamp_of(copy[key]) if key in copy else None
+            if (local_stamp.term, local_stamp.master) == current_term and (
+                master_stamp is None or master_stamp <= local_stamp
+            ):
+                copy.pop(key, None)  # The key was written while the copy was in flight.
+            elif master_stamp == local_stamp:
                 del copy[key]
             else:
-                lost = theirs is None or theirs.term < mine.term
-                self._discarded += lost and mine.master == self._out.name
-                if theirs is None:
+                lost = master_stamp is None or master_stamp.term < local_stamp.term
+                self._discarded += lost and local_stamp.master == self._out.name
+                if master_stamp is None:
                     yield DropRecord(partition, key)
         for key, versions in copy.items():
             yield PutRecord(partition, key, Record(versions))
 
-    def _held(self, partition: int) -> Iterator[tuple[bytes, Versions]]:
+    def _scan_partition(self, partition: int) -> Iterator[tuple[bytes, Versions]]:
         size = self._out.config.architecture.survey_bytes
         rows = self._records.scan(partition, b"", size)
         while rows:
@@ -338,12 +355,12 @@ class MasterCopy:
 
     @property
     def copying(self) -> bool:
-        """Whether the copy is not complete yet."""
+        """Whether a full copy is in progress."""
         return self._reader is not None
 
 
-class _Write(Struct):
-    """A write that is not on enough disks yet."""
+class _PendingWrite(Struct):
+    """A write that too few nodes have persisted so far."""
 
     seq: int
     key: bytes
@@ -351,19 +368,20 @@ class _Write(Struct):
     holders: set[NodeId]
 
 
-class _Unsettled(Struct):
-    """A key with writes under way."""
+class _PendingKey(Struct):
+    """The state of a key that has uncommitted writes."""
 
     last: Versions
-    """The latest value that is on enough disks."""
+    """The latest committed value."""
     seq: int
     count: int
 
 
 class MasterWrites:
-    """The writes of this node while it is master.
+    """The writes that this node performs as master.
 
-    Reads get the latest value of a key that is on enough disks, also while newer ones are under way.
+    A write is committed once enough nodes have persisted it. Reads return the latest committed
+    value, even while newer writes are in progress.
     """
 
     def __init__(
@@ -380,29 +398,29 @@ class MasterWrites:
         self._members = members
         self._records = records
         self._operations = operations
-        self._enough = enough
+        self._is_committed = enough
         self.term = 0
         self.seq = 0
         self.round = 0
         self.serves = False
-        self._writes: dict[int, _Write] = {}
-        self._keys: dict[bytes, _Unsettled] = {}
+        self._writes: dict[int, _PendingWrite] = {}
+        self._keys: dict[bytes, _PendingKey] = {}
         self.on_refused: Callable[[str], None] = lambda _why: None
-        """Called when this node's disk refused a write: reads here may be stale from then on."""
+        """Callback for a failed write to this node's disk, after which local reads may be stale."""
         self.make_heartbeat: Callable[[int, int, int, bool], Heartbeat] = Heartbeat
         """Builds a heartbeat from its first four fields."""
 
     def begin(self, term: int, seq: int = 1) -> None:
-        """This node is master in a new term; its first `seq` numbers are taken."""
+        """Start a new term as master. Sequence numbers up to `seq` are already in use."""
         self.term, self.seq, self.round, self.serves = term, seq, 0, False
         self._writes, self._keys = {}, {}
 
     def end(self) -> None:
-        """This node is master no more. Nobody knows whether writes under way were done."""
+        """Discard the pending writes when this node steps down. Their outcome is unknown."""
         self._writes, self._keys = {}, {}
 
     def heartbeat(self) -> int:
-        """Send a heartbeat to all members. Returns its number."""
+        """Send a heartbeat to all members and return its round number."""
         self.round += 1
         body = self.make_heartbeat(self.term, self.seq, self.round, self.serves)
         for name in self._members.others(MemberState.SUSPECT):
@@ -410,10 +428,10 @@ class MasterWrites:
         return self.round
 
     def value(self, partition: int, key: bytes) -> Versions:
-        """The latest value of a key that is on enough disks."""
-        unsettled = self._keys.get(key)
-        if unsettled is not None:
-            return unsettled.last
+        """Return the latest committed value of a key."""
+        pending = self._keys.get(key)
+        if pending is not None:
+            return pending.last
         record = self._records.load(partition, key)
         return record.versions if record is not None else EMPTY
 
@@ -421,88 +439,90 @@ class MasterWrites:
         return self._records.load(partition, key) is not None
 
     def answer(self, op: Operation, versions: Versions) -> None:
-        """Finish a read: the master needs no other replica."""
+        """Finish a read with the master's value, without querying other replicas."""
         op.done, op.primaries, op.versions = [self._out.name], 1, versions
-        live = any(s.value is not None for s in versions.siblings)
+        has_value = any(sibling.value is not None for sibling in versions.siblings)
         response = ReadResponse(versions, (self._out.name,), 1)
-        self._operations.finish(op, response, "ok" if live else "absent")
+        self._operations.finish(op, response, "ok" if has_value else "absent")
 
     def write(self, op: Operation, request: WriteRequest) -> None:
-        """Number a client's write, store it and send it to all members."""
+        """Assign a sequence number to a client's write, store it and send it to all members."""
         if len(self._writes) >= self._config.operations_max:
-            why = "not written: too many writes wait for other disks, try again"
-            self._operations.finish(op, Refusal(503, "overload", why), "not written")
+            detail = "not written: too many writes wait for other disks, try again"
+            self._operations.finish(op, Refusal(503, "overload", detail), "not written")
             return
-        key, partition, me = request.key, op.partition, self._out.name
+        key, partition, own_name = request.key, op.partition, self._out.name
         record = self._records.load(partition, key)
-        held = record.versions if record is not None else EMPTY
-        stamp = WriteStamp(self.term, self.seq + 1, me)
-        after = apply_write(held, request, stamp, self._out.now, self._config)
-        if isinstance(after, Refusal):
-            self._operations.finish(op, after, "not written")
+        current = record.versions if record is not None else EMPTY
+        stamp = WriteStamp(self.term, self.seq + 1, own_name)
+        result = apply_write(current, request, stamp, self._out.now, self._config)
+        if isinstance(result, Refusal):
+            self._operations.finish(op, result, "not written")
             return
         self.seq += 1
-        unsettled = self._keys.setdefault(key, _Unsettled(held, 0, 0))
-        unsettled.count += 1
-        op.versions = after
-        self._writes[op.number] = _Write(self.seq, key, after, set())
-        body = Accept(op.number, self.term, self.seq, partition, key, after)
+        pending = self._keys.setdefault(key, _PendingKey(current, 0, 0))
+        pending.count += 1
+        op.versions = result
+        self._writes[op.number] = _PendingWrite(self.seq, key, result, set())
+        body = Accept(op.number, self.term, self.seq, partition, key, result)
         for name in self._members.others(MemberState.SUSPECT):
             address = self._members.address(name)
             self._out.send(name, address, "stream", body, traced=op.traced, key=key)
         term = self.term
 
-        def stored(refused: str) -> None:
+        def on_stored(error: str) -> None:
             if term != self.term:
                 return
-            if refused:
-                op.trouble = refused
-                self._forget(op.number)
-                self.on_refused(refused)
+            if error:
+                op.trouble = error
+                self._discard_write(op.number)
+                self.on_refused(error)
             else:
-                self.stored(op.number, me)
+                self.stored(op.number, own_name)
 
-        self._out.persist((PutRecord(partition, key, Record(after)),), stored)
+        self._out.persist((PutRecord(partition, key, Record(result)),), on_stored)
 
     def stored(self, number: int, holder: NodeId) -> None:
-        """A node has this write on disk."""
+        """Record that a node has persisted a write, and finish the operation if the write is now
+        committed.
+        """
         write = self._writes.get(number)
         if write is None:
             return
         write.holders.add(holder)
-        if not self._enough(write.holders):
+        if not self._is_committed(write.holders):
             return
         del self._writes[number]
-        self._settle(write)
+        self._commit(write)
         op = self._operations.open.get(number)
         if op is not None and not op.answered:
             op.done = sorted(write.holders)
             op.primaries = len(op.done)
             context = write.versions.context
-            live = int(write.versions.siblings[0].value is not None)
-            response = WriteResponse("ok", tuple(op.done), op.primaries, context, live)
+            has_value = int(write.versions.siblings[0].value is not None)
+            response = WriteResponse("ok", tuple(op.done), op.primaries, context, has_value)
             self._operations.finish(op, response, "ok")
 
     def has_all(self, holder: NodeId, seq: int) -> None:
-        """A node has all writes up to this number on disk."""
+        """Record that a node has persisted all writes up to `seq`."""
         for number, write in list(self._writes.items()):
             if write.seq <= seq and holder not in write.holders:
                 self.stored(number, holder)
 
-    def _forget(self, number: int) -> None:
-        """Drop a write that this node's disk refused."""
+    def _discard_write(self, number: int) -> None:
+        """Discard a pending write that failed on this node's disk."""
         write = self._writes.pop(number, None)
         if write is not None:
-            unsettled = self._keys[write.key]
-            unsettled.count -= 1
-            if not unsettled.count:
+            pending = self._keys[write.key]
+            pending.count -= 1
+            if not pending.count:
                 del self._keys[write.key]
 
-    def _settle(self, write: _Write) -> None:
-        """A write is on enough disks."""
-        unsettled = self._keys[write.key]
-        unsettled.count -= 1
-        if write.seq > unsettled.seq:
-            unsettled.seq, unsettled.last = write.seq, write.versions
-        if not unsettled.count:
+    def _commit(self, write: _PendingWrite) -> None:
+        """Make a committed write visible to reads."""
+        pending = self._keys[write.key]
+        pending.count -= 1
+        if write.seq > pending.seq:
+            pending.seq, pending.last = write.seq, write.versions
+        if not pending.count:
             del self._keys[write.key]

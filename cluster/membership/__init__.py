@@ -1,1 +1,1 @@
-"""Membership: SWIM with Lifeguard's corrections."""
+"""Cluster membership and failure detection: SWIM with the Lifeguard extensions."""

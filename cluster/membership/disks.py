@@ -1,19 +1,18 @@
-"""Disks that are not what they were: new ones, and older copies.
+"""Detection of members whose data directory was replaced or restored from a backup.
 
-`ReplacedDisks`: members that came back with a new disk, as those remember who knew the old one.
+`ReplacedDisks` tracks members that returned with a new disk. `Claim.disk` records when a member's
+disk was first used. One new disk is harmless, because the other owners refill it and the old disk
+is then outdated. If W members lose their disks at once, some writes may have no remaining copy, and
+a refilled node reports that its data may be incomplete (`PushPull.whole`). The old disks may only
+have been unmounted, so this node remembers them and accepts them if the whole cluster restarts with
+them.
 
-A claim says when its member's disk began (`Claim.disk`). One new disk is ordinary: owners who have everything fill it,
-and the old one is out of date. When as many lost their disks at once as a write needs, nobody may have all of what only
-they had: a disk filled so says that it is not whole (`PushPull.whole`).
-
-Their disks may just not have been mounted. So this node goes on to remember the old ones, and takes them back when the
-whole cluster is started again with them.
-
-`DiskCommits` detects a disk that was restored from a backup. Such a disk would bring back deleted keys and answer for
-writes that it lacks. Every node reports its commit count in probes, push/pulls and the messages of `majority`. A
-push/pull answer returns the highest count that the asker reported before its current boot. If that count exceeds the one
-with which the asker booted, its disk is an older copy. Peers keep the counts only in memory, so that a whole cluster can
-be restored from backups that were taken at different times.
+`DiskCommits` detects a disk that was restored from a backup. Such a disk would bring back deleted
+keys and respond to reads without the writes that it lacks. Every node reports its commit count in
+probes, push/pulls and the messages of `majority`. A push/pull response contains the highest count
+that the requester reported before its current boot. If that count exceeds the one with which the
+requester booted, its disk is an older copy. Peers keep the counts only in memory, so that a whole
+cluster can be restored from backups that were taken at different times.
 """
 
 from __future__ import annotations
@@ -27,46 +26,53 @@ from msgspec.structs import replace
 from cluster.membership.members import Claim, MemberState, NodeId
 
 DISKS_MAX: Final = 4_096
-"""Members of whose disks it is remembered how often they were written; past it all are forgotten."""
+"""Maximum number of members whose commit counts are tracked. At the limit, all counts are
+discarded.
+"""
 
 
 class ReplacedDisks:
-    """Kept until all members that are in it have said that they are whole."""
+    """The members that returned with a new disk, tracked until all of them report complete data."""
 
     def __init__(self) -> None:
-        self._before: dict[NodeId, int] = {}
-        """When the disk began that each of them had before."""
-        self._whole: set[NodeId] = set()
+        self._previous_disks: dict[NodeId, int] = {}
+        """The previous `Claim.disk` of each member that has a new disk."""
+        self._recovered: set[NodeId] = set()
 
     def names(self) -> tuple[NodeId, ...]:
-        return tuple(sorted(self._before))
+        return tuple(sorted(self._previous_disks))
 
     def learned(self, claim: Claim, old: Claim) -> None:
-        """A claim took the place of another one about the same member."""
+        """Update the tracked members after `claim` has replaced the member's record `old`."""
         name = claim.name
         if claim.forgotten:
-            self._before.pop(name, None)
-        elif _has_given_all(claim):
-            self._whole.add(name)
-        elif claim.disk > (old.disk or old.epoch) and not _has_given_all(old):
-            self._before.setdefault(name, old.disk)
-            self._whole.discard(name)
+            self._previous_disks.pop(name, None)
+        elif _left_after_drain(claim):
+            self._recovered.add(name)
+        elif claim.disk > (old.disk or old.epoch) and not _left_after_drain(old):
+            self._previous_disks.setdefault(name, old.disk)
+            self._recovered.discard(name)
 
     def told_whole(self, name: NodeId) -> bool:
-        """A member has all that it owns, from enough others that had everything. True: all have, and are forgotten."""
-        if not self._before:
+        """Record that a member has recovered all of its data.
+
+        If every tracked member has now recovered, stop tracking them and return True.
+        """
+        if not self._previous_disks:
             return False
-        self._whole.add(name)
-        if not self._whole.issuperset(self._before):
+        self._recovered.add(name)
+        if not self._recovered.issuperset(self._previous_disks):
             return False
-        self._before.clear()
-        self._whole.clear()
+        self._previous_disks.clear()
+        self._recovered.clear()
         return True
 
     def remembered(self, claim: Claim) -> Claim:
-        """The claim as it is stored for the next life."""
-        before = self._before.get(claim.name)
-        return claim if before is None else replace(claim, disk=before)
+        """Return the claim to persist, which refers to the member's old disk while that disk is
+        tracked.
+        """
+        previous_disk = self._previous_disks.get(claim.name)
+        return claim if previous_disk is None else replace(claim, disk=previous_disk)
 
 
 class _ReportedCommits(Struct, gc=False):
@@ -92,9 +98,9 @@ class DiskCommits:
         self.may_be_older_copy = False
         """Whether this disk has been used before under its current identity."""
         self.checked_by: set[NodeId] = set()
-        """The peers that have answered a push/pull since this node started."""
+        """The peers that have responded to a push/pull since this node started."""
         self.request_check: Callable[[NodeId], None] = lambda _name: None
-        """Sends a push/pull to a peer."""
+        """Callback that sends a push/pull to a peer."""
         self._reported: dict[NodeId, _ReportedCommits] = {}
 
     def known(self, claim: Claim) -> int:
@@ -110,7 +116,7 @@ class DiskCommits:
         return reported.earlier if reported.epoch == claim.epoch else reported.highest
 
     def told(self, claim: Claim, commits: int) -> None:
-        """Record a count that a member reported."""
+        """Record a commit count that a member reported."""
         reported = self._reported.get(claim.name)
         if reported is None or reported.disk != claim.disk:
             if len(self._reported) >= DISKS_MAX:
@@ -122,6 +128,6 @@ class DiskCommits:
             reported.highest = commits
 
 
-def _has_given_all(claim: Claim) -> bool:
-    """It left, and nothing on its disk is needed any more."""
+def _left_after_drain(claim: Claim) -> bool:
+    """Return whether the member left after transferring all of its data to other nodes."""
     return claim.state is MemberState.LEFT and claim.draining

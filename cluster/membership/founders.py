@@ -23,11 +23,11 @@ from cluster.messages import PushPull
 from cluster.outbox import Outbox
 
 SAVED_FOUNDERS: Final = "founders"
-"""The name of the stored list."""
+"""Metadata key of the stored list of founders."""
 CONFLICTS_MAX: Final = 64
-"""The number of rejected nodes that a node remembers."""
+"""Maximum number of nodes with different founders that a node remembers."""
 CONFLICT_MARGIN_US: Final = 2 * SECOND
-"""A conflict is remembered for this much longer than the longest pause between two join attempts."""
+"""Time by which a conflict outlasts the longest delay between join attempts, in microseconds."""
 
 
 def describe_founders(founders: tuple[NodeId, ...]) -> str:
@@ -48,11 +48,14 @@ class Founders:
         self.names = tuple(map(NodeId, ordered))
         self._blob = ",".join(self.names).encode()
         self.checksum = crc32(self._blob) + 1
-        """Never 0, which is the value that earlier releases imply."""
+        """Checksum of the founder list. It is never 0, because 0 stands for a node of an earlier
+        release.
+        """
         self.established = False
         """Whether this node's disk has belonged to a `majority` cluster that served."""
         self.peer_established = False
-        """Whether a peer with the same founders has reported that."""
+        """Whether a peer with the same founders has reported that the cluster has served requests.
+        """
         self._saved = False
         self._conflicts: dict[NodeId, int] = {}
         """The time at which each conflict expires."""
@@ -68,13 +71,17 @@ class Founders:
         return False
 
     def save(self) -> None:
-        """Store the list. Waiting until a master has confirmed it keeps a mistyped list correctable."""
+        """Persist the list of founders.
+
+        Call this only after a master has confirmed the list, so that a mistyped list can still be
+        corrected.
+        """
         if self._saved:
             return
         self._saved = True
 
-        def on_stored(refused: str) -> None:
-            self._saved = not refused
+        def on_stored(error: str) -> None:
+            self._saved = not error
 
         self._out.persist((PutMeta(SAVED_FOUNDERS, self._blob),), on_stored)
 
@@ -90,7 +97,7 @@ class Founders:
         return False
 
     def accept_view(self, view: PushPull, sender: NodeId) -> None:
-        """Record a view whose founders don't differ."""
+        """Record that a peer's view has the same founders as this node."""
         self._conflicts.pop(sender, None)
         if view.established and view.founders:
             self.peer_established = True
@@ -100,8 +107,8 @@ class Founders:
         self._conflicts.pop(name, None)
         if len(self._conflicts) >= CONFLICTS_MAX:
             del self._conflicts[next(iter(self._conflicts))]
-        lasts_us = self._out.config.membership.reconnect_max_us + CONFLICT_MARGIN_US
-        self._conflicts[name] = self._out.now + lasts_us
+        lifetime_us = self._out.config.membership.reconnect_max_us + CONFLICT_MARGIN_US
+        self._conflicts[name] = self._out.now + lifetime_us
 
     def conflicts(self) -> tuple[NodeId, ...]:
         """Return the nodes that recently reported other founders."""
@@ -111,10 +118,10 @@ class Founders:
         """Halt this node, because the cluster that it tries to join has other founders."""
         self._halt(f"the cluster of {sender}", theirs)
 
-    def _halt(self, owner: str, theirs: tuple[NodeId, ...]) -> None:
+    def _halt(self, owner: str, other_founders: tuple[NodeId, ...]) -> None:
         self._out.halt(
             f"{self._out.name} was started with {describe_founders(self.names)}, but {owner} uses "
-            f"{describe_founders(theirs)}. The voters of a cluster cannot change. Start {self._out.name} "
+            f"{describe_founders(other_founders)}. The voters of a cluster cannot change. Start {self._out.name} "
             "with the cluster's options; a node that isn't a founder joins without a vote",
             failed=True,
             kind="founders-differ",

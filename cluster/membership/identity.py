@@ -1,16 +1,18 @@
-"""Cluster identity: refuses packets and joins of nodes that belong to another cluster.
+"""Cluster identity, which keeps nodes of different clusters apart.
 
-A cluster gets an identity when it is founded: the time, and a random number. Every packet says its
-sender's and every disk keeps it. Whoever says another one is refused, whatever the clusters are called:
-it may have got the address of a node that died here.
+A new cluster gets an identity that consists of the time and a random number. Every packet carries
+the sender's identity, and every data directory stores it. A node rejects packets with another
+identity even if the cluster names match, because an unrelated node may have taken over a dead
+member's address.
 
-Two identities become one only on purpose: an operator sends a node to a cluster (`--join` with a disk
-that knows no others, or the command `join`), or a node is known from an earlier life. Then the lower one
-holds, which is the older cluster's, and members tell it each other in every packet. What a new node calls
-itself before it is there counts as younger than any cluster.
+Two identities merge only if an operator joins a node to a cluster (with `--join` on a node that
+knows no peers, or with the `join` command), or if the node is known from an earlier boot. The lower
+identity wins, which is that of the older cluster, and it spreads with every packet. The provisional
+identity of a joining node sorts after that of any cluster.
 
-Releases up to 04459d9 have none: their packets say "", and their disks get one at the first start. Who
-stood in the same cluster then is recognized by the boot epochs that both remember.
+Releases up to 04459d9 have no identity. Their packets carry an empty string, and their data
+directories get an identity on the first start. Nodes from the same cluster then recognize each
+other by the boot epochs that both remember.
 """
 
 from __future__ import annotations
@@ -29,18 +31,21 @@ from cluster.undecodable import UNDECODABLE
 
 FOUNDER, NEWCOMER = "0", "1"
 SAVED_IDENTITY = "cluster"
-"""The name of the stored blob."""
+"""Metadata key of the stored cluster identity."""
 
 
 class SavedIdentity(msgspec.Struct, frozen=True, array_like=True):
-    """The part of it that a disk keeps."""
+    """The cluster identity as it is stored on disk."""
 
     identity: str
     before: int
 
 
-def _read(blob: bytes | None) -> SavedIdentity | None:
-    """None if there is none, or if it is damaged: then others know this node by its boot epochs."""
+def _decode_identity(blob: bytes | None) -> SavedIdentity | None:
+    """Decode a stored identity, or return None if it is missing or corrupt.
+
+    Without a stored identity, peers recognize this node by its boot epoch.
+    """
     try:
         return msgspec.msgpack.decode(blob, type=SavedIdentity) if blob else None
     except UNDECODABLE:
@@ -48,27 +53,29 @@ def _read(blob: bytes | None) -> SavedIdentity | None:
 
 
 def in_words(cluster: str, identity: str) -> str:
-    """A cluster as a sentence names it."""
+    """Format a cluster's name and identity for use in a message."""
     if not identity:
         return f"{cluster} (of a release without identities)"
     return f"{cluster}/{identity.rpartition('-')[2]}"
 
 
 class ClusterIdentity:
-    """The identity of one node's cluster: kept in the outbox, which says it with each packet."""
+    """The identity of a node's cluster. The outbox stores the value and adds it to every packet."""
 
     def __init__(self, out: Outbox, members: Membership) -> None:
         self._out = out
         self._members = members
         self.before = 0
-        """Its last boot epoch before its disk had an identity: others may know this node by that."""
+        """This node's last boot epoch before it had an identity. Peers may still know the node by
+        it.
+        """
         self._started_to_join = False
         self.joining: Callable[[], bool] = lambda: False
-        """Whether this node was sent to a cluster that it has not met yet."""
+        """Callback that returns whether this node is still trying to join a cluster."""
 
     def boot(self, event: Booted, records: Records) -> None:
-        """Take the identity on the disk, or make one. The members of earlier lives are known already."""
-        saved = _read(records.meta(SAVED_IDENTITY))
+        """Load the identity from disk, or create one. The member list must already be restored."""
+        saved = _decode_identity(records.meta(SAVED_IDENTITY))
         if saved is not None:
             self._out.identity, self.before = saved.identity, saved.before
         else:
@@ -89,49 +96,55 @@ class ClusterIdentity:
 
     @property
     def alone(self) -> bool:
-        """This node knows nobody else: it may still go into another cluster as a newcomer."""
+        """Whether this node knows no other members, and so may still join any cluster."""
         return len(self._members.claims) == 1
 
     def go_as_newcomer(self) -> None:
-        """Prefer the identity of whatever cluster is met next, unless others share this one."""
+        """Prepare to adopt the identity of the next cluster that responds, if this node has no
+        peers.
+        """
         if self.alone:
             self._out.identity = NEWCOMER + self._out.identity[1:]
 
     def takes(self, packet: Packet) -> bool:
-        """Whether a packet that says another identity comes from a member all the same."""
-        if self._divides_otherwise(packet):
+        """Return whether to accept a packet with a different identity, and adopt that identity if
+        it is lower.
+        """
+        if self._has_other_partition_count(packet):
             return False
         known = self._members.claims.get(packet.sender)
-        # Nodes that were all sent to each other keep their founder's identity as a newcomer's; it does not.
-        same = bool(packet.identity) and packet.identity[1:] == self._out.identity[1:]
-        if not same and (known is None or known.epoch != packet.epoch):
+        # If all nodes were started with seeds, some still have the founder's identity with the
+        # newcomer prefix, so the comparison ignores the prefix.
+        same_identity = bool(packet.identity) and packet.identity[1:] == self._out.identity[1:]
+        if not same_identity and (known is None or known.epoch != packet.epoch):
             body = packet.body
-            if not isinstance(body, PushPull) or not self._belongs(packet, body, known):
+            if not isinstance(body, PushPull) or not self._is_same_cluster(packet, body, known):
                 return False
         if packet.identity and packet.identity < self._out.identity:
             self._out.identity = packet.identity
             self._save()
         return True
 
-    def _divides_otherwise(self, packet: Packet) -> bool:
-        """Whether the sender's cluster has another number of partitions. Then no key has the same owners there and
-        here, and copies would go to nodes that nobody asks for them.
+    def _has_other_partition_count(self, packet: Packet) -> bool:
+        """Return whether the sender's cluster has a different number of partitions.
 
-        A node that was started to join such a cluster ends: alone it would take writes that nobody finds again.
+        Such clusters assign keys to different owners, so they must not mix. A node that was started
+        to join such a cluster halts, because it would otherwise accept writes that the cluster
+        never sees.
         """
-        view, ours = packet.body, self._out.config.ring.partitions
-        if not isinstance(view, PushPull) or view.partitions in (0, ours):
+        view, partitions = packet.body, self._out.config.ring.partitions
+        if not isinstance(view, PushPull) or view.partitions in (0, partitions):
             return False
         if view.answer and self.alone and self._started_to_join:
             self._out.halt(
                 f"the cluster that it was to join has {view.partitions} partitions, and {self._out.name} was "
-                f"started with {ours}; start it with --partitions {view.partitions} and a new data directory",
+                f"started with {partitions}; start it with --partitions {view.partitions} and a new data directory",
                 failed=True,
                 kind="partitions-differ",
             )
         return True
 
-    def _belongs(self, packet: Packet, view: PushPull, known: Claim | None) -> bool:
+    def _is_same_cluster(self, packet: Packet, view: PushPull, known: Claim | None) -> bool:
         if view.joins:
             return True
         if not packet.identity:
@@ -139,19 +152,21 @@ class ClusterIdentity:
             if newcomer or (view.answer and self.joining()):
                 return True
         own = self._members.own
-        us = next((claim for claim in view.claims if claim.name == own.name), None)
-        if us is None:
+        claim_about_self = next((claim for claim in view.claims if claim.name == own.name), None)
+        if claim_about_self is None:
             return False
-        if known is not None and us.epoch in (own.epoch, self.before):
+        if known is not None and claim_about_self.epoch in (own.epoch, self.before):
             return True
-        # We were there, and have lost our disk.
-        return self.alone and us.gossip == own.gossip
+        # The sender knows this node at this address, so this node is a member that lost its disk.
+        return self.alone and claim_about_self.gossip == own.gossip
 
     def refusal(self, packet: Packet) -> str:
-        """The reason a packet was not taken, in a sentence."""
-        view, parts = packet.body, self._out.config.ring.partitions
-        if isinstance(view, PushPull) and view.partitions not in (0, parts):
-            return f"{packet.sender} has {view.partitions} partitions, this cluster {parts}"
-        theirs = in_words(packet.cluster, packet.identity)
-        ours = in_words(self._out.config.cluster, self._out.identity)
-        return f"{packet.sender} belongs to cluster {theirs}, {self._out.name} to {ours}"
+        """Return a message that explains why a packet was rejected."""
+        view, partitions = packet.body, self._out.config.ring.partitions
+        if isinstance(view, PushPull) and view.partitions not in (0, partitions):
+            return f"{packet.sender} has {view.partitions} partitions, this cluster {partitions}"
+        peer_cluster = in_words(packet.cluster, packet.identity)
+        own_cluster = in_words(self._out.config.cluster, self._out.identity)
+        return (
+            f"{packet.sender} belongs to cluster {peer_cluster}, {self._out.name} to {own_cluster}"
+        )

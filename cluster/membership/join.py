@@ -1,11 +1,11 @@
-"""Push/pull of whole membership views: to join through a seed, periodically, and to reconnect the dead.
+"""Full membership exchanges (push/pull) for joining, periodic synchronization and reconnection.
 
-A push/pull carries a whole view both ways. The receiver answers with what it knew *before* it
-merges, so that a member that was given up while away learns that the ring went on without it.
-A node that hears itself accused answers the teller directly, so that two sides of a healed split
-believe in each other after one round trip.
+In a push/pull, two nodes send each other their complete member lists. The receiver responds with
+its list from *before* the merge, so that a member that was removed while it was unreachable learns
+of its removal. A node that learns that it is suspected or dead responds directly to the sender, so
+the two sides of a healed network partition recover in one round trip.
 
-No member and no seed is given up for ever: `Reconnector` tries the dead again.
+`Reconnector` keeps retrying dead members and unreachable seeds indefinitely.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ from cluster.messages import NOWHERE, Gossip, Packet, PushPull
 from cluster.outbox import Outbox
 
 QUIET_US = 200_000
-"""Somebody we hold dead is told so, and somebody who accuses us answered, at most this often."""
+"""Minimum interval between corrective messages to the same peer, in microseconds."""
 
 
 class ViewExchange:
-    """Joins, push/pulls and reconnections of one node."""
+    """The component that joins a cluster, exchanges member lists and reconnects to dead members."""
 
     def __init__(
         self, out: Outbox, config: MembershipConfig, members: Membership, rng: Random
@@ -44,42 +44,45 @@ class ViewExchange:
         self._members = members
         self._rng = rng
         self._seeds: list[Address] = []
-        self._named: tuple[Address, ...] = ()
-        """Those that this node was started with, as their names stand now."""
-        self._sent: set[Address] = set()
-        """Seeds to whose cluster an operator sent this node, whatever cluster it is in itself."""
-        self._met: set[Address] = set()
-        """Seeds at which a member answered that is known under another address."""
+        self._configured_seeds: tuple[Address, ...] = ()
+        """Current addresses of the seeds that this node was started with."""
+        self._join_targets: set[Address] = set()
+        """Seeds whose cluster an operator told this node to join, even if the cluster's identity
+        differs.
+        """
+        self._reached_seeds: set[Address] = set()
+        """Seeds that responded as a member that is known under another address."""
         self._refused_at = -QUIET_US
         self._partitions = out.config.ring.partitions
-        self._told: dict[NodeId, int] = {}
-        self._answered: dict[NodeId, int] = {}
-        self._reconnector = Reconnector(out, config, members.roster, rng, self._try_again)
-        members.on_accused = self._answer
+        self._notified_at: dict[NodeId, int] = {}
+        self._refuted_at: dict[NodeId, int] = {}
+        self._reconnector = Reconnector(out, config, members.roster, rng, self._retry_member)
+        members.on_accused = self._send_refutation
         self.whole: Callable[[], bool] = lambda: False
-        """Whether this node has all that it owns, from enough others that had everything."""
+        """Callback that returns whether this node has complete data for all of its partitions."""
         self._disks = members.disks
         self._disks.request_check = self._request_check
         self._check_requested: dict[NodeId, int] = {}
         self.on_all_whole: Callable[[], None] = lambda: None
-        """Called when all members that came back with new disks have said so."""
+        """Callback for when every member with a new disk has recovered its data."""
 
     def join(self, seeds: tuple[Address, ...], *, sent: bool) -> None:
-        """Introduce this node at these addresses, now and until somebody is known there.
+        """Contact the seeds, and keep retrying each one until a member responds at its address.
 
-        `sent`: also if another cluster is there, which then becomes this one's.
+        If `sent` is true, this node joins the seeds' cluster even if that cluster has another
+        identity.
         """
         own = self._members.own.gossip
         if sent:
-            self._sent.update(seeds)
+            self._join_targets.update(seeds)
         for seed in seeds:
             if seed != own and seed not in self._seeds:
                 self._seeds.append(seed)
-        for seed in self._unmet():
+        for seed in self._unreached_seeds():
             self._push(NOBODY, seed)
 
     def greet_all(self) -> None:
-        """After a restart: tell the remembered members of the new life, before anything else."""
+        """Announce a restart to the previously known members, up to `greetings_max` of them."""
         names = self._members.others(MemberState.REMOVED)
         if len(names) > self._config.greetings_max:
             names = tuple(self._rng.sample(names, self._config.greetings_max))
@@ -87,27 +90,29 @@ class ViewExchange:
             self._push(name, self._members.address(name))
 
     def joining(self) -> bool:
-        """Whether this node was sent to a cluster that it has not met yet."""
-        return any(map(self._is_unmet, self._sent))
+        """Return whether this node was told to join a cluster that hasn't responded yet."""
+        return any(map(self._is_unreached, self._join_targets))
 
     def follow(self, seeds: tuple[Address, ...], *, sent: bool) -> None:
-        """Join the members that this node was started with. Their names stand for these addresses now: whoever
-        is at those of before may be a stranger."""
-        gone = set(self._named).difference(seeds)
-        self._named = seeds
-        self._seeds = [seed for seed in self._seeds if seed not in gone]
-        self._sent -= gone
-        self._met -= gone
+        """Join the configured seeds at their current addresses.
+
+        Their previous addresses are discarded, because unrelated nodes may now be using them.
+        """
+        stale = set(self._configured_seeds).difference(seeds)
+        self._configured_seeds = seeds
+        self._seeds = [seed for seed in self._seeds if seed not in stale]
+        self._join_targets -= stale
+        self._reached_seeds -= stale
         self.join(seeds, sent=sent)
 
-    def _is_unmet(self, seed: Address) -> bool:
-        return seed not in self._met and self._members.name_at(seed) is None
+    def _is_unreached(self, seed: Address) -> bool:
+        return seed not in self._reached_seeds and self._members.name_at(seed) is None
 
-    def _unmet(self) -> list[Address]:
-        return [s for s in self._seeds if self._is_unmet(s)]
+    def _unreached_seeds(self) -> list[Address]:
+        return [seed for seed in self._seeds if self._is_unreached(seed)]
 
     def _push(self, to: NodeId, address: Address) -> None:
-        joins = address in self._sent and self._is_unmet(address)
+        joins = address in self._join_targets and self._is_unreached(address)
         at = address if address in self._seeds else NOWHERE
         self._out.send(to, address, "stream", self._make_view(answer=False, joins=joins, at=at))
 
@@ -129,13 +134,14 @@ class ViewExchange:
         return founders.established if founders.names else len(self._members.claims) > 1
 
     def _request_check(self, name: NodeId) -> None:
-        if self._not_lately(self._check_requested, name):
+        if self._pass_rate_limit(self._check_requested, name):
             self._push(name, self._members.address(name))
 
-    def _try_again(self, to: NodeId, address: Address) -> None:
-        """See whether somebody is there: with a whole view, and with a datagram, which waits for no link.
+    def _retry_member(self, to: NodeId, address: Address) -> None:
+        """Try to reconnect to an address with a push/pull and a datagram.
 
-        It says what is believed of the other, who answers that it is alive.
+        The datagram doesn't need a connection. It carries this node's record of the member, which
+        prompts a live member to refute it.
         """
         claim = self._members.claims.get(to)
         if claim is not None:
@@ -143,7 +149,7 @@ class ViewExchange:
         self._push(to, address)
 
     def push_pull(self) -> None:
-        """Exchange views with one random live member; the period grows with the cluster."""
+        """Exchange member lists with a random live member, and schedule the next exchange."""
         others = self._members.others(MemberState.ALIVE)
         period = self._config.push_pull_us(len(others) + 1)
         jitter = self._rng.randint(0, period // 4)
@@ -153,35 +159,40 @@ class ViewExchange:
             self._push(name, self._members.address(name))
 
     def reconnect(self) -> None:
-        """Try members believed dead, and seeds not met yet, that are due."""
+        """Retry the dead members and unreachable seeds whose next attempt is due."""
         self._out.set_timer(("reconnect",), self._out.now + self._config.reconnect_period_us)
         if not self._members.leaving:
-            self._reconnector.tick(self._unmet())
+            self._reconnector.tick(self._unreached_seeds())
 
     def met(self, name: NodeId) -> None:
-        """A member is (again) alive."""
+        """Reset the reconnection backoff of a member that is alive."""
         self._reconnector.sign_of_life(self._members.address(name))
 
     def on_push_pull(self, body: PushPull, sender: NodeId, source: Address) -> None:
-        """A whole view arrived: answer with ours as it was, then merge theirs."""
-        theirs = next((claim for claim in body.claims if claim.name == sender), None)
+        """Merge a peer's member list. For a request, first respond with this node's unmerged list."""
+        sender_claim = next((claim for claim in body.claims if claim.name == sender), None)
         if not body.answer:
             view = self._make_view(answer=True, joins=body.joins, at=body.at)
-            if theirs is not None:
-                known, earlier = self._disks.known(theirs), self._disks.known_before(theirs)
+            if sender_claim is not None:
+                known, earlier = (
+                    self._disks.known(sender_claim),
+                    self._disks.known_before(sender_claim),
+                )
                 view = replace(view, known_commits=known, earlier_commits=earlier)
-            self._out.send(sender, source if theirs is None else theirs.gossip, "stream", view)
+            self._out.send(
+                sender, source if sender_claim is None else sender_claim.gossip, "stream", view
+            )
         elif self._shows_older_copy(body):
             self._members.restored(sender)
             return
         else:
             if body.at in self._seeds:
-                self._met.add(body.at)
-            if theirs is not None and sender in self._members.founders.names:
+                self._reached_seeds.add(body.at)
+            if sender_claim is not None and sender in self._members.founders.names:
                 self._disks.checked_by.add(sender)
         self._members.founders.accept_view(body, sender)
-        if theirs is not None:
-            self._disks.told(theirs, body.commits)
+        if sender_claim is not None:
+            self._disks.told(sender_claim, body.commits)
         for claim in body.claims:
             self._members.learn(claim, "gossip" if claim.name == sender else "pushpull", sender)
         if body.whole and self._members.replaced.told_whole(sender):
@@ -211,71 +222,77 @@ class ViewExchange:
             founders.halt_as_newcomer(view.founders or (), sender)
 
     def refuse(self, packet: Packet, source: Address) -> None:
-        """A node that does not belong here wants views exchanged: let it hear which cluster this is."""
-        asks = isinstance(packet.body, PushPull) and not packet.body.answer
-        if asks and self._out.now - self._refused_at >= QUIET_US:
+        """Respond to a push/pull from another cluster with this cluster's identity and no members."""
+        is_request = isinstance(packet.body, PushPull) and not packet.body.answer
+        if is_request and self._out.now - self._refused_at >= QUIET_US:
             self._refused_at = self._out.now
             answer = PushPull((), answer=True, partitions=self._partitions)
             self._out.send(packet.sender, source, "datagram", answer)
 
     def tell_earlier_life(self, later: Claim, source: Address) -> None:
-        """A process speaks whose name has begun a later life elsewhere: it must hear of that and end."""
-        if self._not_lately(self._told, later.name):
+        """Notify a process that a newer process has taken its name, so that it halts."""
+        if self._pass_rate_limit(self._notified_at, later.name):
             self._out.send(later.name, source, "datagram", Gossip(), claims=(later,))
 
     def tell_forgotten(self, packet: Packet, known: Claim, source: Address) -> None:
-        """A node speaks that was declared lost for good: it must hear of that and end.
+        """Notify a node that an operator has declared it permanently lost, so that it halts.
 
-        One that was sent to this cluster, and has yet to take its identity, only listens to answers.
+        A joining node that hasn't adopted this cluster's identity accepts only push/pull responses.
         """
         body = packet.body
         if isinstance(body, PushPull) and not body.answer:
-            theirs = next((c.gossip for c in body.claims if c.name == packet.sender), source)
+            address = next((c.gossip for c in body.claims if c.name == packet.sender), source)
             answer = PushPull((known,), True, body.joins, partitions=self._partitions)
-            self._out.send(packet.sender, theirs, "stream", answer)
+            self._out.send(packet.sender, address, "stream", answer)
         else:
             self.tell_earlier_life(known, source)
 
     def undead(self, sender: NodeId, epoch: int) -> None:
-        """A member we hold dead speaks: tell it, so that it can refute (foca's TurnUndead)."""
+        """Notify a sender that it is marked as suspect, dead or removed, so that it can refute
+        that.
+
+        This corresponds to `TurnUndead` in the foca library.
+        """
         claim = self._members.claims.get(sender)
         if claim is None or claim.epoch != epoch:
             return
         if claim.state not in (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED):
             return
         self._reconnector.sign_of_life(claim.gossip)
-        if self._not_lately(self._told, sender):
+        if self._pass_rate_limit(self._notified_at, sender):
             self._out.send(sender, claim.gossip, "datagram", Gossip(), claims=(claim,))
 
-    def _answer(self, teller: NodeId) -> None:
-        """Somebody repeats something of this node that is not true: say what is."""
-        claim = self._members.claims.get(teller)
-        if claim is not None and self._not_lately(self._answered, teller):
+    def _send_refutation(self, peer: NodeId) -> None:
+        """Send this node's current record to a peer that reported an outdated one."""
+        claim = self._members.claims.get(peer)
+        if claim is not None and self._pass_rate_limit(self._refuted_at, peer):
             own = self._members.own
-            self._out.send(teller, claim.gossip, "datagram", Gossip(), claims=(own,))
+            self._out.send(peer, claim.gossip, "datagram", Gossip(), claims=(own,))
 
-    def _not_lately(self, done: dict[NodeId, int], name: NodeId) -> bool:
-        """Whether this has not been done in the last moment; it counts as done now."""
-        if self._out.now - done.get(name, -QUIET_US) < QUIET_US:
+    def _pass_rate_limit(self, last_sent: dict[NodeId, int], name: NodeId) -> bool:
+        """Return whether `QUIET_US` has passed since the last message to a peer. If so, record the
+        time.
+        """
+        if self._out.now - last_sent.get(name, -QUIET_US) < QUIET_US:
             return False
-        done[name] = self._out.now
+        last_sent[name] = self._out.now
         return True
 
 
-class _Wait(Struct):
-    """The state of trying one address."""
+class _Backoff(Struct):
+    """The backoff state for one address."""
 
     due: int
     tries: int = 0
 
 
 class Reconnector:
-    """Tries dead and removed members again, and seeds at which nobody was met.
+    """The component that retries dead members, removed members and unreachable seeds.
 
-    Each after `reconnect_period_us`, then twice that, up to `reconnect_max_us`, shortened by chance so
-    that two sides of a healed split do not all dial in one instant. Any sign of life begins the series
-    anew. At most `reconnect_tries` a period, those that waited longest first;
-    `MembershipConfig.heal_bound_us` is what follows from this.
+    The delay for each address starts at `reconnect_period_us` and doubles up to `reconnect_max_us`.
+    Random jitter shortens it, so that nodes don't all reconnect at once. Any sign of life resets
+    the delay. Each interval tries up to `reconnect_tries` addresses, most overdue first.
+    `MembershipConfig.heal_bound_us` is derived from these rules.
     """
 
     def __init__(
@@ -291,28 +308,30 @@ class Reconnector:
         self._roster = roster
         self._rng = rng
         self._push = push
-        self._waits: dict[Address, _Wait] = {}
+        self._backoffs: dict[Address, _Backoff] = {}
 
     def tick(self, unmet: list[Address]) -> None:
-        """A period began: try those that are due, `unmet` seeds among them."""
+        """Retry the addresses that are due, including the seeds in `unmet`."""
         now = self._out.now
-        gone = {self._roster.claims[name].gossip: name for name in self._roster.gone()}
+        targets = {self._roster.claims[name].gossip: name for name in self._roster.gone()}
         for seed in unmet:
-            gone.setdefault(seed, NOBODY)
-        old = self._waits
-        self._waits = {address: old.get(address) or _Wait(now) for address in gone}
-        due = [(w.due, address) for address, w in self._waits.items() if w.due <= now]
+            targets.setdefault(seed, NOBODY)
+        old = self._backoffs
+        self._backoffs = {address: old.get(address) or _Backoff(now) for address in targets}
+        due = [
+            (state.due, address) for address, state in self._backoffs.items() if state.due <= now
+        ]
         for _, address in sorted(due)[: self._config.reconnect_tries]:
-            wait = self._waits[address]
+            backoff = self._backoffs[address]
             delay = min(
                 self._config.reconnect_max_us,
-                self._config.reconnect_period_us << min(wait.tries, 32),
+                self._config.reconnect_period_us << min(backoff.tries, 32),
             )
-            wait.due = now + delay - self._rng.randint(0, delay // 2)
-            wait.tries += 1
-            self._push(gone[address], address)
+            backoff.due = now + delay - self._rng.randint(0, delay // 2)
+            backoff.tries += 1
+            self._push(targets[address], address)
 
     def sign_of_life(self, address: Address) -> None:
-        """Somebody is there: if it is lost again, the series begins anew."""
-        if self._waits:
-            self._waits.pop(address, None)
+        """Reset the backoff for an address at which a node responded."""
+        if self._backoffs:
+            self._backoffs.pop(address, None)

@@ -1,8 +1,9 @@
-"""Members, the claims that nodes make about them, and the table of the newest claim about each.
+"""Member records (claims) and the table that stores the newest record of each member.
 
-A claim is ordered by (boot epoch, incarnation, state): a later life beats everything said of an earlier
-one, and inside one life the accused answers by raising its incarnation (SWIM 4.2). The order is total, so
-merging views is commutative, associative and idempotent. Who says it, and when, does not matter.
+Claims are ordered by (boot epoch, incarnation, state). A later boot overrides every claim about an
+earlier boot. Within one boot, a suspected member refutes the suspicion by raising its incarnation
+(SWIM, section 4.2). The order is total and doesn't depend on the sender or the arrival time, so
+merging views is commutative, associative and idempotent.
 """
 
 from __future__ import annotations
@@ -16,17 +17,17 @@ from typing import Annotated, Final, NewType
 from msgspec import Meta, Struct
 
 NodeId = NewType("NodeId", str)
-"""A member's name. With its boot epoch it is an identity."""
+"""The name of a member. The name and a boot epoch together identify one run of its process."""
 
 Address = NewType("Address", str)
-"""`host:port`."""
+"""A network address in the form `host:port`."""
 
 NOBODY: Final = NodeId("")
 
 
 @lru_cache(maxsize=4_096)
 def natural_order(name: str) -> tuple[tuple[int, int, str], ...]:
-    """A key that sorts n2 before n10."""
+    """Return a sort key that compares digits numerically, so that n2 sorts before n10."""
     parts: list[tuple[int, int, str]] = []
     digits = ""
     for char in name + "\0":
@@ -42,33 +43,34 @@ def natural_order(name: str) -> tuple[tuple[int, int, str], ...]:
 
 NAME_PATTERN: Final = r"^[A-Za-z0-9_.@-]{1,64}$"
 Name = Annotated[NodeId, Meta(pattern=NAME_PATTERN)]
-"""A name as the wire accepts it; members of other engines (NAME@HOST) have none but such either."""
+"""A valid member name in a message. The pattern also allows external names such as NAME@HOST."""
 NameOrNobody = Annotated[NodeId, Meta(pattern=r"^[A-Za-z0-9_.@-]{0,64}$")]
 ADDRESS_PATTERN: Final = r"^[A-Za-z0-9_.:\[\]-]{1,100}:[0-9]{1,5}$"
 WireAddress = Annotated[Address, Meta(pattern=ADDRESS_PATTERN)]
 UNKNOWN_ADDRESS: Final = Address("unknown:0")
-"""Where a claim must name an address and nobody has told any (a member of another engine)."""
+"""Placeholder for the address of an external system's member whose address is unknown."""
 Count = Annotated[int, Meta(ge=0, le=2**53)]
-"""A number from the wire that may be raised by one without leaving 64 bits."""
+"""A non-negative integer in a message, small enough to be incremented without overflowing 64 bits.
+"""
 
 
 class MemberState(IntEnum):
-    """The state that a claim gives its subject, in the order in which one overrides another."""
+    """The state of a member. Within one incarnation, a higher value overrides a lower one."""
 
     ALIVE = 0
     SUSPECT = 1
     DEAD = 2
     REMOVED = 3
-    """Dead so long that the ring went on without it."""
+    """The member was dead for so long that it was removed from the ring."""
     LEFT = 4
 
     @property
     def word(self) -> str:
-        """The state as the screens and `--json` say it."""
+        """The name of the state in the dashboard and in `--json` output."""
         return self.name.lower()
 
 
-# Constants for what is asked for each message: an enum's member costs as much as a call to look up.
+# Hot paths use these aliases, because looking up an enum member costs as much as a function call.
 ALIVE: Final = MemberState.ALIVE
 SUSPECT: Final = MemberState.SUSPECT
 DEAD: Final = MemberState.DEAD
@@ -76,10 +78,10 @@ LEFT: Final = MemberState.LEFT
 
 
 class Claim(Struct, frozen=True, array_like=True):
-    """One statement about one member, as it travels in gossip and push/pull.
+    """A record of one member's state, as exchanged in gossip and push/pull messages.
 
-    `accuser` is who first said a SUSPECT or DEAD of this incarnation; empty otherwise. It does not
-    take part in the order: two accusers of one incarnation confirm each other.
+    `accuser` is the node that first marked this incarnation as suspect or dead, and is otherwise
+    empty. It doesn't affect the order of claims. Two different accusers confirm a suspicion.
     """
 
     name: Name
@@ -88,161 +90,168 @@ class Claim(Struct, frozen=True, array_like=True):
     state: MemberState
     gossip: WireAddress
     window: WireAddress
-    """Of its HTTP interface."""
+    """Address of the member's HTTP API."""
     accuser: NameOrNobody = NOBODY
     draining: bool = False
-    """It has given up its places on the ring; only the subject says so, with a new incarnation.
-    Of a member that has left: it will return, if at all, with an empty disk."""
+    """Whether the member has given up its partitions. Only the member sets this, with a new
+    incarnation. If a member left while draining, it can only return with an empty disk.
+    """
     disk: Count = 0
-    """The boot epoch with which its disk began, 0: unknown. A disk older than the newest known of a name is
-    not taken: what was deleted since would come back with it."""
+    """Boot epoch in which the member's disk was first used, or 0 if unknown. A disk that is older
+    than the member's newest known disk is rejected, because it would bring back deleted keys.
+    """
 
     @property
     def forgotten(self) -> bool:
-        """An operator declared it lost for good: LEFT is said by somebody else, the `accuser`."""
+        """Whether an operator declared the member permanently lost. The state is LEFT, with an
+        `accuser`.
+        """
         return self.state is LEFT and self.accuser != NOBODY
 
     @property
     def order(self) -> tuple[int, int, int]:
-        """The key that decides between two claims about the same name."""
+        """The sort key that determines which of two claims about a member is newer."""
         return (self.epoch, self.incarnation, self.state + self.forgotten)
 
     @property
     def on_ring(self) -> bool:
-        """Ring members are exactly those neither left, removed nor draining."""
+        """Whether the member is on the ring, which means that it hasn't left, been removed or
+        drained.
+        """
         return self.state <= DEAD and not self.draining
 
 
 def supersedes(new: Claim, old: Claim | None) -> bool:
-    """Whether `new` says something that `old` does not already know."""
+    """Return whether `new` is a newer claim than `old`, or `old` is None."""
     return old is None or new.order > old.order
 
 
-class _Names:
-    """Names in order, and the tuple of them that others may keep."""
+class _SortedNames:
+    """A sorted list of names, with a cached tuple of its content."""
 
-    __slots__ = ("_kept", "_sorted")
+    __slots__ = ("_cached", "_sorted")
 
     def __init__(self) -> None:
         self._sorted: list[NodeId] = []
-        self._kept: tuple[NodeId, ...] | None = ()
+        self._cached: tuple[NodeId, ...] | None = ()
 
     def add(self, name: NodeId) -> None:
         insort(self._sorted, name)
-        self._kept = None
+        self._cached = None
 
     def discard(self, name: NodeId) -> None:
         del self._sorted[bisect_left(self._sorted, name)]
-        self._kept = None
+        self._cached = None
 
     def all(self) -> tuple[NodeId, ...]:
-        if self._kept is None:
-            self._kept = tuple(self._sorted)
-        return self._kept
+        if self._cached is None:
+            self._cached = tuple(self._sorted)
+        return self._cached
 
 
-def _mark(claim: Claim) -> int:
-    """64 bits that stand for what a claim says of its member."""
+def _hash_claim(claim: Claim) -> int:
+    """Return a 64-bit hash of a claim's name, epoch, incarnation and state."""
     row = " ".join(map(str, (claim.name, *claim.order))).encode()
     return int.from_bytes(hashlib.blake2b(row, digest_size=8).digest())
 
 
 class MemberTable:
-    """All claims one node holds, its own among them.
+    """The newest claim about every member that a node knows, including the node itself.
 
-    Keeps sorted lists, addresses and a digest as single claims change, so that no timer walks a thousand
-    members while nothing happens.
+    The table updates its sorted lists, address index and digest incrementally, so that timers don't
+    have to scan all members.
     """
 
     def __init__(self, own: Claim) -> None:
         self.me = own.name
         self.claims: dict[NodeId, Claim] = {}
         self.version = 0
-        """Rises with every change: what was derived from claims may be kept till then."""
-        self._up_to = {state: _Names() for state in MemberState}
-        """The other members whose state is no worse."""
-        self._names: dict[Address, NodeId] = {}
-        self._marks: dict[NodeId, int] = {}
+        """Counter that increases with every change. Callers use it to invalidate cached results."""
+        self._up_to = {state: _SortedNames() for state in MemberState}
+        """For each state, the other members that are in that state or a healthier one."""
+        self._name_by_address: dict[Address, NodeId] = {}
+        self._hashes: dict[NodeId, int] = {}
         self._digest = 0
-        self._shown = ""
-        """The digest as text; empty until somebody asks."""
+        self._digest_text = ""
+        """Cached text form of the digest, or an empty string if it must be recomputed."""
         self._ring: tuple[NodeId, ...] | None = None
         self._view: tuple[Claim, ...] | None = None
         self.put(own)
 
     def put(self, claim: Claim) -> None:
-        """Hold this claim of its member from now on."""
+        """Store a claim, replacing any earlier claim about the same member."""
         name = claim.name
         old = self.claims.get(name)
         self.claims[name] = claim
         self.version += 1
         self._view = None
         if old is not None and old.gossip != claim.gossip:
-            self._release(old)
-        self._names[claim.gossip] = name
+            self._release_address(old)
+        self._name_by_address[claim.gossip] = name
         if old is None or old.on_ring != claim.on_ring:
             self._ring = None
         if old is None or old.state is not claim.state:
-            self._move(name, None if old is None else old.state, claim.state)
-        mark = _mark(claim)
-        self._digest ^= mark ^ self._marks.get(name, 0)
-        self._shown = ""
-        self._marks[name] = mark
+            self._update_state_lists(name, None if old is None else old.state, claim.state)
+        claim_hash = _hash_claim(claim)
+        self._digest ^= claim_hash ^ self._hashes.get(name, 0)
+        self._digest_text = ""
+        self._hashes[name] = claim_hash
 
     def drop(self, name: NodeId) -> None:
-        """Hold nothing of a member that has left."""
+        """Remove a member that has left from the table."""
         claim = self.claims.pop(name)
         self.version += 1
         self._view = None
-        self._release(claim)
+        self._release_address(claim)
         self._up_to[MemberState.LEFT].discard(name)
-        self._digest ^= self._marks.pop(name)
-        self._shown = ""
+        self._digest ^= self._hashes.pop(name)
+        self._digest_text = ""
 
-    def _release(self, claim: Claim) -> None:
-        """It is not to be found at this address any more; somebody else may be."""
-        if self._names.get(claim.gossip) == claim.name:
-            del self._names[claim.gossip]
+    def _release_address(self, claim: Claim) -> None:
+        """Remove a claim's address from the index, unless another member now uses that address."""
+        if self._name_by_address.get(claim.gossip) == claim.name:
+            del self._name_by_address[claim.gossip]
 
-    def _move(self, name: NodeId, old: MemberState | None, new: MemberState) -> None:
+    def _update_state_lists(self, name: NodeId, old: MemberState | None, new: MemberState) -> None:
         if name == self.me:
             return
         for worst, names in self._up_to.items():
-            was, now = old is not None and old <= worst, new <= worst
-            if now and not was:
+            was_listed, is_listed = old is not None and old <= worst, new <= worst
+            if is_listed and not was_listed:
                 names.add(name)
-            elif was and not now:
+            elif was_listed and not is_listed:
                 names.discard(name)
 
     def others(self, worst: MemberState) -> tuple[NodeId, ...]:
-        """Other members whose state is no worse than `worst`, sorted."""
+        """Return the sorted names of the other members whose state is `worst` or healthier."""
         return self._up_to[worst].all()
 
     def gone(self) -> tuple[NodeId, ...]:
-        """Other members believed dead or removed, sorted; those who left are not looked for."""
+        """Return the sorted names of the dead and removed members, excluding members that left."""
         known, present = self.others(MemberState.REMOVED), self.others(MemberState.SUSPECT)
         if len(known) == len(present):
             return ()
         return tuple(n for n in known if self.claims[n].state > MemberState.SUSPECT)
 
     def ring_members(self) -> tuple[NodeId, ...]:
-        """Exactly those neither left, removed nor draining, sorted."""
+        """Return the sorted names of the members that haven't left, been removed or drained."""
         if self._ring is None:
             names = sorted((self.me, *self.others(MemberState.DEAD)))
             self._ring = tuple(n for n in names if self.claims[n].on_ring)
         return self._ring
 
     def name_at(self, address: Address) -> NodeId | None:
-        """The member that listens there, as far as known."""
-        return self._names.get(address)
+        """Return the name of the member with this gossip address, or None if there is none."""
+        return self._name_by_address.get(address)
 
     def whole(self) -> tuple[Claim, ...]:
+        """Return all claims, sorted by member name."""
         if self._view is None:
             self._view = tuple(claim for _, claim in sorted(self.claims.items()))
         return self._view
 
     def digest(self) -> str:
-        """Equal digests mean equal beliefs about everybody."""
-        if not self._shown:
-            self._shown = f"{self._digest:016x}"[:8]
-        return self._shown
+        """Return a short hash of all claims. Nodes with the same view have the same digest."""
+        if not self._digest_text:
+            self._digest_text = f"{self._digest:016x}"[:8]
+        return self._digest_text

@@ -1,13 +1,17 @@
-"""Membership: a node's belief about every member, its changes, and the gossip that spreads them (SWIM).
+"""A node's view of the cluster's members, and the gossip that spreads changes to it.
 
-SWIM (Das, Gupta, Motivala 2002). Rules of this file: every change of belief goes through `_apply`;
-only the accused raises its own incarnation; "dead" learned from a push/pull is only "suspect"
-(memberlist: a stale peer must not kill a live node); a closed or refused connection is never a
-verdict. Dead is not gone: a dead member keeps its places on the ring, so that a short absence moves no
-data. It leaves the ring by its own farewell, when a node that sees a majority removes it, or when an
-operator says that it is lost for good (`forget`).
+The protocol is SWIM (Das, Gupta, Motivala 2002), with these rules:
 
-Who is probed is in `probe`, how long a suspicion lasts in `suspicion`.
+- Every update about another member goes through `_apply`.
+- Only a suspected node raises its own incarnation.
+- A "dead" state that arrives in a push/pull is downgraded to "suspect", as in memberlist, so that a
+  stale peer can't declare a live node dead.
+- A closed or refused connection is never enough to declare a node dead.
+- A dead member keeps its partitions, so that a short outage moves no data. A member leaves the ring
+  when it leaves gracefully, when a node that sees a majority removes it, or when an operator
+  declares it permanently lost (`forget`).
+
+The `probe` module selects the members to probe, and `suspicion` computes suspicion timeouts.
 """
 
 from __future__ import annotations
@@ -37,19 +41,23 @@ from cluster.outbox import Outbox
 from cluster.snapshot import KnownMember
 
 MEMBERS_MAX = 4_096
-"""Members a node will know of, also those that are dead or have left. Past it newcomers take the place of those
-that left with nothing that anybody may miss."""
+"""Maximum number of members that a node tracks, including dead and departed ones. At the limit, a
+new member replaces one that left after draining.
+"""
 LEFT_FOR_US = 60 * SECOND
-"""Such a member is remembered for so long at least: by then everybody has heard that it left."""
+"""Minimum time that a drained member is remembered after it leaves, in microseconds. It gives the
+departure time to reach every node.
+"""
 FORGOTTEN_MAX = 1_024
-"""Of these, members that were declared lost for good. Past it the oldest are remembered by nobody, and one
-of their disks would be taken for a new member's: it must be kept from returning by hand."""
+"""Maximum number of permanently lost members that a node remembers. Older ones are discarded. Their
+disks would then be accepted as new members, so an operator must keep them from restarting.
+"""
 OUT_OF_DATE: Final = "what this one holds is out of date"
-"""Part of the sentence with which a node ends whose disk is not taken any more."""
+"""Part of the error message for a node whose data directory is outdated."""
 
 
 class Membership:
-    """The beliefs of one node."""
+    """One node's view of the state of every member."""
 
     def __init__(
         self, out: Outbox, config: MembershipConfig, gossip: Address, window: Address
@@ -62,7 +70,7 @@ class Membership:
         own = Claim(out.name, out.epoch, 0, MemberState.ALIVE, gossip, window)
         self.roster = MemberTable(own)
         self.claims = self.roster.claims
-        """Read it; every change goes through this machine."""
+        """The newest claim about each member. Callers must not modify it."""
         self.health = LocalHealth(out, config)
         self.suspicions = Suspicions(out, config, self.roster)
         self._flaps = FlapCounter(out, config)
@@ -72,24 +80,28 @@ class Membership:
         self.since: dict[NodeId, int] = {out.name: 0}
         self.last_heard: dict[NodeId, int] = {}
         self._round_trips: dict[NodeId, int] = {}
-        self._speaker = (NOBODY, 0)
-        """Whose packet is being read, and of which life."""
-        self._doubtful: dict[NodeId, int] = {}
-        """Epochs far ahead of our clock that were told once."""
-        self._removed_as = (0, 0, 0)
-        """The latest claim by which others went on without this node: it is told many times."""
+        self._current_sender = (NOBODY, 0)
+        """Name and boot epoch of the sender of the packet that is being processed."""
+        self._unconfirmed_epochs: dict[NodeId, int] = {}
+        """For each member, a boot epoch far in the future that has been received only once."""
+        self._last_removal = (0, 0, 0)
+        """Order key of the latest claim that removed this node. It prevents handling that claim
+        twice.
+        """
         self.on_ring_changed: Callable[[], None] = lambda: None
-        """Called when the set of ring members may have changed."""
+        """Callback for when the set of ring members may have changed."""
         self.on_alive: Callable[[NodeId], None] = lambda _name: None
-        """Called when a member is (again) alive, or has begun a new life."""
+        """Callback for when a member joins, recovers or restarts."""
         self.on_removed: Callable[[], None] = lambda: None
-        """Called when this node learns that the ring went on without it."""
+        """Callback for when this node learns that it was removed from the ring."""
         self.on_forgotten: Callable[[], None] = lambda: None
-        """Called when a member was declared lost for good."""
+        """Callback for when a member is declared permanently lost."""
         self.on_accused: Callable[[NodeId], None] = lambda _teller: None
-        """Called with who repeats something of this node that is not, or no longer, true."""
+        """Callback that receives the name of a peer that sent an incorrect or outdated claim about
+        this node.
+        """
 
-    # --- what others may ask ------------------------------------------------------------------
+    # --- queries ------------------------------------------------------------------------------
 
     @property
     def own(self) -> Claim:
@@ -98,29 +110,31 @@ class Membership:
 
     @property
     def version(self) -> int:
-        """Rises with every change of belief: what was derived from them may be kept till then."""
+        """A counter that increases with every membership change, for invalidating cached results."""
         return self.roster.version
 
     def state(self, name: NodeId) -> MemberState | None:
-        """The state believed of a member, None if it was never heard of."""
+        """Return the state of a member, or None if the member is unknown."""
         claim = self.claims.get(name)
         return claim.state if claim is not None else None
 
     def alive(self, name: NodeId) -> bool:
-        """Whether the member is believed alive (a suspect is not)."""
+        """Return whether a member is marked as alive. A suspect doesn't count as alive."""
         claim = self.claims.get(name)
         return claim is not None and claim.state is ALIVE
 
     def others(self, worst: MemberState) -> tuple[NodeId, ...]:
-        """Other members whose state is no worse than `worst`, sorted."""
+        """Return the sorted names of the other members whose state is `worst` or healthier."""
         return self.roster.others(worst)
 
     def ring_members(self) -> tuple[NodeId, ...]:
-        """Exactly those neither left, removed nor draining, sorted."""
+        """Return the sorted names of the members that haven't left, been removed or drained."""
         return self.roster.ring_members()
 
     def removed(self) -> tuple[NodeId, ...]:
-        """Members that the ring has gone on without, and that may return."""
+        """Return the sorted names of the members that were removed from the ring and may still
+        return.
+        """
         removed = (c.name for c in self.claims.values() if c.state is MemberState.REMOVED)
         return tuple(sorted(removed))
 
@@ -128,15 +142,15 @@ class Membership:
         return self.claims[name].gossip
 
     def name_at(self, address: Address) -> NodeId | None:
-        """The member that listens there, as far as known."""
+        """Return the name of the member with this gossip address, or None if there is none."""
         return self.roster.name_at(address)
 
     def digest(self) -> str:
-        """Equal digests mean equal beliefs about everybody."""
+        """Return a short hash of all claims. Nodes with the same view have the same digest."""
         return self.roster.digest()
 
     def fates(self) -> tuple[KnownMember, ...]:
-        """All beliefs, for a snapshot."""
+        """Return the state of every known member, for a snapshot."""
         return tuple(
             KnownMember(c, self.since.get(c.name, 0), self.last_heard.get(c.name, 0))
             for c in self.roster.whole()
@@ -146,19 +160,19 @@ class Membership:
         return self.roster.whole()
 
     def answered(self, name: NodeId, took_us: int) -> None:
-        """A member answered our own ping itself."""
+        """Record the round-trip time of a direct ping to a member."""
         self._round_trips[name] = took_us
 
     def take_round_trips(self) -> dict[NodeId, int]:
-        """The round trips to the members that were probed since the last call; at most one a probe."""
-        taken, self._round_trips = self._round_trips, {}
-        return taken
+        """Return and clear the round-trip times that were recorded since the previous call."""
+        round_trips, self._round_trips = self._round_trips, {}
+        return round_trips
 
-    # --- claims arriving ----------------------------------------------------------------------
+    # --- incoming claims ----------------------------------------------------------------------
 
     def hear(self, name: NodeId, epoch: int) -> None:
-        """A packet came directly from this life of a member."""
-        self._speaker = name, epoch
+        """Record that a packet arrived directly from this boot of a member."""
+        self._current_sender = name, epoch
         claim = self.claims.get(name)
         if claim is not None and claim.epoch == epoch:
             self.last_heard[name] = self._out.now
@@ -168,44 +182,44 @@ class Membership:
     def note_commits(self, name: NodeId, commits: int) -> None:
         """Record the commit count that the sender of the current packet reports."""
         claim = self.claims.get(name)
-        if commits and claim is not None and claim.epoch == self._speaker[1]:
+        if commits and claim is not None and claim.epoch == self._current_sender[1]:
             self.disks.told(claim, commits)
 
     def learn(self, claim: Claim, via: Via, teller: NodeId) -> None:
-        """Take a claim from somebody, if it is news and could be true."""
+        """Apply a claim from a peer if it is newer than the stored claim and is plausible."""
         old = self.claims.get(claim.name)
         if old is claim or (old == claim and claim.state is ALIVE):
-            return  # as nearly all of a push/pull: whole views meet, and little has changed
+            return  # Most claims in a push/pull are unchanged.
         if claim.name == self.me:
-            self._learn_of_self(claim, teller)
+            self._on_claim_about_self(claim, teller)
         elif old is None:
-            self._meet(claim, via, teller)
+            self._add_member(claim, via, teller)
         else:
             if via == "pushpull" and claim.state is MemberState.DEAD:
                 claim = replace(claim, state=MemberState.SUSPECT)
             order, known = claim.order, old.order
             if order > known:
-                known_life = claim.epoch == old.epoch or self._credible(claim)
-                if known_life and self._may_follow(claim, old):
+                epoch_ok = claim.epoch == old.epoch or self._is_epoch_plausible(claim)
+                if epoch_ok and self._may_replace(claim, old):
                     self._apply(claim, via, teller)
             elif order == known and claim.state is SUSPECT and claim.accuser:
                 self._confirm(claim)
 
-    def _meet(self, claim: Claim, via: Via, teller: NodeId) -> None:
-        if not self._credible(claim):
+    def _add_member(self, claim: Claim, via: Via, source: NodeId) -> None:
+        if not self._is_epoch_plausible(claim):
             return
-        if len(self.claims) >= MEMBERS_MAX and not self._make_room(claim):
+        if len(self.claims) >= MEMBERS_MAX and not self._evict_departed_member(claim):
             return
         if claim.forgotten:
             later = [c for c in self.claims.values() if c.forgotten and c.epoch >= claim.epoch]
             if len(later) >= FORGOTTEN_MAX:
-                return  # as old as those that nobody remembers
+                return  # The claim is no newer than the lost members that were already discarded.
         if via == "pushpull" and claim.state is MemberState.DEAD:
             claim = replace(claim, state=MemberState.SUSPECT)
-        self._apply(claim, via, teller)
+        self._apply(claim, via, source)
 
-    def _make_room(self, newcomer: Claim) -> bool:
-        """Remember the member no more that left longest ago, for one that is there."""
+    def _evict_departed_member(self, newcomer: Claim) -> bool:
+        """Discard the drained member that left longest ago, and return whether space was freed."""
         if newcomer.state is MemberState.LEFT:
             return False
         left = [
@@ -219,37 +233,38 @@ class Membership:
         self._drop(name)
         return True
 
-    def _credible(self, claim: Claim) -> bool:
-        """Whether this life of a member may be believed in.
+    def _is_epoch_plausible(self, claim: Claim) -> bool:
+        """Return whether a claim's boot epoch is plausible.
 
-        An epoch far ahead of our clock comes of a damaged packet, or of a clock that is wrong: theirs or ours.
-        Damage does not repeat itself, so it is believed when it is told twice, if only by one packet of
-        the member itself: in its envelope and in its claim.
+        An epoch far in the future results from a corrupt packet or a wrong clock on either node.
+        Corruption is unlikely to repeat, so such an epoch is accepted once it has been seen twice.
+        The envelope and the claim in one packet from the member count as two sightings.
         """
         if claim.epoch <= self._out.now // MS + EPOCH_AHEAD_MS_MAX:
             return True
-        life = claim.name, claim.epoch
-        if life == self._speaker or self._doubtful.get(claim.name) == claim.epoch:
+        boot = claim.name, claim.epoch
+        if boot == self._current_sender or self._unconfirmed_epochs.get(claim.name) == claim.epoch:
             return True
-        if len(self._doubtful) >= MEMBERS_MAX:
-            self._doubtful.clear()
-        self._doubtful[claim.name] = claim.epoch
+        if len(self._unconfirmed_epochs) >= MEMBERS_MAX:
+            self._unconfirmed_epochs.clear()
+        self._unconfirmed_epochs[claim.name] = claim.epoch
         return False
 
-    def _may_follow(self, claim: Claim, old: Claim) -> bool:
-        """Whether a later claim may replace this one.
+    def _may_replace(self, claim: Claim, old: Claim) -> bool:
+        """Return whether a newer claim may replace the stored claim.
 
-        Nobody whom this node hears is lost for good: an operator on the small side of a split was wrong.
-        And a name does not go back to an older disk.
+        A member that is alive or suspect can't be declared permanently lost, because the operator
+        may have acted on the minority side of a network partition. A member also can't return to an
+        older disk.
         """
         if claim.forgotten:
             return old.state > MemberState.SUSPECT
         return claim.disk >= old.disk or not (claim.disk or old.forgotten)
 
-    def _learn_of_self(self, claim: Claim, teller: NodeId) -> None:
+    def _on_claim_about_self(self, claim: Claim, source: NodeId) -> None:
         own = self.own
         if claim.epoch > own.epoch:
-            if self._credible(claim):
+            if self._is_epoch_plausible(claim):
                 self._out.halt(
                     f"another process now runs as {self.me}, at {claim.gossip}, and began later. If "
                     f"{self.me} has moved there, all is well. If nothing runs there, this computer's clock "
@@ -261,16 +276,16 @@ class Membership:
                 )
             return
         if claim.disk > own.disk:
-            self._outdated(claim)
+            self._halt_if_outdated(claim)
             return
-        removed = claim.state is MemberState.REMOVED and claim.order > self._removed_as
+        removed = claim.state is MemberState.REMOVED and claim.order > self._last_removal
         if removed and own.state is MemberState.ALIVE:
-            self._removed_as = claim.order
+            self._last_removal = claim.order
             self.on_removed()
         if claim.epoch < own.epoch:
             if claim.state is not MemberState.LEFT:
                 self.rumours.add(own)
-                self.on_accused(teller)
+                self.on_accused(source)
             return
         if self.leaving:
             return
@@ -280,35 +295,37 @@ class Membership:
             self._set(raised)
             self.rumours.add(raised)
             self.health.change(+1, "refuted")
-            self.on_accused(teller)
+            self.on_accused(source)
         elif claim.state is not MemberState.ALIVE:
-            self.on_accused(teller)
+            self.on_accused(source)
 
-    def _outdated(self, claim: Claim) -> None:
-        """The cluster goes on without this node's disk. It ends, rather than bring back what was deleted.
+    def _halt_if_outdated(self, claim: Claim) -> None:
+        """Halt this node because the cluster no longer accepts its disk, which could restore
+        deleted keys.
 
-        If it was never away, and hears most of the ring, it was declared lost by few who did not.
+        The claim is ignored if it refers to the current boot and this node sees a majority of the
+        ring. In that case, a minority wrongly declared the node lost.
         """
         if claim.epoch == self.own.epoch and self.sees_majority():
             return
         if claim.forgotten:
-            what = f"was forgotten (said at {claim.accuser})"
+            problem = f"was forgotten (said at {claim.accuser})"
             advice = "Start it with an empty data directory, and it joins as a new node"
         else:
-            what = "has a newer disk"
+            problem = "has a newer disk"
             advice = (
                 "But keep it while `status` says that keys may be gone: it may have the only copies, and is taken "
                 "when all nodes are ended (kill -9) and started again, each with its old disk. If it does not say so, "
                 f"start {self.me} with the data directory that it had last, or with an empty one"
             )
         self._out.halt(
-            f"{self.me} {what}: {OUT_OF_DATE}, and what was deleted since would come back with it. {advice}",
+            f"{self.me} {problem}: {OUT_OF_DATE}, and what was deleted since would come back with it. {advice}",
             failed=True,
             kind="forgotten" if claim.forgotten else "newer-disk",
         )
 
     def restored(self, teller: NodeId) -> None:
-        """This node's disk was once written more often than now: somebody has put an older copy in its place."""
+        """Halt this node because a peer has shown that its data directory is an older copy."""
         self._out.halt(
             f"{self.me}'s data directory is an older copy of what {teller} has known: what was acknowledged since is "
             f"missing, and what was deleted since would come back with it. Start {self.me} with the data directory "
@@ -319,12 +336,12 @@ class Membership:
             kind="older-copy",
         )
 
-    def _apply(self, claim: Claim, via: Via, teller: NodeId) -> None:
+    def _apply(self, claim: Claim, via: Via, source: NodeId) -> None:
         old = self.claims.get(claim.name)
         if old is not None:
             self.replaced.learned(claim, old)
         self._set(claim)
-        self._out.emit(MemberChanged(claim, old.state if old else None, via, teller))
+        self._out.emit(MemberChanged(claim, old.state if old else None, via, source))
         self.rumours.add(claim)
         if old is None or claim.epoch > old.epoch:
             self.suspicions.heard(claim.name)
@@ -340,23 +357,23 @@ class Membership:
         if old is None or old.on_ring != claim.on_ring:
             self.on_ring_changed()
         if claim.forgotten:
-            self._forget_oldest()
+            self._trim_forgotten()
             self.on_forgotten()
         if claim.state is MemberState.ALIVE:
             if old is not None and MemberState.ALIVE < old.state < MemberState.LEFT:
                 self._flaps.returned(claim.name)
             self.on_alive(claim.name)
 
-    def _forget_oldest(self) -> None:
-        """Names that come and go for ever must leave room for new ones."""
+    def _trim_forgotten(self) -> None:
+        """Discard the oldest permanently lost members in excess of `FORGOTTEN_MAX`."""
         lost = sorted((c.epoch, c.name) for c in self.claims.values() if c.forgotten)
         for _, name in lost[: max(0, len(lost) - FORGOTTEN_MAX)]:
             self._drop(name)
 
     def _drop(self, name: NodeId) -> None:
         self.roster.drop(name)
-        for known in (self.since, self.last_heard):
-            known.pop(name, None)
+        for table in (self.since, self.last_heard):
+            table.pop(name, None)
 
     def _set(self, claim: Claim) -> None:
         old = self.claims.get(claim.name)
@@ -367,7 +384,7 @@ class Membership:
     # --- suspicion ----------------------------------------------------------------------------
 
     def suspect(self, name: NodeId) -> None:
-        """Our own probe of this member failed."""
+        """Suspect a member, or confirm an existing suspicion, after this node's probe of it failed."""
         claim = self.claims.get(name)
         if claim is None:
             return
@@ -382,7 +399,7 @@ class Membership:
             self.rumours.add(claim)
 
     def suspicion_expired(self, name: NodeId, late_us: int) -> None:
-        """A suspect had its time: declare it dead, unless it was we who slept."""
+        """Declare a suspect dead after its timeout, or extend the timeout if this node was paused."""
         claim = self.claims.get(name)
         if claim is None or claim.state is not MemberState.SUSPECT:
             return
@@ -396,12 +413,14 @@ class Membership:
     # --- departure ----------------------------------------------------------------------------
 
     def evict(self, name: NodeId, late_us: int) -> None:
-        """A dead member had its time: remove it from the ring if a majority is on our side."""
+        """Remove a dead member from the ring after its timeout, provided that this node sees a
+        majority.
+        """
         claim = self.claims.get(name)
         if claim is None or claim.state is not MemberState.DEAD or self.leaving:
             return
         if late_us > self._config.stall_us:
-            # We slept, and believe what was so before that.
+            # This node was paused, so its view may be out of date.
             self._out.set_timer(("evict", name), self._out.now + self._config.evict_after_us)
             return
         if self.sees_majority():
@@ -411,7 +430,7 @@ class Membership:
             self._out.set_timer(("evict", name), self._out.now + SECOND)
 
     def sees_majority(self) -> bool:
-        """Whether most members of the ring are alive, this node included."""
+        """Return whether a majority of the ring's members, including this node, is alive."""
         ring = self.ring_members()
         return 2 * sum(1 for member in ring if self.alive(member)) > len(ring)
 
@@ -437,17 +456,20 @@ class Membership:
                 return ""
 
     def forget(self, name: NodeId) -> None:
-        """An operator says that a member is lost for good. Whatever it held is not waited for any more,
-        and its disk is never taken again.
+        """Declare a member permanently lost.
+
+        The cluster stops waiting for the member's data and never accepts its disk again.
         """
         claim = self.claims[name]
-        gone = replace(
+        forgotten_claim = replace(
             claim, state=MemberState.LEFT, accuser=self.me, draining=True, disk=claim.epoch + 1
         )
-        self._apply(gone, "operator", self.me)
+        self._apply(forgotten_claim, "operator", self.me)
 
     def drain(self, *, on: bool) -> None:
-        """Give up this node's places on the ring, or take places again."""
+        """Announce that this node gives up its partitions, or takes partitions again if `on` is
+        false.
+        """
         own = self.own
         changed = replace(own, incarnation=own.incarnation + 1, draining=on)
         self._set(changed)
@@ -456,7 +478,7 @@ class Membership:
         self.on_ring_changed()
 
     def move(self, gossip: Address, window: Address) -> None:
-        """This node is found at other addresses from now on."""
+        """Announce new gossip and HTTP addresses for this node."""
         own = self.own
         if (own.gossip, own.window) == (gossip, window) or self.leaving:
             return
@@ -466,9 +488,10 @@ class Membership:
         self.rumours.add(changed)
 
     def leave(self, *, drained: bool = False) -> None:
-        """Say farewell: this node's claim of itself becomes "left".
+        """Announce that this node has left the cluster.
 
-        `drained`: nothing it holds is needed, and it will return with an empty disk if at all.
+        `drained` means that none of its data is still needed, and that it can only return with an
+        empty disk.
         """
         self.leaving = True
         left = replace(self.own, state=MemberState.LEFT, draining=drained)
@@ -477,14 +500,14 @@ class Membership:
         self.rumours.add(left)
 
     def began(self, disk: int) -> None:
-        """The boot epoch with which this node's disk began: said from now on."""
+        """Set the boot epoch in which this node's disk was first used, as reported to peers."""
         self._set(replace(self.own, disk=disk))
 
     def restore(self, claims: tuple[Claim, ...]) -> None:
-        """Take the members remembered from an earlier life as a first, unproven view.
+        """Load the members that were saved before a restart as the initial view.
 
-        Memory is a list of addresses to try and a ring to keep, not evidence: whoever was alive
-        or suspect then is taken as alive and will be probed.
+        The saved states are unverified. Members that were alive or suspect are marked as alive and
+        will be probed.
         """
         for claim in claims:
             if claim.name == self.me or claim.name in self.claims:
@@ -500,70 +523,74 @@ class Membership:
 
 
 CLAIM_BYTES_MIN: Final = 64
-"""No claim is shorter: with less room than this there is no point in looking for one that fits."""
+"""Lower bound for the size of a claim, in bytes. A packet with less free space is full."""
 MISFITS_MAX: Final = 8
-"""After so many claims in a row that did not fit, a packet is full enough."""
+"""Number of consecutive claims that don't fit after which a packet is considered full."""
 
 
 def claim_size(claim: Claim) -> int:
-    """An upper bound of a claim's bytes on the wire."""
-    texts = len(claim.name) + len(claim.gossip) + len(claim.window) + len(claim.accuser)
-    return 4 * texts // 3 + 53
+    """Return an upper bound for the encoded size of a claim, in bytes."""
+    text_length = len(claim.name) + len(claim.gossip) + len(claim.window) + len(claim.accuser)
+    return 4 * text_length // 3 + 53
 
 
 class Rumours:
-    """Claims that ride on the next packets: memberlist's transmit-limited queue.
+    """A queue of claims to piggyback on outgoing packets, like memberlist's transmit-limited queue.
 
-    The least told first, each `retransmit_mult` times the logarithm of the cluster. A newer claim about
-    a member replaces an older one.
+    The claims that were sent least often go first. Each claim is sent `retransmit_mult` times the
+    logarithm of the cluster size. A newer claim about a member replaces the older one.
     """
 
     def __init__(self, retransmit_mult: int) -> None:
-        self._mult = retransmit_mult
-        self._told: dict[NodeId, int] = {}
-        """How often each waiting rumour was told: which of the lists below it is in."""
-        self._by_told: list[dict[NodeId, Claim]] = [{}]
+        self._retransmit_mult = retransmit_mult
+        self._send_counts: dict[NodeId, int] = {}
+        """Number of times that each member's claim was sent, which is its index in
+        `_by_send_count`.
+        """
+        self._by_send_count: list[dict[NodeId, Claim]] = [{}]
 
     def __len__(self) -> int:
-        return len(self._told)
+        return len(self._send_counts)
 
     def add(self, claim: Claim) -> None:
-        """Tell this claim from now on, instead of an older one about the same member."""
-        told = self._told.get(claim.name)
-        if told is not None:
-            del self._by_told[told][claim.name]
-        self._told[claim.name] = 0
-        self._by_told[0][claim.name] = claim
+        """Queue a claim for gossip, replacing any queued claim about the same member."""
+        send_count = self._send_counts.get(claim.name)
+        if send_count is not None:
+            del self._by_send_count[send_count][claim.name]
+        self._send_counts[claim.name] = 0
+        self._by_send_count[0][claim.name] = claim
 
     def take(self, room: int, members: int) -> tuple[Claim, ...]:
-        """Claims for one packet with `room` bytes left, in a cluster of `members`."""
-        if not self._told:
+        """Return claims that fit in `room` bytes, and count them as sent. `members` is the cluster
+        size.
+        """
+        if not self._send_counts:
             return ()
-        taken = self._fitting(room)
-        limit = self._mult * ceil(log10(members + 1))
-        for claim in taken:
+        claims = self._select_claims(room)
+        limit = self._retransmit_mult * ceil(log10(members + 1))
+        for claim in claims:
             name = claim.name
-            told = self._told.pop(name)
-            del self._by_told[told][name]
-            if told + 1 < limit:
-                while len(self._by_told) <= told + 1:
-                    self._by_told.append({})
-                self._told[name] = told + 1
-                self._by_told[told + 1][name] = claim
-        return tuple(taken)
+            send_count = self._send_counts.pop(name)
+            del self._by_send_count[send_count][name]
+            if send_count + 1 < limit:
+                while len(self._by_send_count) <= send_count + 1:
+                    self._by_send_count.append({})
+                self._send_counts[name] = send_count + 1
+                self._by_send_count[send_count + 1][name] = claim
+        return tuple(claims)
 
-    def _fitting(self, room: int) -> list[Claim]:
-        taken: list[Claim] = []
-        misfits = 0
-        for waiting in self._by_told:
-            for claim in waiting.values():
-                if room < CLAIM_BYTES_MIN or misfits >= MISFITS_MAX:
-                    return taken
+    def _select_claims(self, free_bytes: int) -> list[Claim]:
+        claims: list[Claim] = []
+        skipped = 0
+        for bucket in self._by_send_count:
+            for claim in bucket.values():
+                if free_bytes < CLAIM_BYTES_MIN or skipped >= MISFITS_MAX:
+                    return claims
                 size = claim_size(claim)
-                if size > room:
-                    misfits += 1
+                if size > free_bytes:
+                    skipped += 1
                     continue
-                misfits = 0
-                room -= size
-                taken.append(claim)
-        return taken
+                skipped = 0
+                free_bytes -= size
+                claims.append(claim)
+        return claims

@@ -1,13 +1,16 @@
-"""Failure detector: pings, and indirect pings through other members (SWIM 3.1, 4.3).
+"""The failure detector: direct and indirect pings (SWIM, sections 3.1 and 4.3).
 
-One member a period, in a shuffled round so that each is probed within a bounded time; a newcomer
-enters at a random place. A ping that stays unanswered is retried through others; a period that
-ends without any answer is reported to `Membership.suspect`. A ping to a suspect carries the
-suspicion (Lifeguard's buddy system), so that the accused hears of it first. Helpers that get no
-answer either say so (nacks): who hears neither doubts itself (`suspicion.LocalHealth`). Evidence
-from a lost connection starts a probe at once, outside the round.
+The node probes one member per interval, in shuffled round-robin order, so every member is probed
+within a bounded time. A new member enters the round at a random position. A lost connection
+triggers an additional probe immediately.
 
-If we ourselves did not run for a while, the answers may lie unread: such probes prove nothing.
+If a direct ping times out, the node asks other members to ping the target. If no response arrives
+by the end of the interval, the node calls `Membership.suspect`. A ping to a suspect carries the
+suspicion (Lifeguard's buddy system), so that the suspect can refute it early.
+
+A member that can't reach the target either responds with a nack. A node that receives neither acks
+nor nacks raises its own health score (`suspicion.LocalHealth`). A probe that times out while this
+node is paused is ignored, because its response may be waiting unread.
 """
 
 from __future__ import annotations
@@ -24,30 +27,34 @@ from cluster.messages import Ack, Gossip, Nack, Ping, PingReq
 from cluster.outbox import Outbox
 
 PACKET_ROOM = 1_020
-"""Bytes of a 1,400-byte packet left for rumours after the longest probe and the envelope."""
+"""Bytes available for piggybacked claims in a 1,400-byte packet, after the envelope and the largest
+probe.
+"""
 PROXY_PINGS_MAX = 256
-"""Pings for other nodes that wait for an answer at once."""
+"""Maximum number of pending pings on behalf of other nodes."""
 
 
 class Probe(Struct):
+    """The state of a probe in progress."""
+
     number: int
     target: NodeId
     epoch: int
     started: int
     cause: tuple[FactId, ...] = ()
-    """The last fact about it: the ping, then that nobody answered."""
+    """The latest fact about this probe, which is either the ping or its timeout."""
     asked: int = 0
-    """Helpers that owe an ack or a nack."""
+    """Number of members that are expected to respond with an ack or a nack."""
     nacked: set[NodeId] = field(default_factory=set[NodeId])
-    """Those that sent a nack."""
+    """The members that responded with a nack."""
 
 
 class ProxyPing(Struct):
-    """A ping sent for another node."""
+    """A ping that this node sent on behalf of another node."""
 
     asker: NodeId
     number: int
-    """The asker's own."""
+    """The requesting node's number for the probe."""
     target: NodeId
 
 
@@ -67,19 +74,19 @@ class Prober:
         self._number = 0
         self._probes: dict[int, Probe] = {}
         self._running: dict[NodeId, int] = {}
-        """Which probe of a member is running."""
+        """Number of the probe in progress for each member."""
         self._proxy_pings: dict[int, ProxyPing] = {}
 
     def tick(self) -> None:
-        """A period began: probe the next member of the round."""
+        """Probe the next member in the round, and schedule the next probe."""
         self._out.set_timer(("probe",), self._out.now + self._health.probe_period_us)
         if self._members.leaving:
             return
-        target = self._next()
+        target = self._next_target()
         if target is not None:
             self.probe(target)
 
-    def _next(self) -> NodeId | None:
+    def _next_target(self) -> NodeId | None:
         while self._round:
             name = self._round.pop()
             self._in_round.discard(name)
@@ -96,13 +103,13 @@ class Prober:
         return first
 
     def newcomer(self, name: NodeId) -> None:
-        """A member joined: it enters the current round at a random place."""
+        """Insert a new member into the current probe round at a random position."""
         if name not in self._in_round:
             self._in_round.add(name)
             self._round.insert(self._rng.randint(0, len(self._round)), name)
 
     def probe(self, target: NodeId) -> None:
-        """Probe one member now, unless a probe of it is already running."""
+        """Probe a member immediately, unless a probe of that member is already in progress."""
         claim = self._members.claims.get(target)
         if claim is None or target in self._running:
             return
@@ -112,40 +119,45 @@ class Prober:
         self._running[target] = number
         probe.cause = self._ping(number, target, claim.gossip)
         self._out.set_timer(("ping", str(number)), now + self._health.probe_timeout_us)
-        self._out.set_timer(("probed", str(number)), now + self._period_us(target))
+        self._out.set_timer(("probed", str(number)), now + self._probe_duration_us(target))
 
-    def _period_us(self, target: NodeId) -> int:
-        """The time after which a probe is over. What a kernel says does not depend on how well we are."""
+    def _probe_duration_us(self, target: NodeId) -> int:
+        """Return the total time allowed for a probe, in microseconds.
+
+        After a refused connection, the time isn't scaled by this node's health score.
+        """
         if self._members.suspicions.testified(target):
             return self._config.probe_period_us
         return self._health.probe_period_us
 
     def refused(self, target: NodeId) -> None:
-        """The target's kernel refused a connection: a running probe need not wait for our sake."""
+        """Shorten a pending probe to the unscaled interval, because its target refused a
+        connection.
+        """
         probe = self._probes.get(self._running.get(target, 0))
         if probe is not None and self._health.score:
             number, now, config = str(probe.number), self._out.now, self._config
-            ends = max(now, probe.started + config.probe_period_us)
-            self._out.set_timer(("probed", number), ends)
+            deadline = max(now, probe.started + config.probe_period_us)
+            self._out.set_timer(("probed", number), deadline)
 
     def _ping(self, number: int, target: NodeId, address: Address) -> tuple[FactId, ...]:
         claim = self._members.claims.get(target)
-        accused = claim is not None and claim.state is not MemberState.ALIVE
-        claims = (claim,) if claim is not None and accused and self._config.buddy else ()
+        is_suspected = claim is not None and claim.state is not MemberState.ALIVE
+        claims = (claim,) if claim is not None and is_suspected and self._config.buddy else ()
         ping = Ping(number, target, self._members.disks.commits)
         return self._out.send(target, address, "datagram", ping, claims=claims, room=PACKET_ROOM)
 
-    # --- what comes back ----------------------------------------------------------------------
+    # --- incoming messages and timeouts -------------------------------------------------------
 
     def on_ping(self, ping: Ping, sender: NodeId, source: Address) -> None:
-        """Answer, if it is for us (another node may have had our address before)."""
+        """Acknowledge a ping, unless it is meant for a node that previously had this address."""
         if ping.target == self._members.me:
             self._members.note_commits(sender, ping.commits)
             ack = Ack(ping.number, ping.target, self._members.disks.commits)
             self._out.send(sender, source, "datagram", ack, room=PACKET_ROOM)
 
     def on_ping_req(self, request: PingReq, sender: NodeId) -> None:
-        """Try a member that another node cannot reach."""
+        """Ping a member on behalf of a node that can't reach it."""
         if len(self._proxy_pings) >= PROXY_PINGS_MAX:
             self._end_proxy_ping(next(iter(self._proxy_pings)))
         self._number += 1
@@ -163,27 +175,29 @@ class Prober:
         return proxied
 
     def proxy_ping_timed_out(self, number: int) -> None:
-        """The target has not answered us either: say so, and go on listening for it."""
+        """Send a nack to the requesting node. A later ack from the target is still forwarded."""
         proxied = self._proxy_pings.get(number)
         if proxied is not None:
-            self._report(proxied, Nack(proxied.number, proxied.target))
+            self._send_to_requester(proxied, Nack(proxied.number, proxied.target))
 
-    def _report(self, proxied: ProxyPing, answer: Ack | Nack) -> None:
+    def _send_to_requester(self, proxied: ProxyPing, response: Ack | Nack) -> None:
         if proxied.asker in self._members.claims:
             address = self._members.address(proxied.asker)
-            self._out.send(proxied.asker, address, "datagram", answer, about=proxied.target)
+            self._out.send(proxied.asker, address, "datagram", response, about=proxied.target)
 
     def on_ack(self, ack: Ack, sender: NodeId) -> None:
-        """A probed member answered, directly or through a proxy."""
+        """Complete the probe that an ack belongs to, or forward the ack to the node that requested
+        it.
+        """
         self._members.note_commits(sender, ack.commits)
         proxied = self._end_proxy_ping(ack.number)
         if proxied is not None:
-            self._report(proxied, Ack(proxied.number, ack.target))
+            self._send_to_requester(proxied, Ack(proxied.number, ack.target))
             return
         probe = self._probes.get(ack.number)
         if probe is None or probe.target != ack.target:
             return
-        self._forget(probe)
+        self._remove_probe(probe)
         self._out.cancel_timer(("ping", str(ack.number)))
         self._out.cancel_timer(("probed", str(ack.number)))
         self._health.change(-1, "answered")
@@ -192,37 +206,38 @@ class Prober:
         else:
             self._members.hear(ack.target, probe.epoch)
 
-    def _forget(self, probe: Probe) -> None:
+    def _remove_probe(self, probe: Probe) -> None:
         del self._probes[probe.number]
         del self._running[probe.target]
 
     def on_nack(self, nack: Nack, sender: NodeId) -> None:
-        """A helper could not reach the target either: it is not (only) our own fault."""
+        """Record that another member couldn't reach the probe's target either."""
         probe = self._probes.get(nack.number)
         if probe is not None and probe.target == nack.target:
             probe.nacked.add(sender)
 
     def ping_timed_out(self, number: int, late_us: int) -> None:
-        """No direct answer: ask k others to try (SWIM's ping-req)."""
+        """Ask other members to ping a target that missed a direct ping (SWIM's ping-req)."""
         probe = self._probes.get(number)
         if probe is None:
             return
         if late_us > self._config.stall_us:
-            # The end of the period may be less late, and would accuse a member whose answer lies unread.
-            self._forget(probe)
+            # This node was paused, so the response may be unread. Restart the probe, because its
+            # final timer might not be late enough to detect the pause.
+            self._remove_probe(probe)
             self._out.cancel_timer(("probed", str(number)))
             self.probe(probe.target)
             return
         claim = self._members.claims[probe.target]
         helpers = [n for n in self._members.others(MemberState.ALIVE) if n != probe.target]
         count = min(self._config.indirect_probes, len(helpers))
-        asked = tuple(self._rng.sample(helpers, count))
+        selected = tuple(self._rng.sample(helpers, count))
         probe.asked = count if self._config.nacks else 0
-        waited = self._out.now - probe.started
-        missed = self._out.emit(ProbeMissed(probe.target, waited, asked), probe.cause)
+        waited_us = self._out.now - probe.started
+        missed = self._out.emit(ProbeMissed(probe.target, waited_us, selected), probe.cause)
         probe.cause = (missed.id,)
         self._out.because(probe.cause)
-        for helper in asked:
+        for helper in selected:
             self._out.send(
                 helper,
                 self._members.address(helper),
@@ -233,11 +248,13 @@ class Prober:
             )
 
     def probe_ended(self, number: int, late_us: int) -> None:
-        """The period is over without an answer: that is evidence, if we ourselves were awake."""
+        """Suspect the target of a probe that got no response, or probe it again if this node was
+        paused.
+        """
         probe = self._probes.get(number)
         if probe is None:
             return
-        self._forget(probe)
+        self._remove_probe(probe)
         claim = self._members.claims.get(probe.target)
         if claim is None or claim.epoch != probe.epoch:
             return
@@ -245,11 +262,11 @@ class Prober:
             self.probe(probe.target)
             return
         self._out.because(probe.cause)
-        self._doubt_ourselves(probe)
+        self._update_local_health(probe)
         self._members.suspect(probe.target)
 
-    def _doubt_ourselves(self, probe: Probe) -> None:
-        """A probe failed: was it our own fault? Ask those who should have said no (memberlist)."""
+    def _update_local_health(self, probe: Probe) -> None:
+        """Raise the local health score after a failed probe, unless every expected nack arrived."""
         if not probe.asked:
             self._health.change(+1, "failed")
         elif len(probe.nacked) < probe.asked:
@@ -258,7 +275,9 @@ class Prober:
     # --- gossip -------------------------------------------------------------------------------
 
     def gossip(self) -> None:
-        """Rumours that found no probe to ride on leave on their own."""
+        """Send the pending membership updates to random members, and schedule the next gossip
+        round.
+        """
         self._out.set_timer(("gossip",), self._out.now + self._config.gossip_period_us)
         if len(self._members.rumours) == 0:
             return
@@ -270,6 +289,6 @@ class Prober:
             self.tell(target)
 
     def tell(self, target: NodeId) -> None:
-        """One gossip packet to one member."""
+        """Send a gossip packet with pending membership updates to one member."""
         address = self._members.address(target)
         self._out.send(target, address, "datagram", Gossip(), room=PACKET_ROOM)

@@ -1,14 +1,17 @@
-"""Suspicion timeouts: shorter with each member that confirms (Lifeguard).
+"""Suspicion timeouts, local health and flap detection.
 
-Lifeguard's dynamic suspicion (Dadgar et al. 2018, section 4.2): a suspicion that only we hold is
-given `suspicion_max_us`; each other accuser brings it nearer to `suspicion_min_us`, because a
-healthy node is rarely the only one that sees a death. Both grow with the logarithm of the cluster,
-as gossip does (memberlist, util.go suspicionTimeout). A refused connection is testimony of the
-suspect's own kernel and shortens the wait, but does not end it: a firewall can refuse, and a process may
-be starting again. That another member got no answer either rules out the first, and shortens it more.
+Timeouts follow Lifeguard's dynamic suspicion (Dadgar et al. 2018, section 4.2). An unconfirmed
+suspicion lasts `suspicion_max_us`. Each confirmation by another member moves the timeout toward
+`suspicion_min_us`, because a real failure is rarely seen by only one node. Both limits grow with
+the logarithm of the cluster size, as the time for gossip does (`suspicionTimeout` in memberlist's
+util.go).
 
-`suspicion_timeout_us` decides how long a suspicion lasts, except after this node itself has slept: then its
-suspects get more time (`Suspicions.extend`).
+A refused connection shortens the timeout but doesn't end it, because a firewall may have refused
+the connection or the process may be restarting. A confirmation from another member rules out the
+firewall and shortens the timeout further.
+
+`suspicion_timeout_us` computes the timeout. If this node was paused, `Suspicions.extend` gives its
+suspects more time.
 """
 
 from __future__ import annotations
@@ -32,151 +35,161 @@ from cluster.membership.members import Claim, MemberState, MemberTable, NodeId
 from cluster.outbox import Outbox
 
 REFUSED_FRESH_US = 3 * SECOND
-"""A refused connection counts as evidence for this long."""
+"""Time for which a refused connection counts as evidence of a crash, in microseconds."""
 
 
 def suspicion_timeout_us(
     config: MembershipConfig, evidence: SuspicionEvidence, confirmed: int, others: int, members: int
 ) -> int:
-    """The time that a suspect may stay silent, from the first accusation on.
+    """Return the time from the start of a suspicion until the suspect is declared dead, in
+    microseconds.
 
-    `max - (max - min) * log(C + 1) / log(K + 1)`, as in memberlist's suspicion.go, where C is
-    `confirmed` and K the configured number or, if fewer, the `others` who could confirm. Times
-    max(1, log10 `members`).
+    The formula is `max - (max - min) * log(C + 1) / log(K + 1)`, as in memberlist's suspicion.go. C
+    is `confirmed`. K is the configured number of confirmations, or `others` if fewer members could
+    confirm. The result is multiplied by `max(1, log10(members))`.
     """
-    grown = max(1.0, log10(max(1, members)))
+    scale = max(1.0, log10(max(1, members)))
     if evidence == "refused":
-        alone, together = config.crash_suspicion_us, config.crash_confirmed_us
-        return int((min(alone, together) if confirmed and together else alone) * grown)
+        unconfirmed_us, confirmed_us = config.crash_suspicion_us, config.crash_confirmed_us
+        return int(
+            (min(unconfirmed_us, confirmed_us) if confirmed and confirmed_us else unconfirmed_us)
+            * scale
+        )
     k = min(config.suspicion_confirmations, others)
     if k < 1 or config.suspicion == "fixed":
-        return int(config.suspicion_min_us * grown)
+        return int(config.suspicion_min_us * scale)
     share = min(1.0, log(confirmed + 1) / log(k + 1))
     span = config.suspicion_max_us - config.suspicion_min_us
-    return int((config.suspicion_max_us - int(span * share)) * grown)
+    return int((config.suspicion_max_us - int(span * share)) * scale)
 
 
-class _Running(Struct):
-    """A running suspicion of one incarnation."""
+class _Suspicion(Struct):
+    """An active suspicion of one incarnation of a member."""
 
     started: int
     accusers: set[NodeId]
     evidence: SuspicionEvidence
     deadline: int
     cause: tuple[FactId, ...] = ()
-    """The fact that said that it began."""
+    """The fact that reported the start of the suspicion."""
 
 
 class Suspicions:
-    """The running suspicions of one node."""
+    """The active suspicions of one node, with their timers."""
 
     def __init__(self, out: Outbox, config: MembershipConfig, roster: MemberTable) -> None:
         self._out = out
         self._config = config
         self._roster = roster
-        self._running: dict[NodeId, _Running] = {}
+        self._active: dict[NodeId, _Suspicion] = {}
         self.refused_at: dict[NodeId, int] = {}
-        """When a member's kernel last refused a connection."""
+        """Time at which each member last refused a connection."""
 
     def open(self, claim: Claim) -> None:
-        """This member is suspected from now on, in this incarnation."""
+        """Start a suspicion of the member and incarnation in `claim`, and set its timer."""
         now = self._out.now
         accusers = {claim.accuser} if claim.accuser else set[NodeId]()
         evidence: SuspicionEvidence = "refused" if self.testified(claim.name) else "silent"
-        running = _Running(now, accusers, evidence, 0)
-        running.deadline = now + self._patience(running)
-        self._running[claim.name] = running
+        suspicion = _Suspicion(now, accusers, evidence, 0)
+        suspicion.deadline = now + self._timeout_us(suspicion)
+        self._active[claim.name] = suspicion
         raised = self._out.emit(
             SuspicionRaised(
                 claim.name,
                 claim.epoch,
                 claim.incarnation,
                 claim.accuser,
-                running.evidence,
-                running.deadline,
+                suspicion.evidence,
+                suspicion.deadline,
             )
         )
-        running.cause = (raised.id,)
-        self._out.set_timer(("suspect", claim.name), running.deadline)
+        suspicion.cause = (raised.id,)
+        self._out.set_timer(("suspect", claim.name), suspicion.deadline)
 
     def cause(self, name: NodeId) -> tuple[FactId, ...]:
-        """The fact with which a running suspicion began; none when there is none."""
-        running = self._running.get(name)
-        return running.cause if running is not None else ()
+        """Return the ID of the fact that started a member's suspicion, or an empty tuple if there
+        is none.
+        """
+        suspicion = self._active.get(name)
+        return suspicion.cause if suspicion is not None else ()
 
     def close(self, name: NodeId) -> None:
-        """It is suspected no more, whichever way that ended."""
-        if self._running.pop(name, None) is not None:
+        """End the suspicion of a member, if any, and cancel its timer."""
+        if self._active.pop(name, None) is not None:
             self._out.cancel_timer(("suspect", name))
 
     def confirm(self, claim: Claim) -> bool:
-        """Another accuser of the same incarnation; whether that is worth passing on."""
-        running = self._running.get(claim.name)
-        if running is None or self._config.suspicion == "fixed":
+        """Record a confirmation of a suspicion, and return whether it is new and should be
+        gossiped.
+        """
+        suspicion = self._active.get(claim.name)
+        if suspicion is None or self._config.suspicion == "fixed":
             return False
-        if claim.accuser in running.accusers:
+        if claim.accuser in suspicion.accusers:
             return False
-        if len(running.accusers) > self._config.suspicion_confirmations:
+        if len(suspicion.accusers) > self._config.suspicion_confirmations:
             return False
-        running.accusers.add(claim.accuser)
-        self._rearm(claim.name, running)
+        suspicion.accusers.add(claim.accuser)
+        self._shorten_deadline(claim.name, suspicion)
         self._out.emit(
             SuspicionConfirmed(
-                claim.name, claim.accuser, len(running.accusers) - 1, running.deadline
+                claim.name, claim.accuser, len(suspicion.accusers) - 1, suspicion.deadline
             )
         )
         return True
 
     def extend(self, name: NodeId, us: int) -> None:
-        """Give a suspect more time, from now on: this node slept and could not hear it."""
-        running = self._running.get(name)
-        if running is not None:
-            running.deadline = self._out.now + us
-            self._out.set_timer(("suspect", name), running.deadline)
+        """Set a suspicion's deadline to `us` microseconds from now, after this node was paused."""
+        suspicion = self._active.get(name)
+        if suspicion is not None:
+            suspicion.deadline = self._out.now + us
+            self._out.set_timer(("suspect", name), suspicion.deadline)
 
-    def _rearm(self, name: NodeId, running: _Running) -> None:
-        deadline = running.started + self._patience(running)
-        running.deadline = max(self._out.now, min(running.deadline, deadline))
-        self._out.set_timer(("suspect", name), running.deadline)
+    def _shorten_deadline(self, name: NodeId, suspicion: _Suspicion) -> None:
+        deadline = suspicion.started + self._timeout_us(suspicion)
+        suspicion.deadline = max(self._out.now, min(suspicion.deadline, deadline))
+        self._out.set_timer(("suspect", name), suspicion.deadline)
 
-    def _patience(self, running: _Running) -> int:
+    def _timeout_us(self, suspicion: _Suspicion) -> int:
         return suspicion_timeout_us(
             self._config,
-            running.evidence,
-            max(0, len(running.accusers) - 1),
+            suspicion.evidence,
+            max(0, len(suspicion.accusers) - 1),
             len(self._roster.others(MemberState.ALIVE)),
             len(self._roster.ring_members()),
         )
 
-    # --- what a kernel says -------------------------------------------------------------------
+    # --- refused connections ------------------------------------------------------------------
 
     def refused(self, name: NodeId) -> None:
-        """The member's own kernel says that nothing listens at its address."""
+        """Record that a member refused a connection, and shorten any active suspicion of it."""
         self.refused_at[name] = self._out.now
-        running = self._running.get(name)
-        if running is not None and running.evidence == "silent":
-            running.evidence = "refused"
-            self._rearm(name, running)
+        suspicion = self._active.get(name)
+        if suspicion is not None and suspicion.evidence == "silent":
+            suspicion.evidence = "refused"
+            self._shorten_deadline(name, suspicion)
 
     def testified(self, name: NodeId) -> bool:
-        """Whether its kernel refused a connection a moment ago, and nothing was heard since."""
+        """Return whether a member recently refused a connection and has sent nothing since."""
         at = self.refused_at.get(name)
         return at is not None and self._out.now - at <= REFUSED_FRESH_US
 
     def heard(self, name: NodeId) -> None:
-        """It spoke, or began a new life: a refusal from before says nothing any more."""
+        """Clear a member's refused connection, because the member has sent a packet or restarted."""
         if self.refused_at:
             self.refused_at.pop(name, None)
 
 
 class LocalHealth:
-    """A node's trust in its own failure detector (Lifeguard, Dadgar et al. 2018, section 4.1).
+    """A score for how unreliable this node's own failure detector is (Lifeguard, section 4.1).
 
-    0 is well, up to `health_max`. The score rises when a failure may be this node's own: a helper that
-    owes a nack sends none, nobody could check a failed probe, it had to refute an accusation, its event
-    loop runs late. Each answered probe lowers it by one. A node that doubts itself probes more slowly and
-    so accuses less. `probe_scaling` says what the score changes: the paper scales period and timeout,
-    memberlist (awareness.go, state.go) the period alone.
+    The score ranges from 0 (healthy) to `health_max`. It rises when an expected nack is missing,
+    when no other member could verify a failed probe, when the node must refute a suspicion, and
+    when its event loop runs late. Each successful probe lowers it by one.
+
+    A node with a higher score probes more slowly, and so raises fewer false suspicions.
+    `probe_scaling` selects what the score affects. The paper scales the interval and the timeout,
+    while memberlist (awareness.go, state.go) scales only the interval.
     """
 
     def __init__(self, out: Outbox, config: MembershipConfig) -> None:
@@ -185,48 +198,51 @@ class LocalHealth:
         self.score = 0
 
     def change(self, by: int, why: HealthReason) -> None:
-        """Something spoke for or against this node."""
+        """Add `by` to the score, within its limits, and report any change."""
         old = self.score
         self.score = max(0, min(self._config.health_max, old + by))
         if self.score != old:
             self._out.emit(HealthChanged(old, self.score, why))
 
     def measured(self, lag_us: int) -> None:
-        """The driver says how late this node's timers were at worst since it last said so."""
+        """Raise the score if the driver's longest recent timer delay exceeds `health_lag_us`."""
         if lag_us > self._config.health_lag_us:
             self.change(+1, "late")
 
     @property
     def probe_period_us(self) -> int:
-        """The length of a probe period at this score."""
+        """The probe interval for the current score, in microseconds."""
         if self._config.probe_scaling == "none":
             return self._config.probe_period_us
         return self._config.probe_period_us * (self.score + 1)
 
     @property
     def probe_timeout_us(self) -> int:
-        """The time that a direct ping may take at this score."""
+        """The timeout of a direct ping for the current score, in microseconds."""
         if self._config.probe_scaling != "both":
             return self._config.probe_timeout_us
         return self._config.probe_timeout_us * (self.score + 1)
 
 
 class FlapCounter:
-    """Counts how often a member was doubted or given up and was alive after all, as Serf does.
+    """A detector for members that repeatedly fail and recover, as in Serf.
 
-    One return is an accident; two within `flap_window_us` are a flap, and are told. Changes no belief.
+    Two or more recoveries within `flap_window_us` are reported as flapping. The member's state
+    isn't affected.
     """
 
     def __init__(self, out: Outbox, config: MembershipConfig) -> None:
         self._out = out
         self._window_us = config.flap_window_us
-        self._returns: dict[NodeId, deque[int]] = {}
+        self._recoveries: dict[NodeId, deque[int]] = {}
 
     def returned(self, name: NodeId) -> None:
-        """A member believed suspect, dead or removed is alive."""
-        times = self._returns.get(name)
+        """Record that a suspect, dead or removed member is alive again, and report it if it is
+        flapping.
+        """
+        times = self._recoveries.get(name)
         if times is None:
-            times = self._returns[name] = deque(maxlen=FLAPS_COUNTED_MAX)
+            times = self._recoveries[name] = deque(maxlen=FLAPS_COUNTED_MAX)
         times.append(self._out.now)
         while times[0] < self._out.now - self._window_us:
             times.popleft()

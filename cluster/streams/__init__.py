@@ -1,1 +1,1 @@
-"""Topics and pipelines, with back-pressure."""
+"""Publish/subscribe topics, and pipelines with back-pressure."""

@@ -1,9 +1,9 @@
-"""Pipeline definitions: stages in a row, each at a node, and how they deal with overload.
+"""Definitions of pipelines: sequences of stages that each run on one node.
 
-The terms are those of Elixir's GenStage (hexdocs.pm/gen_stage): a producer emits, a consumer asks, a relay
-(GenStage's producer-consumer) does both, and nobody sends more than was asked for. Two other ways to deal
-with overload are here for comparison: a queue without a bound, and one that refuses what exceeds it. How
-stages run and talk is in `stage`.
+The model follows Elixir's GenStage (hexdocs.pm/gen_stage). A producer emits items, a consumer
+requests them, and a relay (GenStage's producer-consumer) does both. No stage sends more items than
+were requested. For comparison, a pipeline can instead use unbounded queues or shed load when a
+queue is full. The `stage` module runs the stages.
 """
 
 from __future__ import annotations
@@ -16,8 +16,12 @@ from cluster.config import SECOND, FlowConfig
 from cluster.membership.members import Count, Name, NodeId
 
 Way = Literal["unbounded", "shed", "demand"]
-"""What happens to items that arrive faster than they are done. `unbounded`: they wait in queues without a
-bound. `shed`: a full queue refuses them. `demand`: stages ask for items, and the rest waits at the source."""
+"""A pipeline's strategy for items that arrive faster than they can be processed.
+
+- `unbounded`: Items wait in unbounded queues.
+- `shed`: A full queue rejects further items.
+- `demand`: Stages request items, and the excess waits at the source.
+"""
 StageKind = Literal["producer", "relay", "consumer"]
 
 FLOW_NAME_PATTERN: Final = r"^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,31}\Z"
@@ -25,53 +29,60 @@ FlowName = Annotated[str, Meta(pattern=FLOW_NAME_PATTERN)]
 WorkerName = Annotated[str, Meta(pattern=r"^[A-Za-z0-9_.-]{0,32}\Z")]
 
 MAX_DEMAND: Final = 1_000
-"""What a stage asks for at first, and keeps asked for or queued at most: GenStage's default."""
+"""Default limit on the items that a stage has requested or queued. It matches GenStage's default.
+"""
 HALF: Final = -1
-"""`min_demand`: half of `max_demand`, GenStage's default."""
+"""Value of `min_demand` that means half of `max_demand`, which is GenStage's default."""
 
 
 class StageSpec(Struct, frozen=True, forbid_unknown_fields=True):
+    """The definition of one stage of a pipeline."""
+
     name: FlowName
     kind: StageKind
     node: Name
-    """The node where it runs. It does not move."""
+    """The node that runs the stage. Stages never move to another node."""
     cost_us: Annotated[int, Meta(ge=0, le=60_000_000)] = 0
-    """How long one item keeps it busy."""
+    """Time to process one item, in microseconds."""
     rate_per_s: Annotated[int, Meta(ge=0, le=2**31)] = 0
-    """Of a producer: how many items arrive at its source, whether or not anybody asks for them."""
+    """For a producer, the number of items per second that arrive at its source, regardless of
+    demand.
+    """
     limit_per_s: Annotated[int, Meta(ge=0, le=2**31)] = 0
-    """How many items it begins at most; 0: no limit."""
+    """Maximum number of items per second that the stage starts, or 0 for no limit."""
     worker: WorkerName = ""
-    """Stages at one node that name the same worker share it, also those of different pipelines. A worker
-    does one item at a time, the one that has waited longest. Empty: a worker of its own."""
+    """Name of a worker to share with other stages on the same node, in any pipeline. A worker
+    processes one item at a time, oldest first. If empty, the stage has its own worker.
+    """
 
 
 class FlowSpec(Struct, frozen=True, forbid_unknown_fields=True):
-    """A pipeline as clients declare it: a producer, any number of relays, a consumer."""
+    """A client's definition of a pipeline, with a producer, any number of relays and a consumer."""
 
     name: FlowName
     way: Way
     stages: Annotated[tuple[StageSpec, ...], Meta(min_length=2, max_length=64)]
     max_demand: Annotated[int, Meta(ge=1, le=2**31)] = MAX_DEMAND
     min_demand: Annotated[int, Meta(ge=HALF, le=2**31)] = HALF
-    """A stage asks again when so few items are asked for or queued."""
+    """Number of requested or queued items at or below which a stage requests more."""
     queue_max: Annotated[int, Meta(ge=1, le=2**31)] = MAX_DEMAND
-    """With `shed`: how many items one stage holds."""
+    """Maximum number of items in one stage of a `shed` pipeline."""
     lasting_us: Annotated[int, Meta(ge=0, le=2**53)] = 0
-    """How long items arrive, from the start of the producer; 0: until the pipeline is stopped."""
+    """Time for which items arrive after the producer starts, in microseconds, or 0 for no limit."""
 
     @property
     def low(self) -> int:
-        """`min_demand` as a number."""
+        """The effective `min_demand`, with the default resolved to half of `max_demand`."""
         return self.max_demand // 2 if self.min_demand == HALF else self.min_demand
 
 
 class FlowEntry(Struct, frozen=True, array_like=True):
-    """A pipeline as nodes tell each other of it. Of two with one name the higher `order` counts."""
+    """A versioned pipeline definition that nodes exchange. For each name, the highest `order` wins."""
 
     spec: FlowSpec
     version: Count
-    """When it was declared or stopped, by the clock of that node; above the version before."""
+    """Time at which the pipeline was declared or stopped. It is always above the previous version.
+    """
     by: Name
     stopped: bool = False
 
@@ -81,43 +92,50 @@ class FlowEntry(Struct, frozen=True, array_like=True):
 
 
 class StageRow(Struct, frozen=True, array_like=True):
-    """One stage as its node measured it. Totals count from the start of that node."""
+    """The metrics of one stage. Totals are counted since its node started."""
 
     stage: str
     index: int
-    """Its place in the pipeline, from 0."""
+    """Position of the stage in the pipeline, starting at 0."""
     kind: StageKind
     queue: int
-    """Items here: waiting, in work, and done but not sent yet."""
+    """Number of items in the stage that are queued, in progress or waiting to be sent."""
     longest: int
-    """The longest `queue` since the last measurement."""
+    """Highest value of `queue` since the previous measurement."""
     limit: int
-    """The most that `queue` can be."""
+    """Maximum possible value of `queue`."""
     entered: int
-    """Items accepted."""
+    """Total number of items that the stage accepted."""
     left: int
-    """Items sent on; of a consumer: done."""
+    """Total number of items that the stage forwarded or, for a consumer, completed."""
     refused: int
-    """Items refused because the stage was full."""
+    """Total number of items that were rejected because the stage was full."""
     lost: int
-    """Items sent on that will never be done: the link broke, or the next stage died with them."""
+    """Total number of forwarded items that were lost to a broken link or a failure of the next
+    stage.
+    """
     waiting: int = 0
-    """Of a producer: items that have arrived at its source and were not taken."""
+    """For a producer, the number of items that are waiting at its source."""
     waited_us: int = 0
-    """How long the first of these has waited."""
+    """Time for which the oldest item at the source has waited, in microseconds."""
     asked: int = 0
-    """With `demand`: items asked of the stage before that have not arrived."""
+    """In a `demand` pipeline, the number of items that were requested from upstream and haven't
+    arrived.
+    """
     granted: int = 0
-    """With `demand`: items that the stage after has asked for and that were not sent."""
+    """In a `demand` pipeline, the number of items that were requested from downstream and haven't
+    been sent.
+    """
     p50_us: int = 0
-    """Median age of the items that left since the last measurement, from their arrival at the source (with
-    `demand`: from when they were taken there), without the time between nodes: each node adds its own part, so
-    clocks that differ do not matter. 0: there were none."""
+    """Median age of the items that left the stage since the previous measurement, in microseconds,
+    or 0 if there were none. Age starts when an item arrives at the source or, with `demand`, is
+    taken from it. It excludes network time, so clock differences between nodes don't affect it.
+    """
     p99_us: int = 0
 
 
 def invalid_reason(spec: FlowSpec, config: FlowConfig) -> str:
-    """The reason a node would refuse this pipeline; empty: it is valid."""
+    """Return the reason that a pipeline definition is invalid, or an empty string if it is valid."""
     kinds = [stage.kind for stage in spec.stages]
     inner = kinds[1:-1]
     if kinds[0] != "producer" or kinds[-1] != "consumer" or any(k != "relay" for k in inner):
@@ -142,11 +160,11 @@ def invalid_reason(spec: FlowSpec, config: FlowConfig) -> str:
 
 
 class PipelineRegistry:
-    """The pipelines that one node knows of: of each name, the latest entry.
+    """The latest definition of every pipeline that a node knows.
 
-    Every node keeps all of them, so that a stage's node that restarts without memory can be told again. A
-    stopped one is kept until its place is needed, or an old entry would start it again. In memory only: a
-    cluster that was down as a whole has no pipelines.
+    Every node keeps all definitions, so that a restarted node can learn them again. A stopped
+    pipeline is kept until its space is needed, because an outdated entry could otherwise restart
+    it. The registry isn't persisted, so a restart of the whole cluster removes all pipelines.
     """
 
     def __init__(self, config: FlowConfig) -> None:
@@ -157,19 +175,21 @@ class PipelineRegistry:
         return self._entries.get(name)
 
     def all(self) -> tuple[FlowEntry, ...]:
-        """In order of name, stopped ones included."""
+        """Return all entries, including stopped pipelines, sorted by name."""
         return tuple(self._entries[name] for name in sorted(self._entries))
 
     def has_room(self, name: str) -> bool:
-        known = self._entries
+        entries = self._entries
         return (
-            name in known
-            or len(known) < self._config.flows_max
-            or any(entry.stopped for entry in known.values())
+            name in entries
+            or len(entries) < self._config.flows_max
+            or any(entry.stopped for entry in entries.values())
         )
 
     def learn(self, entry: FlowEntry) -> bool:
-        """Keep an entry if it is newer. Returns whether it was."""
+        """Store an entry if it is newer than the known one and there is space. Return whether it
+        was stored.
+        """
         name = entry.spec.name
         known = self._entries.get(name)
         if (known is not None and entry.order <= known.order) or not self.has_room(name):
@@ -185,61 +205,68 @@ class PipelineRegistry:
 
 
 class ArrivalSource:
-    """Items arriving at a producer at an even rate, whether or not anybody takes them.
+    """A source at which items arrive at a constant rate, regardless of demand.
 
-    They also arrive while the producer's process is stopped. The n-th item is known by its time of arrival,
-    so a backlog of any length is one number. Times are whole microseconds: equal runs give equal items.
+    Items also arrive while the producer's process is paused. Each item's arrival time follows from
+    its number, so a backlog of any length needs only a counter. Times are integer microseconds,
+    which keeps runs reproducible.
     """
 
     def __init__(self, rate_per_s: int, began: int, lasting_us: int) -> None:
         self._rate = rate_per_s
-        self._began = began
-        self._lasting = lasting_us
+        self._started_at = began
+        self._duration_us = lasting_us
         self.taken = 0
 
     def arrived(self, now: int) -> int:
-        span = max(0, now - self._began)
-        if self._lasting:
-            span = min(span, self._lasting)
+        span = max(0, now - self._started_at)
+        if self._duration_us:
+            span = min(span, self._duration_us)
         return span * self._rate // SECOND
 
     def came_at(self, number: int) -> int:
-        """The time at which an item arrived; numbers count from 1."""
-        return self._began - (-number * SECOND // self._rate)
+        """Return the arrival time of an item. Items are numbered from 1."""
+        return self._started_at - (-number * SECOND // self._rate)
 
     def waiting(self, now: int) -> int:
         return self.arrived(now) - self.taken
 
     def waited_us(self, now: int) -> int:
-        """The time that the first item has waited that was not taken; 0: there is none."""
+        """Return how long the oldest waiting item has waited, in microseconds, or 0 if none is
+        waiting.
+        """
         return now - self.came_at(self.taken + 1) if self.waiting(now) else 0
 
     def next_at(self) -> int | None:
-        """The time at which the first item that was not taken arrives, or arrived; None: there are no more."""
+        """Return the arrival time of the next item to take, or None if the source is exhausted."""
         at = self.came_at(self.taken + 1)
-        over = self._lasting and at - self._began > self._lasting
-        return None if over else at
+        exhausted = self._duration_us and at - self._started_at > self._duration_us
+        return None if exhausted else at
 
 
 class TokenBucket:
-    """Allows `rate_per_s` items a second, and a few at once after a pause. Rate 0 is no limit."""
+    """A rate limiter that allows `rate_per_s` items per second, with short bursts. 0 means no
+    limit.
+    """
 
     def __init__(self, rate_per_s: int, config: FlowConfig, now: int) -> None:
         self._rate = rate_per_s
-        self._most = max(SECOND, rate_per_s * config.burst_us)
-        """In millionths of an item."""
-        self._held: int = self._most
-        self._at: int = now
+        self._capacity = max(SECOND, rate_per_s * config.burst_us)
+        """Capacity of the bucket, in millionths of an item."""
+        self._tokens: int = self._capacity
+        self._updated_at: int = now
 
     def ready_at(self) -> int:
-        """The time at which the next item may be taken."""
-        if not self._rate or self._held >= SECOND:
-            return self._at
-        return self._at - ((self._held - SECOND) // self._rate)
+        """Return the earliest time at which the next item may be taken."""
+        if not self._rate or self._tokens >= SECOND:
+            return self._updated_at
+        return self._updated_at - ((self._tokens - SECOND) // self._rate)
 
     def take(self, at: int) -> None:
-        """Take one item at `at`, which is not before `ready_at`."""
+        """Consume one token at the time `at`, which must not be before `ready_at()`."""
         if self._rate:
-            at = max(at, self._at)
-            self._held = min(self._most, self._held + (at - self._at) * self._rate) - SECOND
-            self._at = at
+            at = max(at, self._updated_at)
+            self._tokens = (
+                min(self._capacity, self._tokens + (at - self._updated_at) * self._rate) - SECOND
+            )
+            self._updated_at = at

@@ -1,21 +1,21 @@
-"""Runs the stages of pipelines at one node, and the demand and items between them.
+"""Execution of pipeline stages on one node, and the flow of demand and items between stages.
 
-A pipeline is declared at any node and told to all; each node runs the stages that name it. Stages talk only
-to their neighbours: `FlowDemand` towards the source, `FlowItems` away from it. Repetition repairs everything. A
-stage repeats what it has asked for every `look_period_us`. If items are missing, a connection broke or the
-stage before has restarted, it opens a new *link*, on which nothing has been asked for. So the demand of a
-dead stage is forgotten, and one that returns asks anew. Items are sent at most once: those on a broken link
-are lost, and counted.
+Any node can declare a pipeline and announces it to all members. Each node runs the stages that are
+assigned to it. A stage sends `FlowDemand` upstream and `FlowItems` downstream, and repeats its
+demand every `look_period_us` to recover from lost messages.
 
-Stages do not move. If the node of one is gone, items wait in front of the gap (or are refused, or pile up)
-until it returns.
+If items are missing, a connection breaks or the upstream node restarts, the stage opens a new
+*link* with no outstanding demand. The demand of a dead stage is therefore discarded. Items are sent
+at most once, so items on a broken link are lost and counted.
 
-A link has two ends. The receiver asks (`Inlet`), and the sender never sends more (`Outlet`). Both count over
-the time in which both nodes live, so that the sender knows what was lost: at a new link, what it sent and
-the receiver has not received; at the receiver's death, what it sent and the receiver had not passed on as
-far as is known. The latter may include what was passed on in its last moments. Nothing that is lost goes
-uncounted while the sender lives. Running totals do this with few messages: an acknowledgement for each item would
-double them.
+Stages don't move between nodes. While a stage's node is down, items wait, accumulate or are
+rejected upstream, depending on the pipeline's strategy.
+
+The receiving end of a link (`Inlet`) requests items, and the sending end (`Outlet`) never exceeds
+that demand. Both keep running totals, from which the sender computes its losses. On a new link, the
+loss is the items that were sent but not received. If the receiver dies, the loss is the items that
+it isn't known to have forwarded, which can overcount. Every loss is counted as long as the sender
+is running. Acknowledging each item instead would double the number of messages.
 """
 
 from __future__ import annotations
@@ -45,29 +45,29 @@ from cluster.streams.pipeline import (
 
 
 class Inlet:
-    """The receiving end."""
+    """The receiving end of a link between two pipeline stages."""
 
     def __init__(self, config: FlowConfig) -> None:
         self._config = config
         self.link = 0
-        """0: there was none yet."""
+        """Number of the current link, or 0 if no link has been opened."""
         self.epoch = 0
         """The sender's boot epoch when the link was opened."""
         self.asked = 0
         self.got = 0
-        """Items received on this link."""
+        """Number of items received on the current link."""
         self.had = 0
-        """Items received on all links since the sender started."""
+        """Number of items received on all links since the sender started."""
         self.broken = False
-        """The link is useless: the next look opens a new one."""
+        """Whether the link has failed. The next periodic check opens a new one."""
         self._sent = 0
-        """Items the sender says it has sent on this link."""
+        """Number of items that the sender reports having sent on the current link."""
         self._stuck_at = -1
         self._floor = 0
         self._early: set[int] = set()
 
     def renew(self, link: int, epoch: int) -> None:
-        """Open a new link: nothing is asked for on it yet, and items on the old one are ignored."""
+        """Open a new link with no outstanding demand. Items on the previous link are then ignored."""
         if epoch != self.epoch:
             self.had = 0
         self.link, self.epoch, self.broken = link, epoch, False
@@ -80,7 +80,9 @@ class Inlet:
         return self.asked - self.got
 
     def take(self, link: int, batch: int, sent: int, count: int) -> bool:
-        """A message with `count` items arrived. False: it is a duplicate, or of another link."""
+        """Record a batch of `count` items. Return False if it must be ignored, for example as a
+        duplicate.
+        """
         if link != self.link:
             return False
         self._sent = max(self._sent, sent)
@@ -98,7 +100,7 @@ class Inlet:
         return True
 
     def stuck(self) -> bool:
-        """Whether items are missing, and none has arrived since the last call."""
+        """Return whether items are missing and none has arrived since the previous call."""
         if self._sent <= self.got:
             self._stuck_at = -1
             return False
@@ -109,58 +111,61 @@ class Inlet:
 
 
 class Outlet:
-    """The sending end."""
+    """The sending end of a link between two pipeline stages."""
 
     def __init__(self) -> None:
         self.pending: deque[FlowItem] = deque()
-        """Items done here and not sent. Few, as work begins only on what was asked for: those whose link
-        ended while they were in work."""
+        """Processed items that haven't been sent. A stage only processes requested items, so items
+        remain here only if their link ended during processing.
+        """
         self.life = 0
-        """The receiver's boot epoch; 0: it never asked."""
+        """Boot epoch of the receiver, or 0 if it has never requested items."""
         self.link = 0
         self.asked = 0
         self.sent = 0
-        """On this link."""
+        """Number of items sent on the current link."""
         self.batch = 0
         self.open = False
-        """Whether the connection stands, as far as is known. The next ask opens it again."""
+        """Whether the connection is believed to work. The receiver's next request reopens it."""
         self.closed = False
-        """The receiver was believed dead: only a new link opens it again."""
+        """Whether the receiver was marked as dead. Only a new link clears this."""
         self.marked_at = 0
         self.total = 0
-        """Items sent since the receiver started."""
+        """Number of items sent since the receiver started."""
         self._settled = 0
-        self._had = 0
-        self._lost_here = 0
-        self._lost_before = 0
+        self._received = 0
+        self._lost_this_boot = 0
+        self._lost_earlier_boots = 0
 
     @property
     def lost(self) -> int:
-        """Items sent that will never be done, as far as can be known here."""
-        return self._lost_before + self._lost_here
+        """The number of sent items that are known to be lost."""
+        return self._lost_earlier_boots + self._lost_this_boot
 
     @property
     def room(self) -> int:
-        """The number of items that may still be started for it."""
+        """The number of additional items that the stage may start without exceeding the receiver's
+        demand.
+        """
         if not self.open or self.closed:
             return 0
         return max(0, self.asked - self.sent - len(self.pending))
 
     @property
     def unsure(self) -> int:
-        """Items sent that the receiver has not confirmed, and that are not counted as lost."""
-        return max(0, self.total - self._lost_here - self._had)
+        """The number of sent items that are neither confirmed by the receiver nor counted as lost."""
+        return max(0, self.total - self._lost_this_boot - self._received)
 
     def ask(self, ask: FlowDemand, life: int) -> bool:
-        """The receiver asks. False: on an old link."""
+        """Apply a demand message from the receiver. Return False if its link is outdated or closed."""
         if (life, ask.link) < (self.life, self.link):
             return False
         if (life, ask.link) > (self.life, self.link):
             if life > self.life:
-                self._lost_before += self.total - self._settled
-                self.total = self._had = self._settled = self._lost_here = 0
+                self._lost_earlier_boots += self.total - self._settled
+                self.total = self._received = self._settled = self._lost_this_boot = 0
             else:
-                self._lost_here = self.total - min(ask.had, self.total)
+                self._lost_this_boot = self.total - min(ask.had, self.total)
             self.life, self.link = life, ask.link
             self.asked = self.sent = self.batch = 0
             self.closed = False
@@ -168,21 +173,21 @@ class Outlet:
             return False
         self.open = True
         self.asked = max(self.asked, ask.asked)
-        self._had = max(self._had, min(ask.had, self.total))
+        self._received = max(self._received, min(ask.had, self.total))
         self._settled = max(self._settled, min(ask.settled, self.total))
         return True
 
     def cut(self) -> None:
-        """The connection broke: nothing is sent until the receiver asks again."""
+        """Stop sending after a broken connection, until the receiver requests items again."""
         self.open = False
 
     def close(self) -> None:
-        """The receiver is dead: forget its demand, and count as lost what it had and had not passed on."""
+        """Discard a dead receiver's demand, and count the items that it hadn't forwarded as lost."""
         self.closed = True
-        self._lost_here = self.total - self._settled
+        self._lost_this_boot = self.total - self._settled
 
     def batches(self, items_max: int) -> Iterator[tuple[FlowItem, ...]]:
-        """Take out the items that may be sent now, grouped into messages."""
+        """Remove the items that may be sent now, and yield them in batches of up to `items_max`."""
         while self.pending and self.open and not self.closed and self.sent < self.asked:
             count = min(len(self.pending), self.asked - self.sent, items_max)
             items = tuple(self.pending.popleft() for _ in range(count))
@@ -195,18 +200,20 @@ class Outlet:
 class WaitingItem(NamedTuple):
     number: int
     age_us: int
-    """Its age when it arrived at this stage."""
+    """Age of the item when it reached this stage, in microseconds."""
     since: int
-    """When it arrived, by this node's clock."""
+    """Time at which the item reached this stage, on this node's clock."""
 
 
 class PipelineStage:
-    """One stage: its queue, what was asked for, and what was refused.
+    """A running pipeline stage, with its queue, demand and counters.
 
-    The three ways differ in two places. An item that finds the stage full is refused: with `shed` that is
-    the point, with `unbounded` it is how the node saves itself, and with `demand` it cannot happen. And with
-    `demand` a stage asks for as many items as keep those asked for or held within `max_demand`, again when
-    they have fallen to `min_demand` (as GenStage's options of these names); otherwise it asks for everything.
+    A full stage rejects new items. With `shed`, that is the intended behaviour. With `unbounded`,
+    it is a safety limit, and with `demand`, it can't happen.
+
+    With `demand`, a stage keeps the sum of its requested and queued items within `max_demand`, and
+    requests more when that sum falls to `min_demand`, as in GenStage. With the other strategies, it
+    requests all available items.
     """
 
     def __init__(self, config: FlowConfig, entry: FlowEntry, index: int, now: int) -> None:
@@ -217,7 +224,7 @@ class PipelineStage:
         self.spec = spec.stages[index]
         shared, own = self.spec.worker, f"{spec.name}/{self.spec.name}"
         self.worker = shared or own
-        """Shared workers have names without a slash."""
+        """Name of the stage's worker. Only the names of unshared workers contain a slash."""
         self.queue: deque[WaitingItem] = deque()
         self.in_work = 0
         self.inlet = Inlet(config) if index else None
@@ -227,8 +234,8 @@ class PipelineStage:
             self.source = ArrivalSource(self.spec.rate_per_s, now, spec.lasting_us)
         self.bucket = TokenBucket(self.spec.limit_per_s, config, now)
         self.clear_since = now
-        """Since when the next stage has been ready for an item."""
-        self._clear = self.outlet is None
+        """Time since which the downstream stage has been ready for an item."""
+        self._downstream_ready = self.outlet is None
         self.entered = self.left = self.refused = 0
         self.longest = 0
         self._ages: list[int] = []
@@ -238,40 +245,46 @@ class PipelineStage:
             "demand": spec.max_demand,
         }
         self.limit = limits[spec.way]
-        """The most items that it holds."""
+        """Maximum number of items in the stage."""
 
     @property
     def asks(self) -> bool:
         return self.entry.spec.way == "demand"
 
     def node(self, step: int) -> NodeId:
-        """The node of the stage before (-1) or after (+1) this one."""
+        """Return the node of the upstream stage (`step` is -1) or the downstream stage (`step` is
+        +1).
+        """
         return self.entry.spec.stages[self.index + step].node
 
     @property
     def held(self) -> int:
-        """All items here: waiting, in work, and done but not sent."""
+        """The number of items in the stage that are queued, in progress or waiting to be sent."""
         pending = len(self.outlet.pending) if self.outlet is not None else 0
         return len(self.queue) + self.in_work + pending
 
-    # --- what comes --------------------------------------------------------------------------
+    # --- incoming items ----------------------------------------------------------------------
 
     def draw(self, now: int) -> None:
-        """Take items from the source; with `demand`, no more than were asked for."""
+        """Move waiting items from the source into the queue. With `demand`, take only the requested
+        number.
+        """
         source, outlet = self.source, self.outlet
         if source is None or outlet is None:
             return
         count = min(source.waiting(now), self._config.arrivals_max)
         if self.asks:
-            room = min(outlet.room - len(self.queue) - self.in_work, self.limit - self.held)
-            count = min(count, max(0, room))
+            capacity = min(outlet.room - len(self.queue) - self.in_work, self.limit - self.held)
+            count = min(count, max(0, capacity))
         for number in range(source.taken + 1, source.taken + count + 1):
             since = now if self.asks else source.came_at(number)
             self.admit(WaitingItem(number, 0, since))
         source.taken += count
 
     def next_arrival(self) -> int | None:
-        """The time at which there is something to take from the source; None: never, or nobody asks."""
+        """Return when the source next has an item, or None if it is exhausted or there is no
+        demand.
+        """
         source, outlet = self.source, self.outlet
         if source is None or outlet is None:
             return None
@@ -280,7 +293,7 @@ class PipelineStage:
         return source.next_at()
 
     def admit(self, item: WaitingItem) -> None:
-        """Queue an item, or refuse it."""
+        """Add an item to the queue, or count it as rejected if the stage is full."""
         if self.held >= self.limit:
             self.refused += 1
             return
@@ -289,30 +302,32 @@ class PipelineStage:
         self.longest = max(self.longest, self.held)
 
     def wish(self) -> int:
-        """The number of items to ask for now."""
+        """Return the number of additional items to request from upstream now."""
         inlet, spec = self.inlet, self.entry.spec
         if inlet is None:
             return 0
         if not self.asks:
             return NO_LIMIT - inlet.asked
-        room = spec.max_demand - inlet.open_asks - self.held
-        return room if room >= spec.max_demand - spec.low else 0
+        capacity = spec.max_demand - inlet.open_asks - self.held
+        return capacity if capacity >= spec.max_demand - spec.low else 0
 
     @property
     def settled(self) -> int:
-        """The number of the received items that have left this stage."""
+        """The number of received items that are no longer in this stage."""
         had = self.inlet.had if self.inlet is not None else 0
         return had - min(had, self.held)
 
-    # --- what is done ------------------------------------------------------------------------
+    # --- processing --------------------------------------------------------------------------
 
     def wanted(self, now: int) -> bool:
-        """Whether the next stage is ready for an item. Notes since when."""
-        clear = self.outlet is None or self.outlet.room > self.in_work
-        if clear and not self._clear:
+        """Return whether the downstream stage can accept another item, and record when it became
+        ready.
+        """
+        ready = self.outlet is None or self.outlet.room > self.in_work
+        if ready and not self._downstream_ready:
             self.clear_since = now
-        self._clear = clear
-        return clear
+        self._downstream_ready = ready
+        return ready
 
     def begin(self, at: int) -> WaitingItem:
         self.bucket.take(at)
@@ -328,15 +343,15 @@ class PipelineStage:
             self.leave((age,))
 
     def leave(self, ages_us: tuple[int, ...]) -> None:
-        """Count items that are sent on or, in the last stage, done."""
+        """Count items that were forwarded or, in the last stage, completed, and sample their ages."""
         self.left += len(ages_us)
-        room = self._config.latencies_max - len(self._ages)
-        self._ages += ages_us[: max(0, room)]
+        capacity = self._config.latencies_max - len(self._ages)
+        self._ages += ages_us[: max(0, capacity)]
 
-    # --- what is told ------------------------------------------------------------------------
+    # --- metrics -----------------------------------------------------------------------------
 
     def measure(self, now: int) -> StageRow:
-        """The stage's figures; begins the next interval."""
+        """Return the stage's metrics and start a new measurement interval."""
         row = self.row(now)
         self._ages = []
         self.longest = row.queue
@@ -366,11 +381,12 @@ class PipelineStage:
 
 
 class StageWorker:
-    """Does the items of its stages, one at a time, each for as long as it costs.
+    """A worker that processes the items of its stages one at a time, each for the stage's
+    `cost_us`.
 
-    Of several stages it takes the item that can begin first, and of those the one that arrived first. Work
-    that falls between two turns of the node's loop is taken as done when it would have been done. Work from
-    before `catch_up_us` ago is not: then the process was stopped.
+    The worker picks the item that can start first, and breaks ties by arrival time. Work that was
+    due between two iterations of the event loop is treated as completed on time. The worker catches
+    up by at most `catch_up_us`, because a longer delay means that the process was paused.
     """
 
     def __init__(self, config: FlowConfig, now: int) -> None:
@@ -378,7 +394,7 @@ class StageWorker:
         self.stages: list[PipelineStage] = []
         self._work: tuple[PipelineStage, WaitingItem] | None = None
         self._free_at = now
-        """When the item in work will be done, or the last one was."""
+        """Time at which the current item will finish, or at which the last item finished."""
 
     def drop(self, stage: PipelineStage) -> None:
         self.stages.remove(stage)
@@ -386,7 +402,9 @@ class StageWorker:
             self._work = None
 
     def run(self, now: int) -> int | None:
-        """Do all work due by now. Returns when more is due; None: not known."""
+        """Perform all work that is due by `now`. Return the time of the next work, or None if there
+        is none.
+        """
         while True:
             if self._work is not None:
                 if self._free_at > now:
@@ -394,7 +412,7 @@ class StageWorker:
                 stage, item = self._work
                 self._work = None
                 stage.finish(item, self._free_at)
-            chosen = self._choose(now)
+            chosen = self._choose_stage(now)
             if chosen is None:
                 return None
             start, stage = chosen
@@ -403,15 +421,17 @@ class StageWorker:
             self._work = stage, stage.begin(start)
             self._free_at = start + stage.spec.cost_us
 
-    def _choose(self, now: int) -> tuple[int, PipelineStage] | None:
-        """The next stage, and when it can begin."""
+    def _choose_stage(self, now: int) -> tuple[int, PipelineStage] | None:
+        """Return the start time and the stage of the next item to process, or None if no stage is
+        ready.
+        """
         earliest = max(self._free_at, now - self._config.catch_up_us)
         best: tuple[int, int, int] | None = None
-        for place, stage in enumerate(self.stages):
+        for position, stage in enumerate(self.stages):
             if stage.queue and stage.wanted(now):
                 since = stage.queue[0].since
                 start = max(earliest, since, stage.clear_since, stage.bucket.ready_at())
-                rank = (start, since, place)
+                rank = (start, since, position)
                 best = rank if best is None or rank < best else best
         return (best[0], self.stages[best[2]]) if best is not None else None
 
@@ -421,6 +441,8 @@ LOOK = ("flow", "look")
 
 
 class Pipelines:
+    """The pipelines that a node knows, and the stages that it runs."""
+
     def __init__(self, out: Outbox, config: FlowConfig, members: Membership, rng: Random) -> None:
         self._out = out
         self._config = config
@@ -428,48 +450,50 @@ class Pipelines:
         self._rng = rng
         self.registry = PipelineRegistry(config)
         self.stages: dict[tuple[str, int], PipelineStage] = {}
-        """The stages that run here, by pipeline and index."""
+        """The stages that run on this node, by pipeline name and stage index."""
         self._workers: dict[str, StageWorker] = {}
-        self._own: deque[FlowDemand | FlowItems] = deque()
-        """Messages between two stages of this node."""
+        self._local_messages: deque[FlowDemand | FlowItems] = deque()
+        """Pending messages between stages that both run on this node."""
         self._links = 0
         self._due: int | None = None
-        self._told_at = 0
+        self._announced_at = 0
         self._measured_at = 0
-        self._looking = False
-        self._said_full: set[tuple[str, int]] = set()
-        self._said_lost: dict[tuple[str, int], int] = {}
+        self._checks_started = False
+        self._reported_full: set[tuple[str, int]] = set()
+        self._reported_lost: dict[tuple[str, int], int] = {}
 
-    # --- what clients ask ---------------------------------------------------------------------
+    # --- client requests ----------------------------------------------------------------------
 
     def request(self, request: FlowRequest) -> KnownFlows | Refusal | None:
-        """Declare a pipeline, stop one, or list them."""
+        """Handle a request to start, stop or list pipelines."""
         match request:
             case FlowQuery():
-                self._turn()
-                rows = tuple((s.entry.spec.name, s.row(self._out.now)) for s in self._sorted())
+                self._run_stages()
+                rows = tuple(
+                    (s.entry.spec.name, s.row(self._out.now)) for s in self._sorted_stages()
+                )
                 return KnownFlows(self.registry.all(), rows)
             case FlowCommand(spec):
                 known = self.registry.get(spec.name)
-                refusal = self._refusal(spec, known)
+                refusal = self._validate(spec, known)
                 if refusal is None:
-                    self._declare(FlowEntry(spec, self._version(known), self._out.name))
+                    self._declare(FlowEntry(spec, self._next_version(known), self._out.name))
                 return refusal
             case FlowStop(name):
                 known = self.registry.get(name)
                 if known is None or known.stopped:
                     return Refusal(404, "no such flow", f"no pipeline {name[:32]!r} runs")
-                version = self._version(known)
+                version = self._next_version(known)
                 self._declare(FlowEntry(known.spec, version, self._out.name, stopped=True))
                 return None
 
-    def _version(self, known: FlowEntry | None) -> int:
+    def _next_version(self, known: FlowEntry | None) -> int:
         return max(self._out.now, known.version + 1 if known is not None else 1)
 
-    def _refusal(self, spec: FlowSpec, known: FlowEntry | None) -> Refusal | None:
-        why = invalid_reason(spec, self._config)
-        if why:
-            return Refusal(400, "bad flow", why)
+    def _validate(self, spec: FlowSpec, known: FlowEntry | None) -> Refusal | None:
+        reason = invalid_reason(spec, self._config)
+        if reason:
+            return Refusal(400, "bad flow", reason)
         for stage in spec.stages:
             state = self._members.state(stage.node)
             if state is None or state >= MemberState.REMOVED:
@@ -486,7 +510,7 @@ class Pipelines:
             self._send(name, FlowAnnouncement((entry,)))
         self._learn(entry)
 
-    # --- who runs what ------------------------------------------------------------------------
+    # --- starting and stopping stages ---------------------------------------------------------
 
     def on_tell(self, body: FlowAnnouncement) -> None:
         for entry in body.entries:
@@ -494,7 +518,7 @@ class Pipelines:
                 self._learn(entry)
 
     def met(self, name: NodeId) -> None:
-        """A member is back or new: tell it of all pipelines."""
+        """Send all pipeline definitions to a member that has joined or recovered."""
         entries = self.registry.all()
         if entries:
             self._send(name, FlowAnnouncement(entries))
@@ -505,10 +529,10 @@ class Pipelines:
         self._stop(entry)
         if not entry.stopped:
             self._start(entry)
-        if not self._looking:
-            self._looking = True
+        if not self._checks_started:
+            self._checks_started = True
             self._out.set_timer(LOOK, self._out.now + self._config.look_period_us)
-        self._turn()
+        self._run_stages()
 
     def _start(self, entry: FlowEntry) -> None:
         out, spec, now = self._out, entry.spec, self._out.now
@@ -528,7 +552,7 @@ class Pipelines:
             out.emit(FlowStarted(spec.name, spec.way, tuple(names), entry.by))
 
     def _stop(self, entry: FlowEntry) -> None:
-        """End the stages of that pipeline, with the items that they hold."""
+        """Stop the local stages of a pipeline and discard their items."""
         rows: list[StageRow] = []
         for key in [k for k in self.stages if k[0] == entry.spec.name]:
             stage = self.stages.pop(key)
@@ -537,91 +561,91 @@ class Pipelines:
             worker.drop(stage)
             if not worker.stages:
                 del self._workers[stage.worker]
-            self._said_full.discard(key)
-            self._said_lost.pop(key, None)
+            self._reported_full.discard(key)
+            self._reported_lost.pop(key, None)
         if rows:
             self._out.emit(FlowStopped(entry.spec.name, tuple(rows), entry.by))
 
-    # --- what stages hear ---------------------------------------------------------------------
+    # --- messages between stages --------------------------------------------------------------
 
     def on_ask(self, ask: FlowDemand, sender: NodeId, life: int) -> None:
-        """The stage after one of ours asks for items."""
-        self._asked(ask, sender, life)
-        self._turn()
+        """Handle a request for items from a downstream stage."""
+        self._apply_demand(ask, sender, life)
+        self._run_stages()
 
     def on_items(self, body: FlowItems, sender: NodeId) -> None:
-        """The stage before one of ours sent items."""
-        self._brought(body, sender)
-        self._turn()
+        """Handle a batch of items from an upstream stage."""
+        self._apply_items(body, sender)
+        self._run_stages()
 
-    def _found(self, flow: str, index: int, version: int) -> PipelineStage | None:
+    def _find_stage(self, flow: str, index: int, version: int) -> PipelineStage | None:
         stage = self.stages.get((flow, index))
         return stage if stage is not None and stage.entry.version == version else None
 
-    def _asked(self, ask: FlowDemand, sender: NodeId, life: int) -> None:
-        stage = self._found(ask.flow, ask.stage, ask.version)
+    def _apply_demand(self, demand: FlowDemand, sender: NodeId, epoch: int) -> None:
+        stage = self._find_stage(demand.flow, demand.stage, demand.version)
         outlet = stage.outlet if stage is not None else None
         if stage is None or outlet is None or stage.node(+1) != sender:
             return
-        if ask.epoch != self._out.epoch:
-            return  # meant for this node before it restarted
-        taken = outlet.ask(ask, life)
+        if demand.epoch != self._out.epoch:
+            return  # The request is for an earlier boot of this node.
+        accepted = outlet.ask(demand, epoch)
         due = self._out.now - outlet.marked_at >= self._config.look_period_us
         if outlet.closed:
-            self._pass_on(stage, (), closed=True)
-        elif taken and outlet.unsure and due:
+            self._send_items(stage, (), closed=True)
+        elif accepted and outlet.unsure and due:
             outlet.marked_at = self._out.now
-            self._pass_on(stage, ())
+            self._send_items(stage, ())
 
-    def _brought(self, body: FlowItems, sender: NodeId) -> None:
-        stage = self._found(body.flow, body.stage, body.version)
+    def _apply_items(self, body: FlowItems, sender: NodeId) -> None:
+        stage = self._find_stage(body.flow, body.stage, body.version)
         inlet = stage.inlet if stage is not None else None
         if stage is None or inlet is None or stage.node(-1) != sender:
             return
         if body.closed:
             if body.link == inlet.link:
-                self._renew(stage)
+                self._open_link(stage)
         elif inlet.take(body.link, body.batch, body.sent, len(body.items)):
             for item in body.items:
                 stage.admit(WaitingItem(item.number, item.age_us, self._out.now))
 
     def link_closed(self, name: NodeId) -> None:
-        """The connection to a node broke: items on it are lost, and its demand waits for the next ask."""
+        """Mark the links to a node as broken after its connection closed. Items in flight are lost."""
         for stage in self.stages.values():
             if stage.inlet is not None and stage.node(-1) == name:
                 stage.inlet.broken = True
             if stage.outlet is not None and stage.node(+1) == name:
                 stage.outlet.cut()
 
-    # --- going on -----------------------------------------------------------------------------
+    # --- scheduling ---------------------------------------------------------------------------
 
     def wake(self, what: str) -> None:
         if what == TURN[1]:
             self._due = None
-            self._turn()
+            self._run_stages()
         else:
-            self._look()
+            self._check_links()
 
-    def _turn(self) -> None:
-        """Let all stages work until none can go on now, and set the timer for the next one that can."""
+    def _run_stages(self) -> None:
+        """Run all stages until none can make progress, and set a timer for the next pending work."""
         now = self._out.now
         for stage in self.stages.values():
             stage.draw(now)
         while True:
             next_at = [at for w in self._workers.values() if (at := w.run(now)) is not None]
             for stage in self.stages.values():
-                self._send_on(stage)
-                self._ask(stage)
-            if not self._own:
+                self._flush_outlet(stage)
+                self._request_items(stage)
+            if not self._local_messages:
                 break
-            while self._own:
-                body = self._own.popleft()
+            while self._local_messages:
+                body = self._local_messages.popleft()
                 if isinstance(body, FlowDemand):
-                    self._asked(body, self._out.name, self._out.epoch)
+                    self._apply_demand(body, self._out.name, self._out.epoch)
                 else:
-                    self._brought(body, self._out.name)
+                    self._apply_items(body, self._out.name)
         for key, stage in self.stages.items():
-            self._notice(key, stage)
+            self._report_losses(key, stage)
             at = stage.next_arrival()
             if at is not None:
                 next_at.append(at)
@@ -631,45 +655,45 @@ class Pipelines:
                 self._due = due
                 self._out.set_timer(TURN, due)
 
-    def _send_on(self, stage: PipelineStage) -> None:
+    def _flush_outlet(self, stage: PipelineStage) -> None:
         outlet = stage.outlet
         if outlet is None:
             return
         for items in outlet.batches(self._config.batch_max):
             stage.leave(tuple(item.age_us for item in items))
-            self._pass_on(stage, items)
+            self._send_items(stage, items)
 
-    def _ask(self, stage: PipelineStage) -> None:
+    def _request_items(self, stage: PipelineStage) -> None:
         inlet = stage.inlet
         if inlet is None:
             return
         if not inlet.link:
-            self._renew(stage)
+            self._open_link(stage)
         elif not inlet.broken:
-            more = stage.wish()
-            if more > 0:
-                inlet.asked += more
-                self._say_asked(stage)
+            additional = stage.wish()
+            if additional > 0:
+                inlet.asked += additional
+                self._send_demand(stage)
 
-    def _renew(self, stage: PipelineStage) -> None:
-        """Open a new link to the stage before, if its node is alive, and ask for items on it."""
-        claim, inlet = self._claim(stage.node(-1)), stage.inlet
+    def _open_link(self, stage: PipelineStage) -> None:
+        """Open a new link to the upstream stage and request items, if that stage's node is alive."""
+        claim, inlet = self._live_claim(stage.node(-1)), stage.inlet
         if claim is None or inlet is None:
             return
         self._links += 1
         inlet.renew(self._out.numbers + self._links, claim.epoch)
         inlet.asked = stage.wish()
-        self._say_asked(stage)
+        self._send_demand(stage)
 
-    def _claim(self, name: NodeId) -> Claim | None:
-        """A node's entry if it may be alive."""
+    def _live_claim(self, name: NodeId) -> Claim | None:
+        """Return the claim of a member that is alive or suspect, and None for any other member."""
         claim = self._members.claims.get(name)
         return claim if claim is not None and claim.state <= MemberState.SUSPECT else None
 
-    def _say_asked(self, stage: PipelineStage) -> None:
+    def _send_demand(self, stage: PipelineStage) -> None:
         inlet = stage.inlet
         assert inlet is not None
-        ask = FlowDemand(
+        demand = FlowDemand(
             stage.entry.spec.name,
             stage.entry.version,
             stage.index - 1,
@@ -679,12 +703,12 @@ class Pipelines:
             inlet.had,
             stage.settled,
         )
-        self._post(stage.node(-1), ask)
+        self._deliver(stage.node(-1), demand)
 
-    def _pass_on(
+    def _send_items(
         self, stage: PipelineStage, items: tuple[FlowItem, ...], *, closed: bool = False
     ) -> None:
-        """Send items to the stage after; without items, only how many it has been sent."""
+        """Send items to the downstream stage. An empty batch only reports the number of items sent."""
         outlet = stage.outlet
         assert outlet is not None
         batch = outlet.batch if items else 0
@@ -693,11 +717,11 @@ class Pipelines:
         body = FlowItems(
             name, version, stage.index + 1, outlet.link, batch, outlet.sent, items, closed
         )
-        self._post(to, body)
+        self._deliver(to, body)
 
-    def _post(self, to: NodeId, body: FlowDemand | FlowItems) -> None:
+    def _deliver(self, to: NodeId, body: FlowDemand | FlowItems) -> None:
         if to == self._out.name:
-            self._own.append(body)
+            self._local_messages.append(body)
         else:
             self._send(to, body)
 
@@ -705,51 +729,55 @@ class Pipelines:
         if self._members.state(to) is not None:
             self._out.send(to, self._members.address(to), "stream", body)
 
-    # --- looking after neighbours --------------------------------------------------------------
+    # --- periodic checks -----------------------------------------------------------------------
 
-    def _look(self) -> None:
-        """Repeat what was asked for; notice neighbours that died or are back, and items that are missing."""
+    def _check_links(self) -> None:
+        """Repeat each stage's demand, and check for failed neighbours, restarts and missing items."""
         now = self._out.now
         self._out.set_timer(LOOK, now + self._config.look_period_us)
         for stage in self.stages.values():
             inlet, outlet = stage.inlet, stage.outlet
-            claim = self._claim(stage.node(-1)) if inlet is not None else None
+            claim = self._live_claim(stage.node(-1)) if inlet is not None else None
             if inlet is not None and claim is not None:
                 if inlet.broken or inlet.epoch != claim.epoch or inlet.stuck():
-                    self._renew(stage)
+                    self._open_link(stage)
                 else:
-                    self._say_asked(stage)
-            if outlet is not None and not outlet.closed and self._claim(stage.node(+1)) is None:
+                    self._send_demand(stage)
+            if (
+                outlet is not None
+                and not outlet.closed
+                and self._live_claim(stage.node(+1)) is None
+            ):
                 outlet.close()
-        if now - self._told_at >= self._config.tell_period_us and not self._members.leaving:
-            self._told_at = now
+        if now - self._announced_at >= self._config.tell_period_us and not self._members.leaving:
+            self._announced_at = now
             others = self._members.others(MemberState.SUSPECT)
             if others:
                 self._send(self._rng.choice(others), FlowAnnouncement(self.registry.all()))
-        self._turn()
+        self._run_stages()
 
-    # --- what is told -------------------------------------------------------------------------
+    # --- reporting ----------------------------------------------------------------------------
 
-    def _notice(self, key: tuple[str, int], stage: PipelineStage) -> None:
-        """State as facts what was refused or lost since the last turn."""
+    def _report_losses(self, key: tuple[str, int], stage: PipelineStage) -> None:
+        """Emit facts for a stage's first overflow and for any change in its count of lost items."""
         flow, name = key[0], stage.spec.name
-        if stage.refused and key not in self._said_full:
-            self._said_full.add(key)
+        if stage.refused and key not in self._reported_full:
+            self._reported_full.add(key)
             self._out.emit(FlowOverflowed(flow, name, stage.limit))
         lost = stage.outlet.lost if stage.outlet is not None else 0
-        more = lost - self._said_lost.get(key, 0)
-        if more:
-            self._said_lost[key] = lost
-            self._out.emit(FlowLost(flow, name, stage.node(+1), more))
+        additional = lost - self._reported_lost.get(key, 0)
+        if additional:
+            self._reported_lost[key] = lost
+            self._out.emit(FlowLost(flow, name, stage.node(+1), additional))
 
     def pulse(self) -> None:
-        """State the figures of all stages as facts."""
+        """Emit the metrics of all local stages, with one fact per pipeline."""
         if not self.stages:
             return
-        self._turn()
+        self._run_stages()
         now = self._out.now
         flows: dict[str, list[PipelineStage]] = {}
-        for stage in self._sorted():
+        for stage in self._sorted_stages():
             flows.setdefault(stage.entry.spec.name, []).append(stage)
         for name, stages in flows.items():
             rows = tuple(stage.measure(now) for stage in stages)
@@ -757,5 +785,5 @@ class Pipelines:
             self._out.emit(FlowMeasured(name, way, now - self._measured_at, rows))
         self._measured_at = now
 
-    def _sorted(self) -> list[PipelineStage]:
+    def _sorted_stages(self) -> list[PipelineStage]:
         return [self.stages[key] for key in sorted(self.stages)]

@@ -1,12 +1,13 @@
-"""Subscribers of topics: handed each message once, and counted over all nodes.
+"""Delivery of topic messages to subscribers, and counting of subscribers across the cluster.
 
-A message crosses each link once and is delivered to all subscribers at its end: grouped by node, as Discord's
-Manifold does. The other way, one message on the wire for each subscriber, is here too (`apart`): it is what
-sending to a remote pid means in Erlang, and the talk shows what it costs.
+Normally a message crosses each link once, and the receiving node delivers it to all its
+subscribers, as in Discord's Manifold. For comparison, a message can also be *scattered*, with one
+copy on the network per subscriber, which is how sending to remote processes works in Erlang.
 
-A subscriber is either a *listener*, connected to this node and given every message (`DeliverToListeners`), or only
-counted. Of the subscribers of a topic the listeners have the lower numbers. The node hands a message over once
-and forgets it. Queues for slow readers are outside (`cluster.runtime`), so that no reader can hold up a node.
+A subscriber is either a *listener*, which is connected to this node and receives every message
+through `DeliverToListeners`, or a simulated subscriber, which is only counted. Listeners have the
+lower subscriber numbers. The driver (`cluster.runtime`) queues messages for slow listeners, so a
+listener can't block the node.
 """
 
 from __future__ import annotations
@@ -34,52 +35,54 @@ from cluster.snapshot import TopicCounts
 
 
 class _Budget:
-    """A token bucket that holds one second's worth. Counts in millionths."""
+    """A token bucket with capacity for one second of tokens, counted in millionths of a token."""
 
     def __init__(self, per_s: int) -> None:
         self._per_s = per_s
-        self._left = per_s * SECOND
-        self._at = 0
+        self._tokens = per_s * SECOND
+        self._updated_at = 0
 
     def take(self, now: int, reserve: int = 0) -> bool:
-        """Take one token, unless that leaves fewer than `reserve`."""
-        gained = max(0, now - self._at) * self._per_s
-        self._left = min(self._per_s * SECOND, self._left + gained)
-        self._at = now
-        if self._left < (1 + reserve) * SECOND:
+        """Take one token and return True, or return False if fewer than `reserve` tokens would
+        remain.
+        """
+        gained = max(0, now - self._updated_at) * self._per_s
+        self._tokens = min(self._per_s * SECOND, self._tokens + gained)
+        self._updated_at = now
+        if self._tokens < (1 + reserve) * SECOND:
             return False
-        self._left -= SECOND
+        self._tokens -= SECOND
         return True
 
 
 class BroadcastTracing:
-    """Chooses the broadcasts whose way is told as facts, so that it can be drawn.
+    """The sampling of broadcasts whose path through the cluster is reported as facts.
 
-    The origin decides for all nodes, at most `traced_broadcasts_per_s` times a second, and marks the message
-    with the time. Every node then tells of its arrival, at most `told_broadcasts_per_s` times. Half of the
-    origin's budget is reserved for what clients publish, so that rooms cannot use all of it.
+    The origin marks up to `traced_broadcasts_per_s` messages per second with a timestamp. Every
+    node reports the arrival of a marked message, up to `told_broadcasts_per_s` times per second.
+    Half of the origin's budget is reserved for clients, so that rooms can't use all of it.
     """
 
     def __init__(self, out: Outbox, observe: ObserveConfig) -> None:
         self._out = out
         self._reserve = -(-observe.traced_broadcasts_per_s // 2)
-        self._own = _Budget(observe.traced_broadcasts_per_s)
-        self._told = _Budget(observe.told_broadcasts_per_s)
+        self._publish_budget = _Budget(observe.traced_broadcasts_per_s)
+        self._delivery_budget = _Budget(observe.told_broadcasts_per_s)
 
     def mark(self, *, client: bool) -> int:
-        """The time to mark a new message with; 0: its way is not told."""
+        """Return the trace timestamp for a new message, or 0 if the message shouldn't be traced."""
         now = self._out.now
-        return now if self._own.take(now, 0 if client else self._reserve) else 0
+        return now if self._publish_budget.take(now, 0 if client else self._reserve) else 0
 
     def tell(self, item: BroadcastItem, sender: NodeId, subscribers: int, *, mended: bool) -> None:
-        """A message has arrived for the first time."""
+        """Report the publication or the first arrival of a message, if the message is traced."""
         out = self._out
         if not item.traced_at:
             return
         if sender == out.name:
             size = len(item.payload)
             out.emit(TopicPublished(topic_text(item.topic), item.number, size, subscribers))
-        elif self._told.take(out.now):
+        elif self._delivery_budget.take(out.now):
             out.emit(
                 TopicDelivered(
                     topic=topic_text(item.topic),
@@ -95,16 +98,18 @@ class BroadcastTracing:
             )
 
     def tell_apart(self, topic: str, size: int, apart: Mapping[NodeId, int]) -> None:
-        """A message was sent to each subscriber apart; `apart`: how many each node has."""
+        """Report a scattered message if the budget allows. `apart` is each node's subscriber count."""
         out = self._out
         if self.mark(client=True):
             others = {node: count for node, count in sorted(apart.items()) if node != out.name}
-            own = apart.get(out.name, 0)
-            out.emit(TopicPublished(topic_text(topic), 0, size, own, others))
+            local_count = apart.get(out.name, 0)
+            out.emit(TopicPublished(topic_text(topic), 0, size, local_count, others))
 
 
 def topic_text(topic: str) -> str:
-    """A topic for facts: without control characters, which a terminal would obey."""
+    """Format a topic name for display, replacing control characters that a terminal would
+    interpret.
+    """
     if topic.isprintable():
         return topic
     return "".join(c if c.isprintable() else "·" for c in topic)
@@ -120,6 +125,8 @@ class _TopicSubscribers(Struct):
 
 
 class Subscribers:
+    """The subscribers to each topic on one node."""
+
     def __init__(
         self, out: Outbox, config: SpreadConfig, members: Membership, tracing: BroadcastTracing
     ) -> None:
@@ -130,69 +137,73 @@ class Subscribers:
         self._topics: dict[str, _TopicSubscribers] = {}
 
     def subscribe(self, topic: str, subscribers: int) -> Refusal | None:
-        """Set how many subscribers of a topic are only counted here."""
-        known = self._topics.get(topic) or _TopicSubscribers()
-        return self._set(topic, _TopicSubscribers(known.listeners, subscribers))
+        """Set the number of simulated subscribers to a topic on this node."""
+        entry = self._topics.get(topic) or _TopicSubscribers()
+        return self._update_topic(topic, _TopicSubscribers(entry.listeners, subscribers))
 
     def listen(self, topic: str, listeners: int) -> Refusal | None:
-        """Set how many listeners a topic has here."""
-        known = self._topics.get(topic) or _TopicSubscribers()
-        return self._set(topic, _TopicSubscribers(listeners, known.counted))
+        """Set the number of listeners to a topic on this node."""
+        entry = self._topics.get(topic) or _TopicSubscribers()
+        return self._update_topic(topic, _TopicSubscribers(listeners, entry.counted))
 
-    def _set(self, topic: str, known: _TopicSubscribers) -> Refusal | None:
+    def _update_topic(self, topic: str, entry: _TopicSubscribers) -> Refusal | None:
         config = self._config
         if not 0 < len(topic) <= TOPIC_CHARACTERS_MAX:
             limit = f"a topic has 1 to {TOPIC_CHARACTERS_MAX} characters"
             return Refusal(400, "no such topic", limit)
-        if known.listeners < 0 or known.counted < 0:
+        if entry.listeners < 0 or entry.counted < 0:
             return Refusal(400, "no such count", "a topic has 0 subscribers or more")
-        if known.size > config.subscribers_max:
+        if entry.size > config.subscribers_max:
             limit = f"a topic has at most {config.subscribers_max} subscribers at one node"
             return Refusal(413, "too many subscribers", limit)
         if topic not in self._topics and len(self._topics) >= config.topics_max:
             limit = f"a node serves subscribers of at most {config.topics_max} topics"
             return Refusal(503, "too many topics", limit)
-        if known.size:
-            self._topics[topic] = known
+        if entry.size:
+            self._topics[topic] = entry
         else:
             self._topics.pop(topic, None)
         return None
 
     def topics(self, prefix: str) -> list[str]:
-        """The topics with subscribers here whose name begins with `prefix`."""
+        """Return the topics that have subscribers on this node and start with `prefix`."""
         return [topic for topic in self._topics if topic.startswith(prefix)]
 
     def count(self, topic: str) -> int:
-        known = self._topics.get(topic)
-        return known.size if known is not None else 0
+        entry = self._topics.get(topic)
+        return entry.size if entry is not None else 0
 
     def tally(self, published: int, missed: int) -> TopicCounts:
         topics = self._topics.values()
-        return TopicCounts(len(topics), sum(a.size for a in topics), published, missed)
+        return TopicCounts(len(topics), sum(entry.size for entry in topics), published, missed)
 
     def hand_over(self, item: BroadcastItem) -> int:
-        """Deliver a broadcast to the subscribers here. Returns how many there are."""
-        known = self._topics.get(item.topic)
-        if known is None:
+        """Deliver a broadcast to this node's subscribers, and return their number."""
+        entry = self._topics.get(item.topic)
+        if entry is None:
             return 0
-        self._out.delivered += known.size
-        if known.listeners:
+        self._out.delivered += entry.size
+        if entry.listeners:
             self._out.hand_over(item)
-        return known.size
+        return entry.size
 
     def on_deliver(self, body: SubscriberMessage, sender: NodeId, epoch: int) -> None:
-        """Deliver a message that was sent to one subscriber, if that is still there."""
-        known = self._topics.get(body.topic) or _TopicSubscribers()
-        if not 1 <= body.subscriber <= known.size:
+        """Deliver a message to the single subscriber that it addresses, if that subscriber still
+        exists.
+        """
+        entry = self._topics.get(body.topic) or _TopicSubscribers()
+        if not 1 <= body.subscriber <= entry.size:
             return
         self._out.delivered += 1
-        if body.subscriber <= known.listeners:
+        if body.subscriber <= entry.listeners:
             hops = 0 if sender == self._out.name else 1
             item = BroadcastItem(body.topic, sender, epoch, 0, body.payload, hops)
             self._out.hand_over(item, body.subscriber)
 
     def send_apart(self, topic: str, payload: bytes, apart: Mapping[NodeId, int]) -> Refusal | None:
-        """Send one message to each subscriber; `apart`: how many each member has."""
+        """Send a separate copy of a message to each subscriber. `apart` is each member's subscriber
+        count.
+        """
         config, out = self._config, self._out
         if sum(max(0, count) for count in apart.values()) > config.subscribers_max:
             limit = f"not published: at most {config.subscribers_max} subscribers are sent to apart"
@@ -212,7 +223,9 @@ class Subscribers:
 CENSUS = ("spread", "census")
 
 
-class _Open(Struct):
+class _PendingCensus(Struct):
+    """A scatter request that is waiting for subscriber counts."""
+
     asker: RequestId
     command: ScatterCommand
     due: int
@@ -221,11 +234,11 @@ class _Open(Struct):
 
 
 class SubscriberCensus:
-    """Asks all members how many subscribers a topic has, before a message is sent to each one apart.
+    """A query of every member's subscriber count, which precedes each scattered message.
 
-    Asked and not gossiped: only this naive way of publishing needs the numbers. Answers are not remembered:
-    subscribers come and go without telling anybody. A member that does not
-    answer within `census_timeout_us` is left out, and named in the reply.
+    The counts aren't gossiped, because only scattering needs them. They aren't cached, because
+    subscribers change without notice. A member that doesn't respond within `census_timeout_us` is
+    skipped and listed in the reply.
     """
 
     def __init__(
@@ -235,53 +248,55 @@ class SubscriberCensus:
         self._config = config
         self._members = members
         self._subscribers = subscribers
-        self._open: dict[int, _Open] = {}
+        self._pending: dict[int, _PendingCensus] = {}
         self._number = out.numbers
 
     def scatter(self, asker: RequestId, command: ScatterCommand) -> None:
-        """Send and reply once all members have answered, or time is up."""
-        if len(self._open) >= self._config.censuses_max:
+        """Query the subscriber counts, and send the message once all members respond or the query
+        times out.
+        """
+        if len(self._pending) >= self._config.censuses_max:
             limit = f"not published: {self._config.censuses_max} others wait to be sent apart"
             self._out.reply(asker, Refusal(503, "overload", limit))
             return
         self._number += 1
         others = sorted(self._members.others(MemberState.SUSPECT))
-        own = self._subscribers.count(command.topic)
+        local_count = self._subscribers.count(command.topic)
         due = self._out.now + self._config.census_timeout_us
-        found = {self._out.name: own} if own else {}
-        self._open[self._number] = _Open(asker, command, due, others, found)
+        counts = {self._out.name: local_count} if local_count else {}
+        self._pending[self._number] = _PendingCensus(asker, command, due, others, counts)
         for member in others:
-            ask = SubscribersAsk(self._number, command.topic)
-            self._out.send(member, self._members.address(member), "stream", ask)
-        if len(self._open) == 1:
+            request = SubscribersAsk(self._number, command.topic)
+            self._out.send(member, self._members.address(member), "stream", request)
+        if len(self._pending) == 1:
             self._out.set_timer(CENSUS, due)
-        self._settle(self._number)
+        self._send_if_complete(self._number)
 
     def on_ask(self, body: SubscribersAsk, sender: NodeId) -> None:
-        told = SubscribersAnswer(body.number, self._subscribers.count(body.topic))
-        self._out.send(sender, self._members.address(sender), "stream", told)
+        response = SubscribersAnswer(body.number, self._subscribers.count(body.topic))
+        self._out.send(sender, self._members.address(sender), "stream", response)
 
     def on_told(self, body: SubscribersAnswer, sender: NodeId) -> None:
-        census = self._open.get(body.number)
+        census = self._pending.get(body.number)
         if census is None or sender not in census.waiting:
             return
         census.waiting.remove(sender)
         if body.subscribers:
             census.found[sender] = body.subscribers
-        self._settle(body.number)
+        self._send_if_complete(body.number)
 
     def expire(self) -> None:
-        for number in [n for n, census in self._open.items() if census.due <= self._out.now]:
+        for number in [n for n, census in self._pending.items() if census.due <= self._out.now]:
             self._send(number)
-        if self._open:
-            self._out.set_timer(CENSUS, min(census.due for census in self._open.values()))
+        if self._pending:
+            self._out.set_timer(CENSUS, min(census.due for census in self._pending.values()))
 
-    def _settle(self, number: int) -> None:
-        if not self._open[number].waiting:
+    def _send_if_complete(self, number: int) -> None:
+        if not self._pending[number].waiting:
             self._send(number)
 
     def _send(self, number: int) -> None:
-        census = self._open.pop(number)
-        command, found = census.command, dict(sorted(census.found.items()))
-        refusal = self._subscribers.send_apart(command.topic, command.payload, found)
-        self._out.reply(census.asker, refusal or ScatterResult(found, tuple(census.waiting)))
+        census = self._pending.pop(number)
+        command, counts = census.command, dict(sorted(census.found.items()))
+        refusal = self._subscribers.send_apart(command.topic, command.payload, counts)
+        self._out.reply(census.asker, refusal or ScatterResult(counts, tuple(census.waiting)))

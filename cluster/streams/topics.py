@@ -1,13 +1,13 @@
-"""Topics: a message is broadcast to all nodes, and each delivers it to its own subscribers.
+"""Publish/subscribe: each message is broadcast to all nodes, which deliver it to their subscribers.
 
-A message is pushed eagerly along a tree of the members, in batches: each link is used at most once per
-`flush_period_us`. Nothing is acknowledged. Instead each node tells one other per period what it has received
-(`BroadcastDigest`), and whoever sees a difference sends what is missing: the lazy half of Plumtree (Leitao,
-Pereira, Rodrigues 2007, section 3.3), as anti-entropy over digests instead of one announcement a message.
-Now and then a member believed dead gets a digest too, so that a healed partition is mended whether or not
-anybody noticed it.
+Messages are pushed along a tree of the members, in at most one batch per link per
+`flush_period_us`. They aren't acknowledged. Instead, each node periodically sends a
+`BroadcastDigest` to another node, which responds with any missing messages. This is the lazy phase
+of Plumtree (Leitao, Pereira, Rodrigues 2007, section 3.3), with digests in place of per-message
+announcements. Some digests go to members that are marked as dead, so that messages are recovered
+after an undetected network partition heals.
 
-A published message is in the memory of one process until it is on a second node.
+Messages aren't persisted. A message is lost if its origin fails before another node receives it.
 """
 
 from __future__ import annotations
@@ -51,86 +51,91 @@ from cluster.streams.subscribers import BroadcastTracing, SubscriberCensus, Subs
 def tree_links(
     names: Sequence[NodeId], me: NodeId, topic: str, branches: int
 ) -> tuple[NodeId, ...]:
-    """The neighbours of `me` in the tree of a topic: its parent, then its children.
+    """Return the neighbours of `me` in a topic's broadcast tree: its parent, followed by its
+    children.
 
-    Plumtree lets a tree emerge by pruning links that bring duplicates. Here every node knows every member,
-    so each computes the same tree. (With several publishers at once, pruning can cut a node off until a digest
-    finds it.) While views differ some links lead nowhere; the digests find what is missed then.
+    `names` is the sorted list of members, including `me`. Each topic's hash selects its root, which
+    spreads the load. The longest path has `2 * ceil(log(n) / log(branches))` links.
 
-    `names` are the members, sorted, with `me` among them. Each topic starts at another member, so that no
-    member is the root of all. The longest way is 2 * ceil(log(n) / log(branches)) links.
+    Plumtree builds its tree by pruning links that deliver duplicates, which can disconnect a node
+    when there are several publishers. Here, every node computes the same tree from the member list.
+    While member lists differ, digests recover any messages that the tree misses.
     """
     if me not in names:
         return ()
     count = len(names)
     digest = hashlib.blake2b(topic.encode(), digest_size=8).digest()
     root = int.from_bytes(digest, "big") % count
-    place = (names.index(me) - root) % count
-    places = [(place - 1) // branches] if place else []
-    places += range(branches * place + 1, min(count, branches * place + branches + 1))
-    return tuple(names[(root + at) % count] for at in places)
+    position = (names.index(me) - root) % count
+    positions = [(position - 1) // branches] if position else []
+    positions += range(branches * position + 1, min(count, branches * position + branches + 1))
+    return tuple(names[(root + at) % count] for at in positions)
 
 
 StreamKey = tuple[NodeId, int]
 
 
 class KeptMessage(Struct, frozen=True):
-    """A message, and when it arrived here."""
+    """A retained message and the time at which it reached this node."""
 
     item: BroadcastItem
     learned: int
 
 
 class OriginStream(Struct):
-    """The messages received of one origin.
+    """The messages that this node has received from one boot of one origin.
 
-    Numbers count from 1 without gaps, over all topics of one life of the origin. Topics have different
-    trees, so some arrive early. All that was received is therefore one number and the few above it, and
-    that is what digests say. One stream a topic would make digests as long as there are topics: with a
-    thousand rooms they passed `streams_max`, and messages were lost. The price: a gap in one topic counts
-    against `early_max` for all topics of that origin.
+    The origin numbers its messages consecutively from 1 across all topics. Topics use different
+    trees, so messages can arrive out of order. A digest describes the stream with one number and
+    the few received numbers above it.
+
+    A stream per topic would make digests grow with the number of topics, and a thousand rooms would
+    exceed `streams_max`. The drawback is that a gap in one topic counts against `early_max` for all
+    topics of the origin.
     """
 
     floor: int = 0
-    """Every number up to here was received, or given up."""
+    """Number up to which every message has been received or abandoned."""
     above: set[int] = field(default_factory=set[int])
-    """Received ahead of a gap."""
+    """Numbers of the messages that were received after a gap."""
     kept: dict[int, KeptMessage] = field(default_factory=dict[int, KeptMessage])
     forgotten: int = 0
-    """Numbers up to here are not all kept any more."""
+    """Highest number of a message that has been evicted from `kept`."""
     first: int = 0
-    """The lowest number that ever arrived. What is below was published before this node listened."""
+    """Lowest number that was received. Earlier messages were published before this node joined."""
 
     @property
     def top(self) -> int:
         return max(self.above, default=self.floor)
 
     def had(self, number: int) -> bool:
-        """Whether it was received, or given up."""
+        """Return whether the message with this number has been received or abandoned."""
         return number <= self.floor or number in self.above
 
     def note(self, number: int) -> None:
         self.first = min(self.first, number) if self.first else number
         self.above.add(number)
-        self._rise()
+        self._advance_floor()
 
     def give_up(self, upto: int) -> int:
-        """Stop waiting for numbers up to `upto`. Returns how many had not arrived."""
-        came = sum(1 for number in self.above if number <= upto)
-        missed = max(0, upto - max(self.floor, self.first - 1) - came)
+        """Stop waiting for messages up to the number `upto`, and return how many of them were
+        missed.
+        """
+        received = sum(1 for number in self.above if number <= upto)
+        missed = max(0, upto - max(self.floor, self.first - 1) - received)
         self.floor = max(self.floor, upto)
         self.above = {number for number in self.above if number > upto}
-        self._rise()
+        self._advance_floor()
         return missed
 
-    def _rise(self) -> None:
+    def _advance_floor(self) -> None:
         while self.floor + 1 in self.above:
             self.floor += 1
             self.above.discard(self.floor)
 
 
 class MessageLog:
-    """A bounded log of messages, and which ones were received beyond it."""
+    """A bounded log of recent messages, with a record of the older messages that were received."""
 
     def __init__(self, config: SpreadConfig) -> None:
         self._config = config
@@ -143,11 +148,13 @@ class MessageLog:
         return len(self._order)
 
     def learn(self, item: BroadcastItem, now: int) -> bool:
-        """Take in a message. False: it is a duplicate, or there is no space."""
+        """Add a message to the log. Return False if it is a duplicate or a limit prevents adding
+        it.
+        """
         key = (item.origin, item.epoch)
         stream = self._streams.get(key)
         if stream is None:
-            if not self._room_for_a_stream():
+            if not self._reserve_stream():
                 return False
             stream = self._streams[key] = OriginStream()
         if item.number < 1 or stream.had(item.number):
@@ -160,11 +167,13 @@ class MessageLog:
         self._order.append((key, item.number))
         self._bytes += len(item.payload)
         while len(self._order) > self._config.kept_max or self._bytes > self._config.kept_bytes_max:
-            self._forget_oldest()
+            self._evict_oldest()
         return True
 
-    def _room_for_a_stream(self) -> bool:
-        """At the limit, forget a stream of which no message is kept; False if there is none."""
+    def _reserve_stream(self) -> bool:
+        """Return whether another stream can be added, evicting a stream without messages if
+        necessary.
+        """
         if len(self._streams) < self._config.streams_max:
             return True
         empty = next((k for k, s in self._streams.items() if not s.kept), None)
@@ -173,7 +182,7 @@ class MessageLog:
         del self._streams[empty]
         return True
 
-    def _forget_oldest(self) -> None:
+    def _evict_oldest(self) -> None:
         key, number = self._order.popleft()
         stream = self._streams[key]
         item = stream.kept.pop(number).item
@@ -185,20 +194,20 @@ class MessageLog:
             del self._topics[item.topic]
 
     def history(self, topic: str) -> tuple[BroadcastItem, ...]:
-        """The kept messages of a topic, in order of arrival here."""
+        """Return the retained messages of a topic, in order of arrival."""
         return tuple(self._topics.get(topic, {}).values())
 
-    # --- comparing ------------------------------------------------------------------------------
+    # --- digest comparison ----------------------------------------------------------------------
 
     def heads(self) -> tuple[StreamPosition, ...]:
-        """The received positions, for another node to compare."""
+        """Return the position of every stream, for use in a digest."""
         return tuple(
             StreamPosition(origin, epoch, stream.floor, tuple(sorted(stream.above)))
             for (origin, epoch), stream in self._streams.items()
         )
 
     def lacks(self, heads: tuple[StreamPosition, ...]) -> bool:
-        """Whether a node with these heads has received something that this one has not."""
+        """Return whether a peer's digest includes a message that this node hasn't received."""
         for head in heads:
             stream = self._streams.get((head.origin, head.epoch))
             if stream is None:
@@ -213,10 +222,12 @@ class MessageLog:
         return False
 
     def missing(self, heads: tuple[StreamPosition, ...], before: int) -> Iterator[BroadcastItem]:
-        """The messages that arrived here by `before` and that a node with these heads lacks."""
-        theirs = {(h.origin, h.epoch): h for h in heads}
+        """Yield the retained messages that a peer's digest lacks and that arrived by the time
+        `before`.
+        """
+        peer_heads = {(h.origin, h.epoch): h for h in heads}
         for key, stream in self._streams.items():
-            head = theirs.get(key)
+            head = peer_heads.get(key)
             floor = head.floor if head is not None else 0
             above = frozenset(head.above) if head is not None else frozenset[int]()
             span = range(max(floor, 0) + 1, stream.top + 1)
@@ -228,19 +239,21 @@ class MessageLog:
                 yield kept.item
 
     def gone(self, heads: tuple[StreamPosition, ...]) -> tuple[StreamPosition, ...]:
-        """Streams of which a node with these heads lacks messages that are not kept here any more."""
-        theirs = {(h.origin, h.epoch): h for h in heads}
-        found: list[StreamPosition] = []
+        """Return the streams in which a peer's digest lacks messages that this node no longer
+        retains.
+        """
+        peer_heads = {(h.origin, h.epoch): h for h in heads}
+        positions: list[StreamPosition] = []
         for key, stream in self._streams.items():
-            head = theirs.get(key)
+            head = peer_heads.get(key)
             if stream.forgotten > (head.floor if head is not None else 0):
-                lost = self._lost(stream, head)
+                lost = self._highest_evicted(stream, head)
                 if lost:
-                    found.append(StreamPosition(*key, lost, ()))
-        return tuple(found)
+                    positions.append(StreamPosition(*key, lost, ()))
+        return tuple(positions)
 
-    def _lost(self, stream: OriginStream, head: StreamPosition | None) -> int:
-        """The highest number that the holder of `head` lacks and that is not kept here; 0: none."""
+    def _highest_evicted(self, stream: OriginStream, head: StreamPosition | None) -> int:
+        """Return the highest message number that the peer lacks and this node has evicted, or 0."""
         floor = head.floor if head is not None else 0
         above = frozenset(head.above) if head is not None else frozenset[int]()
         for number in range(stream.forgotten, max(floor, stream.forgotten - len(above) - 1), -1):
@@ -249,15 +262,17 @@ class MessageLog:
         return 0
 
     def give_up(self, head: StreamPosition) -> int:
-        """The node that was asked does not keep what is missing up to there. Returns how many are lost.
+        """Stop waiting for the messages up to `head`, which a peer has evicted. Return the number
+        lost.
 
-        0 for a stream never heard of: it began before this node listened.
+        The result is 0 for an unknown stream, because its messages were published before this node
+        joined.
         """
         key = (head.origin, head.epoch)
         stream = self._streams.get(key)
         if stream is not None:
             return stream.give_up(head.floor)
-        if self._room_for_a_stream():
+        if self._reserve_stream():
             self._streams[key] = OriginStream(floor=head.floor, forgotten=head.floor)
         return 0
 
@@ -265,11 +280,11 @@ class MessageLog:
 FLUSH = ("spread", "flush")
 EXCHANGE = ("spread", "exchange")
 ITEM_BYTES = 64
-"""About what a message takes beside its payload."""
+"""Approximate size of a message without its payload, in bytes."""
 
 
 class Topics:
-    """Publishing, pushing and anti-entropy of one node."""
+    """The component that publishes, forwards and recovers one node's broadcast messages."""
 
     def __init__(
         self,
@@ -287,18 +302,18 @@ class Topics:
         self._queues: dict[NodeId, list[BroadcastItem]] = {}
         self._flushed: dict[NodeId, int] = {}
         self._flush_due = 0
-        self._comparing = False
+        self._exchange_started = False
         self._exchanges = 0
         self._trees: dict[str, tuple[NodeId, ...]] = {}
-        self._trees_for = -1
+        self._trees_version = -1
         self.ledger = MessageLog(config)
         self._tracing = BroadcastTracing(out, observe)
         self.subscribers = Subscribers(out, config, members, self._tracing)
         self.census = SubscriberCensus(out, config, members, self.subscribers)
         self.given_links: tuple[NodeId, ...] = ()
-        """Neighbours that an operator chose; empty: those in the tree."""
+        """Neighbours that an operator configured, or an empty tuple to use the broadcast tree."""
 
-    def _period(self) -> int:
+    def _jittered_period(self) -> int:
         period = self._config.exchange_period_us
         return period - period // 8 + self._rng.randint(0, period // 4)
 
@@ -315,22 +330,22 @@ class Topics:
 
     def request(self, asker: RequestId, request: BroadcastRequest) -> None:
         if not isinstance(request, ScatterCommand):
-            self._out.reply(asker, self._answer(request))
-        elif refusal := self._refusal(request.topic, request.payload):
+            self._out.reply(asker, self._handle_request(request))
+        elif refusal := self._validate(request.topic, request.payload):
             self._out.reply(asker, refusal)
         else:
             self.census.scatter(asker, request)
 
-    def _answer(
+    def _handle_request(
         self,
         request: PublishCommand | SubscribeCommand | ListenCommand | TopicQuery | LinksCommand,
     ) -> BroadcastItem | Refusal | TopicHistory | None:
         match request:
             case PublishCommand(topic, payload, apart) if apart:
-                refusal = self._refusal(topic, payload)
+                refusal = self._validate(topic, payload)
                 return refusal or self.subscribers.send_apart(topic, payload, apart)
             case PublishCommand(topic, payload):
-                return self._refusal(topic, payload) or self._publish(topic, payload, client=True)
+                return self._validate(topic, payload) or self._publish(topic, payload, client=True)
             case SubscribeCommand(topic, subscribers):
                 return self.subscribers.subscribe(topic, subscribers)
             case ListenCommand(topic, listeners):
@@ -341,7 +356,7 @@ class Topics:
                 self.given_links = tuple(n for n in links if n != self._members.me)
                 return None
 
-    def _refusal(self, topic: str, payload: bytes) -> Refusal | None:
+    def _validate(self, topic: str, payload: bytes) -> Refusal | None:
         config = self._config
         if not 0 < len(topic) <= TOPIC_CHARACTERS_MAX:
             limit = f"a topic has 1 to {TOPIC_CHARACTERS_MAX} characters"
@@ -354,14 +369,16 @@ class Topics:
         return None
 
     def announce(self, topic: str, payload: bytes) -> None:
-        """Publish for a part of this node; a message that breaks a limit is dropped."""
-        if self._refusal(topic, payload) is None:
+        """Publish a message from an internal component, and silently drop it if it would be
+        rejected.
+        """
+        if self._validate(topic, payload) is None:
             self.publish(topic, payload)
 
-    # --- publishing and pushing ---------------------------------------------------------------
+    # --- publishing and forwarding ------------------------------------------------------------
 
     def publish(self, topic: str, payload: bytes) -> BroadcastItem:
-        """Publish for a part of this node, not for a client."""
+        """Publish a message from an internal component without checking limits, and return it."""
         return self._publish(topic, payload, client=False)
 
     def _publish(self, topic: str, payload: bytes, *, client: bool) -> BroadcastItem:
@@ -370,39 +387,46 @@ class Topics:
         self._number += 1
         traced_at = self._tracing.mark(client=client)
         item = BroadcastItem(topic, out.name, out.epoch, self._number, payload, 0, traced_at)
-        if self._learn(item, out.name):
+        if self._accept_item(item, out.name):
             self._push([item], out.name)
         return item
 
     def on_spread(self, body: BroadcastItems, sender: NodeId) -> None:
-        """Messages arrived: push on the new ones, except to where they came from."""
-        come = [replace(item, hops=min(HOPS_MAX, item.hops + 1)) for item in body.items]
-        news = [item for item in come if self._learn(item, sender, mended=body.mended)]
+        """Deliver the new messages in a batch, and forward them to every neighbour except the
+        sender.
+        """
+        received = [replace(item, hops=min(HOPS_MAX, item.hops + 1)) for item in body.items]
+        new_items = [
+            item for item in received if self._accept_item(item, sender, mended=body.mended)
+        ]
         for head in body.gone:
             missed = self.ledger.give_up(head)
             if missed:
                 self._out.emit(MessagesMissed(head.origin, missed))
-        if news:
-            self._push(news, sender)
+        if new_items:
+            self._push(new_items, sender)
             if body.more:
-                self._tell(sender, answer=True)
+                self._send_digest(sender, answer=True)
 
-    def _learn(self, item: BroadcastItem, sender: NodeId, *, mended: bool = False) -> bool:
+    def _accept_item(self, item: BroadcastItem, sender: NodeId, *, mended: bool = False) -> bool:
         if not self.ledger.learn(item, self._out.now):
             return False
         subscribers = self.subscribers.hand_over(item)
         self._tracing.tell(item, sender, subscribers, mended=mended)
-        if not self._comparing:
-            self._comparing = True
-            self._out.set_timer(EXCHANGE, self._out.now + self._period())
+        if not self._exchange_started:
+            self._exchange_started = True
+            self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period())
         return True
 
     def links(self, topic: str) -> tuple[NodeId, ...]:
-        """The neighbours to which a topic's messages are pushed."""
+        """Return the neighbours to which this node forwards a topic's messages."""
         if self.given_links:
             return self.given_links
-        if self._trees_for != self._members.version or len(self._trees) >= self._config.trees_max:
-            self._trees_for = self._members.version
+        if (
+            self._trees_version != self._members.version
+            or len(self._trees) >= self._config.trees_max
+        ):
+            self._trees_version = self._members.version
             self._trees.clear()
         links = self._trees.get(topic)
         if links is None:
@@ -419,7 +443,7 @@ class Topics:
                     continue
                 queue = self._queues.setdefault(link, [])
                 if len(queue) < self._config.queue_max:
-                    queue.append(item)  # one that is dropped here arrives after a digest
+                    queue.append(item)  # A message that doesn't fit is recovered by a digest.
                 touched[link] = None
         for link in touched:
             due = self._flushed.get(link, -self._config.flush_period_us)
@@ -431,7 +455,7 @@ class Topics:
                 self._out.set_timer(FLUSH, due)
 
     def flush(self) -> None:
-        """Send what waited for the end of its link's period."""
+        """Send the queued messages on every link whose flush interval has elapsed."""
         period, now = self._config.flush_period_us, self._out.now
         for link in [n for n in self._queues if self._flushed.get(n, 0) + period <= now]:
             self._flush(link)
@@ -444,10 +468,10 @@ class Topics:
         items = self._queues.pop(link, [])
         if items and self._members.state(link) is not None:
             self._flushed[link] = self._out.now
-            for page in self._pages(items):
+            for page in self._split_into_pages(items):
                 self._send(link, BroadcastItems(page))
 
-    def _pages(self, items: list[BroadcastItem]) -> list[tuple[BroadcastItem, ...]]:
+    def _split_into_pages(self, items: list[BroadcastItem]) -> list[tuple[BroadcastItem, ...]]:
         pages: list[tuple[BroadcastItem, ...]] = []
         page: list[BroadcastItem] = []
         size = 0
@@ -462,28 +486,29 @@ class Topics:
     def _send(self, to: NodeId, body: BroadcastItems | BroadcastDigest) -> None:
         self._out.send(to, self._members.address(to), "stream", body)
 
-    # --- comparing ----------------------------------------------------------------------------
+    # --- digest exchange ----------------------------------------------------------------------
 
     def exchange(self) -> None:
-        """Send a digest to one other node."""
-        self._out.set_timer(EXCHANGE, self._out.now + self._period())
+        """Send a digest to a random member, and schedule the next exchange."""
+        self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period())
         if self._members.leaving:
             return
         self._exchanges += 1
         others = self._members.others(MemberState.SUSPECT)
-        gone = [n for n in self._members.others(MemberState.REMOVED) if n not in others]
-        if gone and (not others or self._exchanges % self._config.exchange_gone_every == 0):
-            others = gone
+        dead = [n for n in self._members.others(MemberState.REMOVED) if n not in others]
+        if dead and (not others or self._exchanges % self._config.exchange_gone_every == 0):
+            others = dead
         if others:
-            self._tell(self._rng.choice(others), answer=False)
+            self._send_digest(self._rng.choice(others), answer=False)
 
-    def _tell(self, to: NodeId, *, answer: bool) -> None:
+    def _send_digest(self, to: NodeId, *, answer: bool) -> None:
         self._send(to, BroadcastDigest(self.ledger.heads(), answer))
 
     def on_digest(self, body: BroadcastDigest, sender: NodeId) -> None:
-        """Send what the other lacks, and answer with a digest if this node lacks something.
+        """Send a peer the messages that its digest lacks, and send a digest back if this node lacks
+        any.
 
-        Messages that arrived just now are left out: they are still on their way along the tree.
+        Recent messages are skipped, because they may still be in flight along the tree.
         """
         before = self._out.now - self._config.exchange_settle_us
         items: list[BroadcastItem] = []
@@ -498,4 +523,4 @@ class Topics:
         if items or gone:
             self._send(sender, BroadcastItems(tuple(items), gone, more, mended=True))
         if not body.answer and self.ledger.lacks(body.heads):
-            self._tell(sender, answer=True)
+            self._send_digest(sender, answer=True)
