@@ -13,8 +13,9 @@ from cluster.messages import DeleteRequest, Precondition, PutRequest, Refusal, U
 from cluster.store.versions import Versions, has_value
 
 CONDITION_GUARD: Final = 64
-"""The `pw` of a write that carries a `Precondition`. Masters of earlier releases would ignore the
-precondition, but they reject any write that specifies a quorum."""
+"""Value of `pw` in a write that carries a `Precondition`. Masters of earlier releases would ignore
+the precondition, but they reject any write that specifies a quorum.
+"""
 
 CHANGED: Final = Refusal(
     412, "changed", "not written: the key has changed since it was read; read it again"

@@ -1,13 +1,14 @@
-"""Coordinates client reads and writes: admission checks, timeouts, fallback replicas.
+"""Coordination of client reads and writes: admission checks, timeouts and fallback replicas.
 
-Any node coordinates any key. Refuses what is too large, too much or impossible before anything is
-done. One timer serves all open operations, because their deadlines come in the order in which they
-began. How writes and reads reach their quorums is in `writes` and `reads`.
+Any node can coordinate any key. The coordinator rejects an invalid or oversized request, or any
+request while it is overloaded, before it does any work. One timer serves all open operations,
+because their deadlines are in the order in which they started. The quorum logic is in `writes` and
+`reads`.
 
-A removal from a set or a map affects only the additions that its replica has seen. The node that mints
-a removal therefore reads the key first, and rejects the removal if that read has no quorum. Setting a
-register also reads first, but proceeds without a quorum, because an unseen value is merely kept beside
-the new one.
+A removal from a set or a map affects only the additions that its replica has seen. The node that
+assigns the removal's version therefore reads the key first, and rejects the removal if that read
+has no quorum. Setting a register also reads first, but proceeds without a quorum, because an unseen
+value is merely kept beside the new value.
 """
 
 from __future__ import annotations
@@ -39,6 +40,8 @@ from cluster.store.writes import Writes
 
 
 class Coordinator:
+    """Validates client requests, starts their reads and writes, and enforces their timeouts."""
+
     def __init__(
         self,
         out: Outbox,
@@ -58,23 +61,25 @@ class Coordinator:
         self.writes = Writes(out, config, members, placement, replica, self.operations)
         self.reads = Reads(out, config, members, placement, replica, self.operations)
         self.policy: Policy = Masterless()
-        """Asked of every operation whether this node may carry it out (set by `Node`)."""
-        self._fresh: deque[int] = deque()
-        """Operations whose replicas have not been reminded yet, oldest first."""
-        self._reading: deque[int] = deque()
-        """Reads that have asked nobody beyond the first R yet, oldest first."""
+        """Policy that decides whether this node may execute an operation. `Node` sets it."""
+        self._awaiting_replicas: deque[int] = deque()
+        """Operations that haven't reached the replica timeout yet, oldest first."""
+        self._awaiting_speculation: deque[int] = deque()
+        """Reads that haven't sent a speculative request beyond the first R replicas, oldest first.
+        """
         self._timer_due = 0
-        """When the timer of all operations fires; 0 when it is not set."""
+        """Time when the shared operation timer fires, in microseconds, or 0 if the timer isn't set.
+        """
 
     def request(self, reply_to: ReplyTo, request: DataRequest) -> None:
-        """A client asks, or another node on a client's behalf."""
-        refusal = self._refuse(request)
+        """Handle a request from a client, or a request that another node has forwarded."""
+        refusal = self._check_request(request)
         if isinstance(request, GetRequest):
             if refusal is None and request.here:
-                self.operations.answer(reply_to, self._here(request.key))
+                self.operations.answer(reply_to, self._read_local(request.key))
                 return
         elif refusal is None and not (reply_to.internal or reply_to.node):
-            refusal = _not_for_clients(request)
+            refusal = _check_reserved_key(request)
         if refusal is not None:
             self.operations.answer(reply_to, refusal)
             return
@@ -82,21 +87,22 @@ class Coordinator:
         partition = partition_of(request.key, ring.partitions)
         op = self.operations.begin(reply_to, request, partition, ring.owners[partition])
         forwarded = reply_to.node and not reply_to.relayed
-        was = self._out.because(op.causes) if op.causes else None
+        previous_causes = self._out.because(op.causes) if op.causes else None
         if forwarded or self.policy.takes(op):
             self.carry_out(op)
-        if was is not None:
-            self._out.because(was)
+        if previous_causes is not None:
+            self._out.because(previous_causes)
         if not self._timer_due:
-            self._arm()
+            self._schedule_sweep()
 
     def carry_out(self, op: Operation) -> None:
-        """Perform it by the owners on the ring."""
+        """Execute an operation on the replicas of its key."""
         request = op.request
         if (
             isinstance(request, UpdateRequest)
             and needs_read(request.update)
-            and self._placement.spares  # the other architectures apply updates to their only copy
+            # The other architectures apply updates to their only replica.
+            and self._placement.spares
             and self.writes.mints_here(op)
         ):
             self._read_first(op, request)
@@ -117,9 +123,9 @@ class Coordinator:
             return
         if isinstance(result, ReadResponse):
             op.versions = result.versions
-        was = self._out.because(op.causes)
+        previous_causes = self._out.because(op.causes)
         self._contact_replicas(op)
-        self._out.because(was)
+        self._out.because(previous_causes)
         self._wake_by(op.carried_at + self._config.replica_timeout_us)
 
     def _reject_unread(self, op: Operation, reason: str) -> None:
@@ -129,93 +135,97 @@ class Coordinator:
     def _contact_replicas(self, op: Operation) -> None:
         op.carried = True
         op.carried_at = self._out.now
-        self._fresh.append(op.number)
+        self._awaiting_replicas.append(op.number)
         request = op.request
         if isinstance(request, GetRequest):
             self.reads.begin(op, request)
-            self._reading.append(op.number)
+            self._awaiting_speculation.append(op.number)
             self._wake_by(op.started + self.reads.patience())
         else:
             self.writes.begin(op, request)
         if not self._timer_due:
-            self._arm()
+            self._schedule_sweep()
 
-    def _here(self, key: bytes) -> ReadResponse:
-        """The record that this node alone holds."""
+    def _read_local(self, key: bytes) -> ReadResponse:
+        """Return this node's own record of a key, without contacting other replicas."""
         ring = self._placement.ring
         partition = partition_of(key, ring.partitions)
-        owner = self._out.name in ring.owners[partition]
-        held = self._replica.read(partition, key)
-        return ReadResponse(held, (self._out.name,), 1 if owner else 0)
+        is_owner = self._out.name in ring.owners[partition]
+        versions = self._replica.read(partition, key)
+        return ReadResponse(versions, (self._out.name,), 1 if is_owner else 0)
 
-    def _refuse(self, request: DataRequest) -> Refusal | None:
+    def _check_request(self, request: DataRequest) -> Refusal | None:
         config = self._config
         if not request.key:
             return Refusal(400, "empty key", "a key has at least one byte")
         if len(request.key) > config.key_bytes_max:
             return Refusal(413, "key too long", f"a key has at most {config.key_bytes_max} bytes")
         if isinstance(request, GetRequest):
-            asked = max(request.r, request.pr)
+            quorum = max(request.r, request.pr)
         else:
             if is_conditional(request) and self._out.config.architecture.kind != "majority":
                 return UNSUPPORTED
             guarded = request.condition is not None and request.pw == CONDITION_GUARD
-            asked = request.w if guarded else max(request.w, request.pw)
-            if isinstance(request, PutRequest) and (refusal := _refuse_value(request, config)):
+            quorum = request.w if guarded else max(request.w, request.pw)
+            if isinstance(request, PutRequest) and (refusal := _check_value(request, config)):
                 return refusal
-        if asked and self._out.config.architecture.kind != "masterless":
-            why = f"a {self._out.config.architecture.kind} cluster decides how many copies it asks"
-            return Refusal(400, "quorum fixed", f"{why}: leave r, w, pr and pw out")
-        if asked > self._ring.replicas:
-            limit = f"there are {self._ring.replicas} copies of each key, {asked} were asked for"
-            return Refusal(400, "quorum too large", limit)
+        if quorum and self._out.config.architecture.kind != "masterless":
+            reason = (
+                f"a {self._out.config.architecture.kind} cluster decides how many copies it asks"
+            )
+            return Refusal(400, "quorum fixed", f"{reason}: leave r, w, pr and pw out")
+        if quorum > self._ring.replicas:
+            detail = f"there are {self._ring.replicas} copies of each key, {quorum} were asked for"
+            return Refusal(400, "quorum too large", detail)
         if self._members.leaving:
             return Refusal(503, "leaving", "not written: this node is leaving, ask another")
         if len(self.operations.open) >= config.operations_max:
             return Refusal(503, "overload", "not written: too many operations here, try again")
         return None
 
-    # --- waiting ------------------------------------------------------------------------------
+    # --- timeouts -----------------------------------------------------------------------------
 
-    def _arm(self) -> None:
+    def _schedule_sweep(self) -> None:
         if self._timer_due or not self.operations.open:
             return
         oldest = next(iter(self.operations.open.values()))
         due = oldest.started + self._config.operation_timeout_us
-        while self._fresh and self._fresh[0] not in self.operations.open:
-            self._fresh.popleft()
-        if self._fresh:
-            fresh = self.operations.open[self._fresh[0]]
-            due = min(due, fresh.carried_at + self._config.replica_timeout_us)
-        while self._reading and self._reading[0] not in self.operations.open:
-            self._reading.popleft()
-        if self._reading:
-            reading = self.operations.open[self._reading[0]]
-            due = min(due, reading.started + self.reads.patience())
+        while self._awaiting_replicas and self._awaiting_replicas[0] not in self.operations.open:
+            self._awaiting_replicas.popleft()
+        if self._awaiting_replicas:
+            oldest_waiting = self.operations.open[self._awaiting_replicas[0]]
+            due = min(due, oldest_waiting.carried_at + self._config.replica_timeout_us)
+        while (
+            self._awaiting_speculation and self._awaiting_speculation[0] not in self.operations.open
+        ):
+            self._awaiting_speculation.popleft()
+        if self._awaiting_speculation:
+            oldest_read = self.operations.open[self._awaiting_speculation[0]]
+            due = min(due, oldest_read.started + self.reads.patience())
         self._timer_due = due
         self._out.set_timer(("ops",), due)
 
     def _wake_by(self, due: int) -> None:
-        """A read waits less long than what the timer was set for."""
+        """Move the timer forward to `due` if it is currently set for a later time."""
         if self._timer_due > due:
             self._timer_due = due
             self._out.set_timer(("ops",), due)
 
     def sweep(self) -> None:
-        """Ask fallbacks where replicas are late; end the operations whose time is up."""
+        """Replace slow replicas with fallback nodes, and fail the operations that have timed out."""
         self._timer_due = 0
         now = self._out.now
         self._speculate()
-        while self._fresh:
-            op = self.operations.open.get(self._fresh[0])
+        while self._awaiting_replicas:
+            op = self.operations.open.get(self._awaiting_replicas[0])
             if op is not None and now - op.carried_at < self._config.replica_timeout_us:
                 break
-            self._fresh.popleft()
+            self._awaiting_replicas.popleft()
             if op is not None:
                 for node in list(op.pending):
-                    self._replace(op, node)
+                    self._replace_replica(op, node)
                 if op.on_result is not None and not op.all_owners and not op.answered:
-                    self.reads.expire(op)  # a register doesn't wait for slow replicas
+                    self.reads.expire(op)  # A register update doesn't wait for slow replicas.
         while self.operations.open:
             op = next(iter(self.operations.open.values()))
             if now - op.started < self._config.operation_timeout_us:
@@ -228,34 +238,36 @@ class Coordinator:
                 self.reads.expire(op)
             else:
                 self.writes.expire(op)
-        self._arm()
+        self._schedule_sweep()
 
     def _speculate(self) -> None:
-        patience = self.reads.patience()
-        while self._reading:
-            op = self.operations.open.get(self._reading[0])
-            if op is not None and self._out.now - op.started < patience:
+        speculation_delay = self.reads.patience()
+        while self._awaiting_speculation:
+            op = self.operations.open.get(self._awaiting_speculation[0])
+            if op is not None and self._out.now - op.started < speculation_delay:
                 return
-            self._reading.popleft()
+            self._awaiting_speculation.popleft()
             if op is not None:
                 self.reads.speculate(op)
 
-    def _replace(self, op: Operation, silent: NodeId) -> None:
+    def _replace_replica(self, op: Operation, unresponsive_node: NodeId) -> None:
         self._out.because(op.causes)
         if isinstance(op.request, GetRequest):
-            self.reads.replace(op, silent)
+            self.reads.replace(op, unresponsive_node)
         else:
-            self.writes.replace(op, op.request, silent)
+            self.writes.replace(op, op.request, unresponsive_node)
 
     def peer_lost(self, name: NodeId) -> None:
-        """The link to a node broke: what it has not answered it may never answer."""
+        """Handle a lost connection by replacing that node in every operation that awaits its
+        response.
+        """
         self.policy.peer_lost(name)
         for op in list(self.operations.open.values()):
             if op.carried and name in op.pending:
-                self._replace(op, name)
+                self._replace_replica(op, name)
 
 
-def _refuse_value(request: PutRequest, config: DataConfig) -> Refusal | None:
+def _check_value(request: PutRequest, config: DataConfig) -> Refusal | None:
     if len(request.value) > config.value_bytes_max:
         return Refusal(413, "value too long", f"a value has at most {config.value_bytes_max} bytes")
     if reserved(request.content_type):
@@ -263,7 +275,7 @@ def _refuse_value(request: PutRequest, config: DataConfig) -> Refusal | None:
     return None
 
 
-def _not_for_clients(request: WriteRequest) -> Refusal | None:
+def _check_reserved_key(request: WriteRequest) -> Refusal | None:
     if room_of(request.key) is None:
         return None
     return Refusal(400, "reserved key", "only rooms write under room/: speak to the room instead")

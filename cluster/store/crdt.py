@@ -1,30 +1,30 @@
 """Typed values (CRDTs): counter, set, map, register and last-write-wins register.
 
-A typed value is stored as the bytes of a sibling whose content type names it. A replica that takes
-a change joins every typed sibling it holds, applies the change under the dot it mints for it, and
-stores the result as the one sibling that supersedes all it has seen. So concurrent changes leave
-siblings, which are joined for whoever reads and by the next change, and are never a conflict to
-people. One key holds one type: a plain value beside a typed one, or two types, is an ordinary
-conflict, shown as siblings and resolved by writing with their context.
+A typed value is stored as a sibling whose content type names the type. To apply an update, a
+replica joins all typed siblings that it has, applies the update with a new dot, and stores the
+result as one sibling that supersedes the others. Concurrent updates therefore create siblings, but
+every read and the next update join them, so clients never see a conflict. A key has one type. A
+plain value beside a typed value, or values of two types, are an ordinary conflict, which a client
+resolves by writing with the siblings' context.
 
-Dots: a dot (actor, counter) names one change for ever. A state is a store of dots together with the
-dots that it has seen; a dot that is seen but not stored was replaced or removed. So a join keeps a
-dot if both sides store it, or if the other side has never seen it, and no tombstones are kept
-(Bieniusa et al., "An Optimized Conflict-free Replicated Set", 2012; Almeida, Shoker, Baquero, "Delta
-State Replicated Data Types", 2016, section 7: DotFun, DotSet, DotMap). A change is computed as a
-small state of its own, the delta, and applied by joining it.
+A dot (actor, counter) uniquely identifies one update. A state consists of a dot store and the set
+of dots that it has seen. A dot that was seen but isn't stored has been replaced or removed. A join
+keeps a dot if both sides store it or if the other side has never seen it, so no tombstones are
+needed (Bieniusa et al., "An Optimized Conflict-free Replicated Set", 2012; Almeida, Shoker,
+Baquero, "Delta State Replicated Data Types", 2016, section 7: DotFun, DotSet, DotMap). An update is
+computed as a small state, the delta, which is then joined with the full state.
 
-What a state has seen is exactly the record's causal context at the minting: a dot that the record
-covers was either joined into the state, or deliberately dropped by a removal, a delete or a plain
-write that replaced it. Therefore an addition is never lost by a delete that had not seen it, and
-an actor that goes on after a delete cannot be mistaken for its earlier self.
+The seen dots of a state equal the record's causal context at the time of the update. Each dot in
+that context was either joined into the state, or deliberately dropped by a removal, a delete or a
+plain write. A delete therefore never loses an addition that it hasn't seen, and an actor's updates
+after a delete can't be confused with its earlier updates.
 
-A change of one element rewrites the whole value, which is bounded (`set_elements_max`,
-`map_fields_max`, `value_bytes_max`). Deltas are not sent between replicas.
+Updating one element rewrites the whole value, whose size is limited by `set_elements_max`,
+`map_fields_max` and `value_bytes_max`. Deltas aren't sent between replicas.
 
-To add a type: its name in `versions.TypeName`; here its changes (also in `Update`), its state (also in
-`State`) and its row in `TYPES`. A state without `seen` is an exception in `_with_seen`. Wire, HTTP and the
-command line read this file.
+To add a type, add its name to `versions.TypeName`. In this module, add its updates to `Update`, its
+state to `State` and its entry to `TYPES`. A state without a `seen` field also needs a case in
+`_with_seen`. The wire format, the HTTP API and the command line all use these definitions.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from cluster.store.versions import (
 from cluster.store.versions import Counter as VersionsCounter
 from cluster.undecodable import UNDECODABLE
 
-# --- dots and what has been seen of them ---------------------------------------------------------
+# --- dots and sets of seen dots ------------------------------------------------------------------
 
 Dot = tuple[Actor, VersionsCounter]
 V = TypeVar("V")
@@ -57,9 +57,10 @@ F = TypeVar("F")
 
 
 class SeenDots(Struct, frozen=True, array_like=True):
-    """A set of dots: for each actor all up to a counter, and those beyond a gap.
+    """A set of dots, stored as a version vector and the dots that lie beyond a gap.
 
-    A delta has seen a few dots only, with gaps below them: these wait in `cloud`.
+    `upto` has the highest contiguous counter of each actor, and `cloud` has the remaining dots. A
+    delta needs the cloud, because it has seen only a few dots.
     """
 
     upto: Context = {}
@@ -73,13 +74,13 @@ NO_DOTS = SeenDots()
 
 
 def _compact(upto: Context, dots: Iterable[Dot]) -> SeenDots:
-    """Move into `upto` every dot that follows on it. Changes `upto`."""
+    """Build a dot set by moving every contiguous dot into `upto`, which is modified in place."""
     cloud: list[Dot] = []
     for actor, counter in sorted(set(dots)):
-        top = upto.get(actor, 0)
-        if counter == top + 1:
+        highest = upto.get(actor, 0)
+        if counter == highest + 1:
             upto[actor] = counter
-        elif counter > top:
+        elif counter > highest:
             cloud.append((actor, counter))
     return SeenDots(upto, tuple(cloud))
 
@@ -95,7 +96,9 @@ def join_seen(a: SeenDots, b: SeenDots) -> SeenDots:
 def join_entries(
     a: dict[Dot, V], seen_a: SeenDots, b: dict[Dot, V], seen_b: SeenDots
 ) -> dict[Dot, V]:
-    """Join two stores of one value per dot (DotFun). Both hold the same value for a shared dot."""
+    """Join two stores that map dots to values (DotFun). A shared dot has the same value in both
+    stores.
+    """
     kept = {dot: value for dot, value in a.items() if dot in b or not seen_b.covers(dot)}
     kept |= {dot: value for dot, value in b.items() if dot not in a and not seen_a.covers(dot)}
     return dict(sorted(kept.items(), key=lambda entry: entry[0]))
@@ -110,59 +113,69 @@ def join_dots(
     return tuple(sorted(kept))
 
 
-# --- changes -------------------------------------------------------------------------------------
+# --- updates -------------------------------------------------------------------------------------
 
-# Plain values are whole numbers or text, so that JSON shows exactly what is stored.
+# Plain values are limited to integers and strings, so that JSON shows exactly what is stored.
 Plain = Annotated[int, Meta(ge=-(2**53), le=2**53)] | Annotated[str, Meta(max_length=65_536)]
-"""An element of a set, or what a register holds. Bounded as JavaScript's whole numbers are."""
+"""A set element or a register value. Integers are limited to the range that JavaScript represents
+exactly.
+"""
 Elements = Annotated[tuple[Plain, ...], Meta(min_length=1, max_length=4_096)]
 FieldName = Annotated[str, Meta(min_length=1, max_length=256)]
 Amount = Annotated[int, Meta(ge=-(2**53), le=2**53)]
 
 
 class CounterAdd(Struct, frozen=True, array_like=True, tag=1):
-    """Add to a counter; a negative amount takes away."""
+    """An update that adds an amount to a counter. A negative amount decrements the counter."""
 
     amount: Amount
 
 
 class SetAdd(Struct, frozen=True, array_like=True, tag=2):
-    """Put elements into a set. Wins over a concurrent removal that has not seen it."""
+    """An update that adds elements to a set. It takes precedence over a concurrent removal."""
 
     elements: Elements
 
 
 class SetRemove(Struct, frozen=True, array_like=True, tag=3):
-    """Take out of a set what has been seen of these elements."""
+    """An update that removes elements from a set. It affects only the additions that the replica
+    has seen.
+    """
 
     elements: Elements
 
 
 class RegisterSet(Struct, frozen=True, array_like=True, tag=4):
-    """Replace all that a register was seen to hold. Concurrent settings are all kept."""
+    """An update that replaces the register values that the replica has seen. Concurrent values are
+    all kept.
+    """
 
     value: Plain
 
 
 class LwwSet(Struct, frozen=True, array_like=True, tag=5):
-    """Set a last-write-wins register: lossy, of two concurrent settings one disappears."""
+    """An update that sets a last-write-wins register. If two updates are concurrent, one of them is
+    lost.
+    """
 
     value: Plain
 
 
 FieldUpdate = CounterAdd | SetAdd | SetRemove | RegisterSet
-"""What can be asked of a field of a map."""
+"""An update that can be applied to a field of a map."""
 
 
 class MapUpdate(Struct, frozen=True, array_like=True, tag=6):
-    """Change one field of a map. Wins over a concurrent removal of the field."""
+    """An update of one map field. It takes precedence over a concurrent removal of the field."""
 
     field: FieldName
     update: FieldUpdate
 
 
 class MapRemove(Struct, frozen=True, array_like=True, tag=7):
-    """Take out of a map what has been seen of a field."""
+    """An update that removes a field from a map. It affects only the changes that the replica has
+    seen.
+    """
 
     field: FieldName
 
@@ -182,43 +195,45 @@ def needs_read(update: Update) -> bool:
     return isinstance(change, SetRemove | MapRemove | RegisterSet)
 
 
-# --- states --------------------------------------------------------------------------------------
-#
-# Each has the same methods: `delta`, the change alone, to be joined to any replica of the value;
-# `join`, what two replicas know together; `shown`, the value as people and JSON have it; `excess`,
-# what makes it too large, or "".
+# CRDT states. Every state class below has the same four methods. `delta` returns an update as a
+# state that can be joined with any replica. `join` merges two replicas. `shown` returns the value
+# in a form that JSON can encode. `excess` returns an error message if the value exceeds a size
+# limit, and an empty string otherwise.
 
 Shown = Plain | list[Plain] | dict[str, object]
 ENTRY_MAX: Final = 2**62
-"""No actor's sum in a counter passes this: it has to fit the wire's 64 bits."""
+"""Maximum magnitude of one actor's total in a counter. The total must fit in 64 bits on the wire.
+"""
 
 
 def in_order(values: list[Plain]) -> list[Plain]:
-    """Numbers first, then text, each sorted: the order in which values are shown."""
+    """Sort values for display, with numbers before strings."""
     return sorted(values, key=lambda v: (isinstance(v, str), v))
 
 
 CounterEntries = dict[Dot, int]
-"""By the dot of an actor's last change: the sum of all its changes."""
+"""The total of each actor's updates, keyed by the dot of that actor's latest update."""
 
 
 class Counter(Struct, frozen=True, array_like=True):
-    """A counter that any replica may raise or lower: the sum of what each actor has added.
+    """A counter that any replica can increment or decrement. Its value is the sum of all actors'
+    totals.
 
-    Each actor keeps one entry, its own sum so far, under the dot of its last change; so a counter
-    grows with the actors that ever changed it, not with the changes (PN-counter: Shapiro et al., "A
-    comprehensive study of Convergent and Commutative Replicated Data Types", 2011, 3.1.3; one signed
-    entry does for P and N, since dots already say which of two entries of an actor is the later).
+    Each actor has one entry, which stores its total under the dot of its latest update. The size of
+    a counter therefore depends on the number of actors, not on the number of updates. This is a
+    PN-counter (Shapiro et al., "A comprehensive study of Convergent and Commutative Replicated Data
+    Types", 2011, 3.1.3). One signed entry replaces P and N, because the dots already order an
+    actor's entries.
 
-    Dots make it removable inside a map, with a price: an addition that is concurrent with a removal
-    brings back all that its own actor had added, as in Riak.
+    The dots also allow a counter to be removed from a map. As in Riak, an increment that is
+    concurrent with the removal restores the whole total of the actor that made the increment.
     """
 
     entries: CounterEntries
     seen: SeenDots
 
     def delta(self, change: CounterAdd, dot: Dot, _at: int = 0) -> Counter:
-        entries, replaced = _added(self.entries, change.amount, dot)
+        entries, replaced = _add_to_entry(self.entries, change.amount, dot)
         return Counter(entries, seen_dots([dot, *replaced]))
 
     def join(self, other: Counter) -> Counter:
@@ -229,31 +244,38 @@ class Counter(Struct, frozen=True, array_like=True):
         return sum(self.entries.values())
 
     def excess(self, _limits: DataConfig) -> str:
-        return _entry_excess(self.entries)
+        return _check_counter_range(self.entries)
 
 
-def _added(entries: CounterEntries, amount: int, dot: Dot) -> tuple[CounterEntries, list[Dot]]:
-    """The entry that replaces the actor's own, and the dots that it replaces."""
-    own = [held for held in entries if held[0] == dot[0]]
-    return {dot: sum(entries[held] for held in own) + amount}, own
+def _add_to_entry(
+    entries: CounterEntries, amount: int, dot: Dot
+) -> tuple[CounterEntries, list[Dot]]:
+    """Return the actor's new counter entry after adding `amount`, and the dots that the entry
+    replaces.
+    """
+    actor_dots = [entry_dot for entry_dot in entries if entry_dot[0] == dot[0]]
+    return {dot: sum(entries[entry_dot] for entry_dot in actor_dots) + amount}, actor_dots
 
 
-def _entry_excess(entries: CounterEntries) -> str:
+def _check_counter_range(entries: CounterEntries) -> str:
     if any(abs(amount) > ENTRY_MAX for amount in entries.values()):
         return "the counter would pass what fits 64 bits"
     return ""
 
 
 Members = dict[Plain, tuple[Dot, ...]]
-"""By element: the additions that keep it in, at least one."""
+"""For each set element, the dots of the additions that are still in effect. Each element has at
+least one dot.
+"""
 
 
 class AddWinsSet(Struct, frozen=True, array_like=True):
-    """A set in which an addition wins over a concurrent removal; nothing is kept of what is gone.
+    """A set in which an addition takes precedence over a concurrent removal. It needs no
+    tombstones.
 
-    Each element carries the dots of the additions that nobody has replaced; a removal takes out the
-    dots it has seen and no others (ORSWOT: Bieniusa et al. 2012). Adding again replaces the dots
-    seen, so that without concurrency an element costs one dot.
+    Each element has the dots of the additions that haven't been replaced, and a removal deletes
+    only the dots that it has seen (ORSWOT: Bieniusa et al. 2012). Adding an element again replaces
+    its dots, so an element has only one dot unless additions were concurrent.
     """
 
     members: Members
@@ -271,25 +293,25 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
         return in_order(list(self.members))
 
     def excess(self, limits: DataConfig) -> str:
-        return _set_excess(self.members, limits)
+        return _check_set_size(self.members, limits)
 
 
 def _changed_members(
     members: Members, update: SetAdd | SetRemove, dot: Dot
 ) -> tuple[Members, list[Dot]]:
-    """The members of the change's delta, and the dots it replaces.
+    """Return the members of an update's delta, and the dots that the update replaces.
 
-    One addition puts several elements in under one dot. Where only some of them are touched, the
-    delta repeats the others, lest "seen and not there" take them out too.
+    One addition can store several elements under the same dot. If an update affects only some of
+    those elements, the delta repeats the rest. Otherwise, the join would treat them as removed too.
     """
     replaced = [d for element in update.elements for d in members.get(element, ())]
     touched = set(update.elements)
-    gone = set(replaced)
+    replaced_dots = set(replaced)
     delta: Members = {}
     for element, dots in members.items():
-        beside = tuple(d for d in dots if d in gone)
-        if beside and element not in touched:
-            delta[element] = beside
+        shared_dots = tuple(d for d in dots if d in replaced_dots)
+        if shared_dots and element not in touched:
+            delta[element] = shared_dots
     if isinstance(update, SetAdd):
         for element in update.elements:
             delta[element] = (dot,)
@@ -297,7 +319,7 @@ def _changed_members(
 
 
 def join_members(a: Members, seen_a: SeenDots, b: Members, seen_b: SeenDots) -> Members:
-    """Join what two sets, or one field of two maps, hold."""
+    """Join the members of two replicas of a set, or of a set field in a map."""
     joined: Members = {}
     for element in in_order([*a, *(e for e in b if e not in a)]):
         dots = join_dots(a.get(element, ()), seen_a, b.get(element, ()), seen_b)
@@ -306,7 +328,7 @@ def join_members(a: Members, seen_a: SeenDots, b: Members, seen_b: SeenDots) -> 
     return joined
 
 
-def _set_excess(members: Members, limits: DataConfig) -> str:
+def _check_set_size(members: Members, limits: DataConfig) -> str:
     if len(members) > limits.set_elements_max:
         return f"a set has at most {limits.set_elements_max} elements"
     return ""
@@ -316,10 +338,10 @@ RegisterEntries = dict[Dot, Plain]
 
 
 class Register(Struct, frozen=True, array_like=True):
-    """A register that keeps every value nobody has seen replaced: several after concurrent settings.
+    """A multi-value register, which keeps all values that were set concurrently.
 
-    Multi-value register: Shapiro et al. 2011, 3.2.2; as a store of one value per dot, Almeida et al.
-    2016, section 7. Values are shown together, never chosen from.
+    A read returns all of the values, and never picks one. See Shapiro et al. 2011, 3.2.2, and for
+    the representation with one value per dot, Almeida et al. 2016, section 7.
     """
 
     entries: RegisterEntries
@@ -333,29 +355,32 @@ class Register(Struct, frozen=True, array_like=True):
         return Register(entries, join_seen(self.seen, other.seen))
 
     def shown(self) -> list[Plain]:
-        return _different(self.entries)
+        return _distinct_values(self.entries)
 
     def excess(self, _limits: DataConfig) -> str:
         return ""
 
 
-def _different(entries: RegisterEntries) -> list[Plain]:
+def _distinct_values(entries: RegisterEntries) -> list[Plain]:
     return in_order(list(dict.fromkeys(entries.values())))
 
 
 class Lww(Struct, frozen=True, array_like=True):
-    """A last-write-wins register. LOSSY: of two concurrent settings one disappears, silently.
+    """A last-write-wins register. If two updates are concurrent, one of them is silently lost.
 
-    The later (time, actor) wins (Shapiro et al. 2011, 3.2.1). Time is the minting replica's clock,
-    but never at or before a setting it has seen, so that a setting always wins over those it knew of
-    however wrong a clock is. Jepsen found Riak to lose most acknowledged writes by this rule on a
-    healthy cluster; it is here because people ask for it, and says what it is wherever it is shown.
+    The update with the greater (time, actor) wins (Shapiro et al. 2011, 3.2.1). The time comes from
+    the clock of the replica that applies the update, but is always later than any update that the
+    replica has seen. An update therefore supersedes its predecessors even if the clock is wrong.
+
+    Jepsen found that Riak lost most acknowledged writes under this rule, even on a healthy cluster.
+    The type exists because users expect it, and it is labelled as lossy wherever it is displayed.
     """
 
     value: Plain = ""
     at: Annotated[int, Meta(ge=0, le=2**62)] = 0
-    """Microseconds by the clock of the replica that took it, pushed past those it had seen. 0: never
-    set."""
+    """Time of the update in microseconds, later than any update that the replica had seen. It is 0
+    if the register was never set.
+    """
     actor: str = ""
     counter: int = 0
 
@@ -363,8 +388,12 @@ class Lww(Struct, frozen=True, array_like=True):
         return Lww(change.value, max(at, self.at + 1), *dot)
 
     def join(self, other: Lww) -> Lww:
-        later = (other.at, other.actor, other.counter) > (self.at, self.actor, self.counter)
-        return other if later else self
+        other_is_newer = (other.at, other.actor, other.counter) > (
+            self.at,
+            self.actor,
+            self.counter,
+        )
+        return other if other_is_newer else self
 
     def shown(self) -> Plain:
         return self.value
@@ -374,14 +403,15 @@ class Lww(Struct, frozen=True, array_like=True):
 
 
 class FieldMap(Struct, frozen=True, array_like=True):
-    """A map of fields, each a counter, a set or a register, that merges field by field.
+    """A map whose fields are counters, sets or registers. Replicas merge it field by field.
 
-    An update of a field wins over a concurrent removal of it (as in Riak's map); what the removal had
-    seen of the field goes, what it had not seen stays. All fields share one set of seen dots (DotMap:
-    Almeida et al. 2016, section 7). As in Riak a field is named by its name and its type: two
-    replicas may concurrently make a counter and a set of one name, and neither is lost.
+    As in Riak, an update of a field takes precedence over a concurrent removal, which deletes only
+    the changes that it has seen. All fields share one set of seen dots (DotMap: Almeida et al.
+    2016, section 7). A field is identified by its name and its type, so two replicas can
+    concurrently create a counter and a set with the same name, and both are kept.
 
-    A field of which nothing is left is not there: a set from which everything was taken disappears.
+    An empty field doesn't exist. For example, a set field disappears when its last element is
+    removed.
     """
 
     counters: dict[str, CounterEntries]
@@ -392,22 +422,22 @@ class FieldMap(Struct, frozen=True, array_like=True):
     def delta(self, change: MapUpdate | MapRemove, dot: Dot, _at: int = 0) -> FieldMap:
         name = change.field
         if isinstance(change, MapRemove):
-            return FieldMap({}, {}, {}, seen_dots([dot, *self._dots(name)]))
+            return FieldMap({}, {}, {}, seen_dots([dot, *self._field_dots(name)]))
         match change.update:
             case CounterAdd(amount):
-                entries, replaced = _added(self.counters.get(name, {}), amount, dot)
+                entries, replaced = _add_to_entry(self.counters.get(name, {}), amount, dot)
                 return FieldMap({name: entries}, {}, {}, seen_dots([dot, *replaced]))
             case SetAdd() | SetRemove() as update:
                 members, replaced = _changed_members(self.sets.get(name, {}), update, dot)
                 sets = {name: members} if members else {}
                 return FieldMap({}, sets, {}, seen_dots([dot, *replaced]))
             case RegisterSet(value):
-                held = self.registers.get(name, {})
-                return FieldMap({}, {}, {name: {dot: value}}, seen_dots([dot, *held]))
+                register_entries = self.registers.get(name, {})
+                return FieldMap({}, {}, {name: {dot: value}}, seen_dots([dot, *register_entries]))
 
-    def _dots(self, name: str) -> list[Dot]:
-        held = [*self.counters.get(name, ()), *self.registers.get(name, ())]
-        return held + [dot for dots in self.sets.get(name, {}).values() for dot in dots]
+    def _field_dots(self, name: str) -> list[Dot]:
+        entry_dots = [*self.counters.get(name, ()), *self.registers.get(name, ())]
+        return entry_dots + [dot for dots in self.sets.get(name, {}).values() for dot in dots]
 
     def join(self, other: FieldMap) -> FieldMap:
         a, b = self.seen, other.seen
@@ -419,30 +449,32 @@ class FieldMap(Struct, frozen=True, array_like=True):
         )
 
     def shown(self) -> dict[str, object]:
-        """Fields by name. A name that has several types shows them all, by type."""
+        """Return the field values by name. A name with several types maps to a dictionary of values
+        by type.
+        """
         by_name: dict[str, dict[str, object]] = {}
         for name, entries in self.counters.items():
             by_name.setdefault(name, {})["counter"] = sum(entries.values())
         for name, members in self.sets.items():
             by_name.setdefault(name, {})["set"] = in_order(list(members))
-        for name, held in self.registers.items():
-            by_name.setdefault(name, {})["register"] = _different(held)
+        for name, register_entries in self.registers.items():
+            by_name.setdefault(name, {})["register"] = _distinct_values(register_entries)
         return {
             name: next(iter(types.values())) if len(types) == 1 else types
             for name, types in sorted(by_name.items())
         }
 
     def types_of(self, name: str) -> list[str]:
-        """The types that a field has there."""
-        there = {"counter": self.counters, "set": self.sets, "register": self.registers}
-        return [kind for kind, held in there.items() if name in held]
+        """Return the types of the fields that have this name."""
+        fields_by_type = {"counter": self.counters, "set": self.sets, "register": self.registers}
+        return [kind for kind, fields in fields_by_type.items() if name in fields]
 
     def excess(self, limits: DataConfig) -> str:
         if len(self.counters) + len(self.sets) + len(self.registers) > limits.map_fields_max:
             return f"a map has at most {limits.map_fields_max} fields"
-        found = [_entry_excess(entries) for entries in self.counters.values()]
-        found += [_set_excess(members, limits) for members in self.sets.values()]
-        return next(filter(None, found), "")
+        errors = [_check_counter_range(entries) for entries in self.counters.values()]
+        errors += [_check_set_size(members, limits) for members in self.sets.values()]
+        return next(filter(None, errors), "")
 
 
 def _join_fields(
@@ -463,14 +495,14 @@ def _join_fields(
 State = Counter | AddWinsSet | FieldMap | Register | Lww
 
 
-# --- changes as JSON -----------------------------------------------------------------------------
+# --- parsing updates from JSON -------------------------------------------------------------------
 
 
 class _Add(Struct, forbid_unknown_fields=True):
     add: Amount
 
 
-class _Change(Struct, forbid_unknown_fields=True):
+class _SetChange(Struct, forbid_unknown_fields=True):
     add: Elements | None = None
     remove: Elements | None = None
 
@@ -483,8 +515,8 @@ class _RemoveField(Struct, forbid_unknown_fields=True):
     remove: FieldName
 
 
-def _set_change(body: bytes) -> SetAdd | SetRemove:
-    change = msgspec.json.decode(body, type=_Change)
+def _parse_set_update(body: bytes) -> SetAdd | SetRemove:
+    change = msgspec.json.decode(body, type=_SetChange)
     if change.add is not None and change.remove is None:
         return SetAdd(change.add)
     if change.remove is not None and change.add is None:
@@ -492,7 +524,7 @@ def _set_change(body: bytes) -> SetAdd | SetRemove:
     raise msgspec.ValidationError("one of add and remove")
 
 
-def _map_change(body: bytes) -> MapUpdate | MapRemove:
+def _parse_map_update(body: bytes) -> MapUpdate | MapRemove:
     parts = msgspec.json.decode(body, type=dict[str, msgspec.Raw])
     if "field" not in parts:
         return MapRemove(msgspec.json.decode(body, type=_RemoveField).remove)
@@ -500,28 +532,30 @@ def _map_change(body: bytes) -> MapUpdate | MapRemove:
     kind = msgspec.json.decode(parts.pop("type", b'""'), type=str)
     if kind not in FIELD_TYPES:
         raise msgspec.ValidationError("a field has a type: counter, set or register")
-    # What is beside the field's name and type is that type's own change.
+    # The keys other than "field" and "type" form the update for the field's type.
     update = TYPES[kind].change(msgspec.json.encode(parts))
     assert isinstance(update, FieldUpdate)
     return MapUpdate(field, update)
 
 
 FIELD_TYPES: Final[tuple[TypeName, ...]] = ("counter", "set", "register")
-"""Types that a field of a map can have."""
+"""Types that a map field can have."""
 ChangeArgument = Literal["number", "elements", "value", "field"]
-"""The argument of a change: a number to add, elements to add or remove, a value to set, or a map's field. The command
-line makes JSON of it: `--add 5` is {"add": 5} for a number, `--add 5 6` is {"add": [5, 6]} for elements."""
+"""Kind of argument that a type's updates take. The command line uses it to build JSON. For example,
+`--add 5` becomes {"add": 5} for a number, and `--add 5 6` becomes {"add": [5, 6]} for elements.
+"""
 
 
 class CrdtType(Struct, frozen=True):
-    """The part of a type that the rest of the program knows."""
+    """Description of one CRDT type: its empty state, its update classes and its JSON parser."""
 
     empty: State
     updates: tuple[type[Update], ...]
     change: Callable[[bytes], Update]
-    """From JSON. Raises what msgspec raises."""
+    """Function that parses an update from JSON. It raises a msgspec error if the JSON is invalid.
+    """
     examples: str
-    """Of that JSON."""
+    """Examples of valid JSON updates, for error messages."""
     takes: ChangeArgument
 
 
@@ -536,14 +570,14 @@ TYPES: Final[dict[TypeName, CrdtType]] = {
     "set": CrdtType(
         AddWinsSet({}, NO_DOTS),
         (SetAdd, SetRemove),
-        _set_change,
+        _parse_set_update,
         '{"add": ["a"]} or {"remove": ["a"]}',
         "elements",
     ),
     "map": CrdtType(
         FieldMap({}, {}, {}, NO_DOTS),
         (MapUpdate, MapRemove),
-        _map_change,
+        _parse_map_update,
         '{"field": "score", "type": "counter", "add": 1} or {"remove": "score"}',
         "field",
     ),
@@ -566,13 +600,15 @@ TYPES: Final[dict[TypeName, CrdtType]] = {
 TYPE_OF: Final[dict[type[Update], TypeName]] = {
     update: name for name, kind in TYPES.items() for update in kind.updates
 }
-"""The type of the value that each change is for."""
+"""The CRDT type to which each update class applies."""
 
 
 # --- typed values in records ---------------------------------------------------------------------
 
 PREFIX: Final = "application/vnd.masterless."
-"""Content types that begin so are ours: a client may not store bytes under them."""
+"""Prefix of the content types that are reserved for typed values. Clients can't use them for plain
+values.
+"""
 
 _NAMES: Final[dict[type[State], TypeName]] = {type(t.empty): name for name, t in TYPES.items()}
 _DECODERS: Final[dict[str, msgspec.msgpack.Decoder[State]]] = {
@@ -584,11 +620,12 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 MisfitCode = Literal[
     "other", "wrong-type", "type-conflict", "wrong-field-type", "value-too-long", "limit-exceeded",
 ]  # fmt: skip
-"""The reason that an update was rejected. "type-conflict" means that the siblings have no common type."""
+"""Reason code for a rejected update. "type-conflict" means that the siblings have no common type.
+"""
 
 
 class Misfit(Struct, frozen=True):
-    """The reason a change cannot be made to what the key holds. Nothing was stored."""
+    """The reason that an update can't be applied to a key's current value. Nothing was stored."""
 
     why: str
     code: MisfitCode = "other"
@@ -600,25 +637,29 @@ def type_name(state: State) -> TypeName:
 
 @lru_cache(maxsize=256)
 def reserved(content_type: str) -> bool:
-    """Whether a content type is one of ours. Cached: there are few, and each write asks."""
+    """Return whether a content type is reserved for typed values. The result is cached, because
+    every write checks it.
+    """
     return content_type.strip().lower().startswith(PREFIX)
 
 
 def decode(sibling: Sibling) -> State | None:
-    """The typed state in a sibling; None if it is a plain value or a tombstone."""
+    """Decode the CRDT state in a sibling. Return None if the sibling is a plain value or a
+    tombstone.
+    """
     decoder = _DECODERS.get(sibling.content_type)
     if decoder is None or sibling.value is None:
         return None
     try:
         return decoder.decode(sibling.value)
     except UNDECODABLE:
-        return None  # bytes of somebody who claims to be a replica: shown as they are
+        return None  # Invalid data from a peer is treated as a plain value.
 
 
 def state_of(versions: Versions) -> State | None:
-    """The join of all that a key holds; None unless all that is alive is of one type.
+    """Return the join of a key's live siblings, or None unless they all have the same CRDT type.
 
-    Tombstones beside typed siblings do not count: the change that they had not seen wins.
+    Tombstones are ignored, because an update takes precedence over a concurrent delete.
     """
     states: list[State] = []
     for sibling in versions.siblings:
@@ -634,29 +675,34 @@ def state_of(versions: Versions) -> State | None:
 
 
 def typed(versions: Versions) -> tuple[TypeName, Shown] | None:
-    """The type of a key's value and the value as people and JSON have it; None if it is not typed.
+    """Return the type name and the JSON-compatible value of a key, or None if the value isn't
+    typed.
 
-    counter: a whole number. set: its elements, sorted. map: fields by name. register: all its
-    unresolved values. lww: its value.
+    A counter becomes an integer, a set becomes a sorted list, and a map becomes a dictionary. A
+    register becomes the list of its concurrent values, and a last-write-wins register becomes its
+    single value.
     """
     state = state_of(versions)
     return None if state is None else (_NAMES[type(state)], state.shown())
 
 
 def plain(state: State) -> Shown:
-    """A state as people and JSON have it."""
+    """Return the value of a CRDT state in a form that JSON can encode."""
     return state.shown()
 
 
 def join(a: State, b: State) -> State:
-    """The knowledge of both together. They must be of one type."""
+    """Merge two CRDT states, which must have the same type."""
     assert type(a) is type(b), "two types are not joined"
     other: Any = b
     return a.join(other)
 
 
 def apply(state: State, update: Update, dot: Dot, at: int = 0) -> State:
-    """A state after a change named `dot`, made at `at` (microseconds). Types must fit."""
+    """Return the state after applying an update with the given dot at time `at` (microseconds).
+
+    The update must match the type of the state.
+    """
     assert TYPE_OF[type(update)] == _NAMES[type(state)], "the caller compares types first"
     change: Any = update
     return join(state, state.delta(change, dot, at))
@@ -665,45 +711,51 @@ def apply(state: State, update: Update, dot: Dot, at: int = 0) -> State:
 def updated(
     held: Versions, actor: str, update: Update, at: int, limits: DataConfig
 ) -> Versions | Misfit:
-    """The record of a replica after it has minted a change under `actor`."""
-    wanted = TYPE_OF[type(update)]
-    live = any(sibling.value is not None for sibling in held.siblings)
-    before = state_of(held) if live else TYPES[wanted].empty
-    if before is None or _NAMES[type(before)] != wanted:
-        there = "values in conflict" if before is None else f"a {_NAMES[type(before)]}"
-        if before is None and len(held.siblings) == 1:
-            there = "a plain value"
-        return Misfit(
-            f"the key holds {there}, not a {wanted}; replace it by a put with the context"
-            " of a read, or use another key",
-            "type-conflict" if before is None and len(held.siblings) > 1 else "wrong-type",
+    """Apply an update to a key's versions as `actor`, and return the new versions or the reason for
+    rejection.
+    """
+    update_type = TYPE_OF[type(update)]
+    has_live_value = any(sibling.value is not None for sibling in held.siblings)
+    old_state = state_of(held) if has_live_value else TYPES[update_type].empty
+    if old_state is None or _NAMES[type(old_state)] != update_type:
+        current_content = (
+            "values in conflict" if old_state is None else f"a {_NAMES[type(old_state)]}"
         )
-    clash = _field_clash(before, update)
-    if clash:
-        return Misfit(clash, "wrong-field-type")
-    counter_of_dot = held.context.get(actor, 0) + 1
-    after = apply(_with_seen(before, SeenDots(held.context)), update, (actor, counter_of_dot), at)
-    blob = _encode(after)
+        if old_state is None and len(held.siblings) == 1:
+            current_content = "a plain value"
+        return Misfit(
+            f"the key holds {current_content}, not a {update_type}; replace it by a put with the context"
+            " of a read, or use another key",
+            "type-conflict" if old_state is None and len(held.siblings) > 1 else "wrong-type",
+        )
+    field_error = _check_field_type(old_state, update)
+    if field_error:
+        return Misfit(field_error, "wrong-field-type")
+    next_counter = held.context.get(actor, 0) + 1
+    new_state = apply(
+        _with_seen(old_state, SeenDots(held.context)), update, (actor, next_counter), at
+    )
+    blob = _encode(new_state)
     if not isinstance(update, SetRemove | MapRemove):
         if len(blob) > limits.value_bytes_max:
-            most = f"a value has at most {limits.value_bytes_max} bytes"
-            return Misfit(f"{most}, this would have {len(blob)}", "value-too-long")
-        if excess := after.excess(limits):
+            limit_text = f"a value has at most {limits.value_bytes_max} bytes"
+            return Misfit(f"{limit_text}, this would have {len(blob)}", "value-too-long")
+        if excess := new_state.excess(limits):
             return Misfit(excess, "limit-exceeded")
-    return put(held, held.context, actor, blob, PREFIX + wanted, at)
+    return put(held, held.context, actor, blob, PREFIX + update_type, at)
 
 
-def _with_seen(state: State, more: SeenDots) -> State:
+def _with_seen(state: State, additional_dots: SeenDots) -> State:
     if isinstance(state, Lww):
         return state
-    return msgspec.structs.replace(state, seen=join_seen(state.seen, more))
+    return msgspec.structs.replace(state, seen=join_seen(state.seen, additional_dots))
 
 
-def _field_clash(state: State, update: Update) -> str:
+def _check_field_type(state: State, update: Update) -> str:
     if not isinstance(state, FieldMap) or not isinstance(update, MapUpdate):
         return ""
-    wanted = TYPE_OF[type(update.update)]
-    there = state.types_of(update.field)
-    if not there or wanted in there:
+    update_type = TYPE_OF[type(update.update)]
+    existing_types = state.types_of(update.field)
+    if not existing_types or update_type in existing_types:
         return ""
-    return f"the field {update.field[:40]!r} is a {there[0]}, not a {wanted}; remove it first"
+    return f"the field {update.field[:40]!r} is a {existing_types[0]}, not a {update_type}; remove it first"

@@ -1,19 +1,19 @@
-"""Draining: a node gives up its partitions, and may leave only when others hold what it held.
+"""Draining: move a node's partitions to other nodes before the node leaves.
 
-A draining node says so in its own claim, so that the ring goes on without it while it stays a live
-member: it serves pages and reads, takes part in probing, and coordinates. It asks every member of
-the new ring how far it is, and is done when
+A draining node sets a flag in its member record, which removes it from the ring. It remains a live
+member, so it still serves transfers and reads, probes other members and coordinates requests. It
+polls every member of the new ring, and the drain is complete when all of these conditions are true:
 
-- every live owner of what it held answers for it (is filled), and enough of them for a write quorum
-  are alive,
-- of each partition in which it still has keys, one owner has taken all that *it* holds, and W
-  owners hold it on disk: a write that this node acknowledged must not leave with it,
-- every hint it keeps for others is delivered, or kept by another.
+- For each of its former partitions, every live owner has finished the transfer, and enough owners
+  are alive for a write quorum.
+- For each partition in which it still stores keys, one owner has merged all of its data, and W
+  owners have persisted that data. Otherwise, an acknowledged write could leave with the node.
+- Each of its hints has been delivered or passed to another node.
 
-Then it may leave, within `drain_max_us` if it was told to leave; where nobody is left to take over
-it leaves after a moment, and says so. Its disk is given up only while W others hold all: when a whole
-cluster is stopped, one node after the other, the last W disks stay as they are. How data moves is in
-`transfer`.
+A node that was ordered to leave waits at most `drain_max_us`. If no other node is alive to take
+over, it leaves after a short delay and reports that outcome. Its data is discarded only if W other
+nodes have all of it. When the nodes of a cluster are stopped one after another, the last W nodes
+therefore keep their data. The `transfer` module moves the data.
 """
 
 from __future__ import annotations
@@ -39,18 +39,20 @@ from cluster.store.transfer import Transfers
 DrainOutcome = Literal["drained", "timeout", "alone", "undone"]
 
 
-class _Owner(Struct):
-    """The answer of one member of the new ring."""
+class _OwnerProgress(Struct):
+    """The latest drain request to one member of the new ring, and that member's response."""
 
     number: int = 0
-    """Of the latest question."""
+    """Number of the latest request."""
     asked: tuple[int, ...] = ()
+    """Partitions that the member was asked to fetch from this node."""
     digest: str = ""
     unfilled: frozenset[int] = field(default_factory=frozenset[int])
+    """Partitions that the member is still receiving."""
 
 
 class Drain:
-    """Both sides: this node giving up its partitions, and answering others that do."""
+    """Drains this node, and responds to the progress requests of other draining nodes."""
 
     def __init__(
         self,
@@ -70,141 +72,153 @@ class Drain:
         self._transfers = transfers
         self._hints = hints
         self.wanted = False
-        """This node has given up its places, or is about to."""
+        """Whether this node is draining or has been drained."""
         self._leaving = False
         self._done = False
-        self._began = 0
-        self._held: set[int] = set()
-        """What it owned when it began."""
-        self._before: Ring = placement.ring
-        self._owners: dict[NodeId, _Owner] = {}
-        self._taken: dict[int, NodeId] = {}
-        """Who has taken all that this node holds of a partition."""
+        self._started_at = 0
+        self._initial_partitions: set[int] = set()
+        """Partitions that this node owned when the drain started."""
+        self._initial_ring: Ring = placement.ring
+        self._owners: dict[NodeId, _OwnerProgress] = {}
+        self._fetched_by: dict[int, NodeId] = {}
+        """For each partition, the owner that has merged all of this node's data."""
         self._number = out.numbers
         self._alone_since = 0
-        self._row = DrainRow(leaving=False, done=False, partitions=0, hints=0, waiting_on="")
-        self._told: DrainRow = self._row
-        self._told_at = 0
+        self._progress = DrainRow(leaving=False, done=False, partitions=0, hints=0, waiting_on="")
+        self._reported_progress: DrainRow = self._progress
+        self._reported_at = 0
         self.complete_owners: Callable[[int], int] = lambda _partition: 0
-        """How many owners hold all of a partition that this node holds (`antientropy`)."""
+        """Callback into `antientropy` that counts the owners that have all of this node's data in a
+        partition.
+        """
         self.prove_copies: Callable[[], None] = lambda: None
-        """Have `complete_owners` found out now (`antientropy`)."""
+        """Callback that makes `antientropy` update the result of `complete_owners` immediately."""
         self.rooms: Callable[[], str] = str
-        """What a room that still runs here waits for; empty when none does."""
-        self.on_leave: Callable[[DrainOutcome], None] = lambda _how: None
-        """Called when a leaving node has nothing more to wait for."""
+        """Callback that describes what the rooms on this node are waiting for. It returns an empty
+        string if no room is running.
+        """
+        self.on_leave: Callable[[DrainOutcome], None] = lambda _outcome: None
+        """Callback that runs when the drain has ended and the node can leave."""
 
-    # --- what the operator wants --------------------------------------------------------------
+    # --- operator commands --------------------------------------------------------------------
 
     def begin(self, *, leaving: bool) -> None:
-        """Give up all partitions; with `leaving`, leave when that is done."""
+        """Start draining this node. If `leaving` is true, the node leaves the cluster afterwards."""
         if leaving and not self._leaving:
             self._leaving = True
-            self._began = self._out.now
+            self._started_at = self._out.now
         if not self.wanted:
             self.wanted = True
-            self._began = self._out.now
-            self._before = self._placement.ring
-            self._held = set(self._placement.owned())
+            self._started_at = self._out.now
+            self._initial_ring = self._placement.ring
+            self._initial_partitions = set(self._placement.owned())
             self._members.drain(on=True)
             self._hints.handing_over = True
         self._done = False
         self._alone_since = 0
-        self._look()
-        self._told_at = 0
-        self._tell()
-        self._arm()
+        self._update_progress()
+        self._reported_at = 0
+        self._report_progress()
+        self._schedule_tick()
 
     def undo(self) -> None:
         if self.wanted and not self._leaving:
             self.wanted = False
             self._hints.handing_over = False
             self._members.drain(on=False)
-            self._end("undone")
+            self._emit_ended("undone")
             self._owners.clear()
-            self._taken.clear()
+            self._fetched_by.clear()
 
     def row(self) -> DrainRow | None:
-        """The drain's progress; None when this node keeps its partitions."""
-        return self._row if self.wanted else None
+        """Return the progress of the drain, or None if this node isn't draining."""
+        return self._progress if self.wanted else None
 
-    # --- this node gives up its places --------------------------------------------------------
+    # --- draining this node -------------------------------------------------------------------
 
-    def _arm(self) -> None:
+    def _schedule_tick(self) -> None:
         period = self._config.data.transfer_retry_us
         self._out.set_timer(("drain",), self._out.now + period)
 
     def ring_changed(self) -> None:
-        """Asks the owners anew: what was readable elsewhere may not be under this ring."""
+        """Discard the owners' responses after a ring change, because they applied to the previous
+        ring.
+        """
         if self.wanted:
             self._owners.clear()
             owners = self._placement.ring.owners
-            self._taken = {p: n for p, n in self._taken.items() if n in owners[p]}
+            self._fetched_by = {p: n for p, n in self._fetched_by.items() if n in owners[p]}
             self._done = False
-            self._arm()
+            self._schedule_tick()
 
     def tick(self) -> None:
-        """Ask how far the others are, and end when nothing is left."""
+        """Poll the new owners for their progress, and end the drain if it is complete or has timed
+        out.
+        """
         if not self.wanted or self._done:
             return
         now = self._out.now
-        self._ask_all()
-        self._look()
+        self._poll_owners()
+        self._update_progress()
         alone = not any(self._members.alive(n) for n in self._members.ring_members())
         self._alone_since = (self._alone_since or now) if alone else 0
-        if not self._row.waiting_on:
+        if not self._progress.waiting_on:
             self._finish("drained")
         elif alone and now - self._alone_since >= self._config.membership.leave_linger_us:
             self._finish("alone")
-        elif self._leaving and now - self._began >= self._config.data.drain_max_us:
+        elif self._leaving and now - self._started_at >= self._config.data.drain_max_us:
             self._finish("timeout")
         else:
             self.prove_copies()
-            self._tell()
-            self._arm()
+            self._report_progress()
+            self._schedule_tick()
 
-    def _finish(self, how: DrainOutcome) -> None:
-        if how == "alone" and not self._leaving:
-            self._tell()
-            self._arm()  # it stays, and somebody may come
+    def _finish(self, outcome: DrainOutcome) -> None:
+        if outcome == "alone" and not self._leaving:
+            self._report_progress()
+            self._schedule_tick()  # The node isn't leaving, so it waits for another node to join.
             return
-        self._done = how == "drained"
-        self._look()
-        self._end(how)
+        self._done = outcome == "drained"
+        self._update_progress()
+        self._emit_ended(outcome)
         if self._leaving:
-            self.on_leave(how)
+            self.on_leave(outcome)
 
-    def _end(self, how: DrainOutcome) -> None:
-        self._out.emit(DrainEnded(how, self._row, self._out.now - self._began))
+    def _emit_ended(self, outcome: DrainOutcome) -> None:
+        self._out.emit(DrainEnded(outcome, self._progress, self._out.now - self._started_at))
 
-    def _ask_all(self) -> None:
+    def _poll_owners(self) -> None:
         ring = self._placement.ring
         if self._out.name in ring.members:
             return
-        owed = self._owed()
+        assignments = self._assign_partitions()
         for name in ring.members:
             if not self._members.alive(name):
                 continue
-            owner = self._owners.setdefault(name, _Owner())
+            owner = self._owners.setdefault(name, _OwnerProgress())
             self._number += 1
             owner.number = self._number
-            owner.asked = tuple(sorted(owed.get(name, ())))
-            ask = DrainAsk(owner.number, owner.asked)
-            self._out.send(name, self._members.address(name), "stream", ask)
+            owner.asked = tuple(sorted(assignments.get(name, ())))
+            request = DrainAsk(owner.number, owner.asked)
+            self._out.send(name, self._members.address(name), "stream", request)
 
-    def _owed(self) -> dict[NodeId, list[int]]:
-        """The partitions to be taken yet, by taker: a gaining owner if there is one, for it merges anyway."""
-        owed: dict[NodeId, list[int]] = {}
+    def _assign_partitions(self) -> dict[NodeId, list[int]]:
+        """Assign each remaining partition to the live owner that should fetch it, and return the
+        partitions by owner.
+
+        A new owner is preferred, because it has to fetch the partition anyway.
+        """
+        assignments: dict[NodeId, list[int]] = {}
         ring = self._placement.ring
         for partition, owners in enumerate(ring.owners):
-            if partition in self._taken or not self._records.keys(partition):
+            if partition in self._fetched_by or not self._records.keys(partition):
                 continue
             live = [n for n in owners if self._members.alive(n)]
-            before = self._before.owners[partition]
-            taker = min(live, key=lambda n: n in before, default=None)
-            if taker is not None:
-                owed.setdefault(taker, []).append(partition)
-        return owed
+            previous_owners = self._initial_ring.owners[partition]
+            recipient = min(live, key=lambda n: n in previous_owners, default=None)
+            if recipient is not None:
+                assignments.setdefault(recipient, []).append(partition)
+        return assignments
 
     def answered(self, answer: DrainAnswer, sender: NodeId) -> None:
         owner = self._owners.get(sender)
@@ -215,33 +229,39 @@ class Drain:
         if answer.digest == self._placement.ring.digest:
             for partition in owner.asked:
                 if partition not in answer.owed:
-                    self._taken[partition] = sender
+                    self._fetched_by[partition] = sender
 
-    def _look(self) -> None:
-        """Work out what is left, and what it waits for first."""
+    def _update_progress(self) -> None:
+        """Recompute the drain's progress, including the first condition that it is waiting for."""
         ring = self._placement.ring
         hints = sum(depth.count for depth in self._hints.depths())
-        held = [p for p in range(ring.partitions) if p in self._held or self._records.keys(p)]
-        waits: dict[int, str] = {}
+        partitions = [
+            p
+            for p in range(ring.partitions)
+            if p in self._initial_partitions or self._records.keys(p)
+        ]
+        blockers: dict[int, str] = {}
         if self._out.name in ring.members:
-            why = f"the ring to exclude {self._out.name}"
+            blocker = f"the ring to exclude {self._out.name}"
             if not any(self._members.alive(n) for n in self._members.ring_members()):
-                why = "another node to take over"
-            waits = dict.fromkeys(held, why)
+                blocker = "another node to take over"
+            blockers = dict.fromkeys(partitions, blocker)
         else:
-            for partition in held:
-                if why := self._obstacle(partition):
-                    waits[partition] = why
-        first = next(iter(waits.values()), "")
-        if not first and hints:
-            first = f"{self._hints.depths()[0].target} or another node to accept its hints"
-        if not first:
-            first = self.rooms()
-        done = self._done and not first
-        self._row = DrainRow(self._leaving, done, len(waits), hints, first)
+            for partition in partitions:
+                if blocker := self._blocking_condition(partition):
+                    blockers[partition] = blocker
+        waiting_on = next(iter(blockers.values()), "")
+        if not waiting_on and hints:
+            waiting_on = f"{self._hints.depths()[0].target} or another node to accept its hints"
+        if not waiting_on:
+            waiting_on = self.rooms()
+        done = self._done and not waiting_on
+        self._progress = DrainRow(self._leaving, done, len(blockers), hints, waiting_on)
 
-    def _obstacle(self, partition: int) -> str:
-        """The reason a partition is not readable elsewhere; empty when it is."""
+    def _blocking_condition(self, partition: int) -> str:
+        """Return what the drain of a partition is waiting for, or an empty string if the partition
+        is safely replicated.
+        """
         ring = self._placement.ring
         owners = ring.owners[partition]
         live = [n for n in owners if self._members.alive(n)]
@@ -252,25 +272,25 @@ class Drain:
             if partition in owner.unfilled:
                 return f"{name} to receive partition {partition}"
         if len(live) < min(self._config.data.write_quorum, len(owners)):
-            absent = next(n for n in owners if n not in live)
-            return f"{absent} to return"
+            down_owner = next(n for n in owners if n not in live)
+            return f"{down_owner} to return"
         if not self._records.keys(partition):
             return ""
-        if partition not in self._taken:
+        if partition not in self._fetched_by:
             return f"{live[0]} to take over partition {partition}"
         if self.complete_owners(partition) < min(self._config.data.write_quorum, len(owners)):
             return f"one more complete replica of partition {partition}"
         return ""
 
-    def _tell(self) -> None:
+    def _report_progress(self) -> None:
         now = self._out.now
-        soon = now - self._told_at < self._config.data.transfer_told_us
-        if self._row == self._told or (self._told_at and soon):
+        too_soon = now - self._reported_at < self._config.data.transfer_told_us
+        if self._progress == self._reported_progress or (self._reported_at and too_soon):
             return
-        self._told, self._told_at = self._row, now
-        self._out.emit(DrainProgressed(self._row))
+        self._reported_progress, self._reported_at = self._progress, now
+        self._out.emit(DrainProgressed(self._progress))
 
-    # --- others give up theirs ----------------------------------------------------------------
+    # --- responding to other draining nodes ---------------------------------------------------
 
     def asked(self, ask: DrainAsk, sender: NodeId) -> None:
         if sender not in self._members.claims:

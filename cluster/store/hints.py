@@ -1,12 +1,19 @@
-"""Hinted handoff: writes kept for absent owners, and their delivery (Dynamo 4.6).
+"""Hinted handoff: store writes for unreachable owners and deliver them later (Dynamo, section 4.6).
 
-A hint is a note "this owner has yet to get this key"; the value is the key's own record here, so
-what is delivered is always all we know. One batch per target travels at a time; a hint is dropped
-only after its target has said that it is on disk there. Hints for a member that left the ring go
-to the partition's present owners instead. A hint that could not be delivered within `hint_window_us`
-is given up, loudly; its record stays until all owners have it (`antientropy.MisplacedCopies`).
-Bounded per target: past `hints_max` a hint is refused, and the write that asked for it is not
-acknowledged.
+A hint records that one owner, the target, still needs one key. A hint contains no value. Delivery
+reads the key's record from the local store, so the target receives every version that this node has
+at that time.
+
+Each target has at most one batch of hints in flight. A delivered hint is dropped only after the
+recipient confirms that the write is on its disk. If a target leaves the ring, its hints are
+reassigned to the partition's current owners.
+
+Two limits apply:
+
+- A hint that isn't delivered within `hint_window_us` expires, and the node emits `HintsExpired`.
+  The record stays until every owner has it (see `antientropy.MisplacedCopies`).
+- The node stores up to `hints_max` hints per target. It rejects further hints, and doesn't
+  acknowledge a write that depends on a rejected hint.
 """
 
 from __future__ import annotations
@@ -28,32 +35,36 @@ from cluster.store.placement import Placement
 from cluster.store.ring import Ring
 
 EXPIRIES_MAX: Final = 1_024
-"""Hints given up in one go; the rest at the next retry."""
+"""Maximum number of hints that expire per target in one retry. The rest expire in later retries."""
 Place = tuple[int, bytes]
-"""(partition, key)."""
+"""Location of a record in the store, as (partition, key)."""
 
 
-class _Note(Struct, frozen=True):
-    """Since when a hint waits, and which of several writes to its key was the last."""
+class _Hint(Struct, frozen=True):
+    """In-memory state of one hint."""
 
     at: int
+    """Time when the hint was created, in microseconds. Later writes to the key don't change it."""
     stamp: int
+    """Sequence number that changes on every write to the key, to detect writes during delivery."""
 
 
 class _Batch(Struct):
-    """Hints on their way to one target: by message number, the key and the note as sent."""
+    """The hints for one target that are in flight."""
 
     started: int
-    waiting: dict[int, tuple[Place, _Note]]
-    done: list[tuple[Place, _Note]]
+    waiting: dict[int, tuple[Place, _Hint]]
+    """Hints that have no response yet, by request number, in the state in which they were sent."""
+    done: list[tuple[Place, _Hint]]
+    """Hints that the recipient has acknowledged."""
     handed_over: bool
-    """To other keepers, because the target is away."""
+    """Whether the batch was sent to other nodes because the target is down."""
     refused: bool = False
-    """Some of them were: the next batch waits for the retry."""
+    """Whether any hint was rejected. If so, the next batch waits for the retry timer."""
 
 
 class Hints:
-    """One node's hints: an index in memory, the notes themselves on disk."""
+    """The hints that one node stores for other members, persisted on disk and indexed in memory."""
 
     def __init__(
         self,
@@ -68,155 +79,175 @@ class Hints:
         self._members = members
         self._placement = placement
         self._records = records
-        self._index: dict[NodeId, dict[Place, _Note]] = {}
+        self._hints_by_target: dict[NodeId, dict[Place, _Hint]] = {}
         """The hints for each target, oldest first."""
-        self._counts: dict[Place, int] = {}
+        self._target_counts: dict[Place, int] = {}
         self._batches: dict[NodeId, _Batch] = {}
-        self._numbers: dict[int, NodeId] = {}
-        self._next = out.numbers
-        self._stamp = 0
+        self._target_by_request: dict[int, NodeId] = {}
+        self._request_counter = out.numbers
+        self._last_stamp = 0
         self.handing_over = False
-        """This node gives up its places: what it cannot deliver, another shall keep."""
+        """Whether this node is draining, and so passes hints for down targets to other nodes."""
 
     def load(self) -> None:
-        """Read the hints of an earlier boot, which storage returns in no particular order.
+        """Load the hints that were on disk at startup, and schedule their delivery.
 
-        If the clock was set back, a hint from the future counts as new.
+        Storage returns hints in no particular order, so they are sorted by age. If the clock was
+        set back, a hint with a future timestamp is treated as new.
         """
         for target, partition, key, at in sorted(self._records.hints(), key=lambda hint: hint[3]):
-            self._note(target, (partition, key), min(at, self._out.now))
-        for target in self._index:
-            self._arm(target)
+            self._add_hint(target, (partition, key), min(at, self._out.now))
+        for target in self._hints_by_target:
+            self._schedule_retry(target)
 
-    def _note(self, target: NodeId, place: Place, at: int) -> None:
-        held = self._index.setdefault(target, {})
-        self._stamp += 1
-        before = held.get(place)
-        if before is None:
-            self._counts[place] = self._counts.get(place, 0) + 1
-        held[place] = _Note(before.at if before is not None else at, self._stamp)
+    def _add_hint(self, target: NodeId, location: Place, at: int) -> None:
+        hints = self._hints_by_target.setdefault(target, {})
+        self._last_stamp += 1
+        existing = hints.get(location)
+        if existing is None:
+            self._target_counts[location] = self._target_counts.get(location, 0) + 1
+        hints[location] = _Hint(existing.at if existing is not None else at, self._last_stamp)
 
-    def _forget(self, target: NodeId, place: Place) -> list[DiskWrite]:
-        """Returns the disk writes."""
-        held = self._index.get(target)
-        if held is None or held.pop(place, None) is None:
+    def _remove_hint(self, target: NodeId, location: Place) -> list[DiskWrite]:
+        """Remove a hint from the index, and return the disk writes that the caller must persist."""
+        hints = self._hints_by_target.get(target)
+        if hints is None or hints.pop(location, None) is None:
             return []
-        if not held:
-            del self._index[target]
-        partition, key = place
+        if not hints:
+            del self._hints_by_target[target]
+        partition, key = location
         writes: list[DiskWrite] = [DropHint(target, partition, key)]
-        left = self._counts[place] - 1
-        if left:
-            self._counts[place] = left
+        remaining = self._target_counts[location] - 1
+        if remaining:
+            self._target_counts[location] = remaining
         else:
-            del self._counts[place]
+            del self._target_counts[location]
         return writes
 
-    # --- asked by others ----------------------------------------------------------------------
+    # --- storing and querying hints -----------------------------------------------------------
 
     def has_room(self, target: NodeId, partition: int, key: bytes) -> bool:
-        held = self._index.get(target, {})
-        return (partition, key) in held or len(held) < self._config.hints_max
+        hints = self._hints_by_target.get(target, {})
+        return (partition, key) in hints or len(hints) < self._config.hints_max
 
     def keep(self, target: NodeId, partition: int, key: bytes) -> DiskWrite | None:
-        """Note that `target` needs this key; None when as many are kept as may be."""
+        """Record that `target` needs this key, and return a disk write for the caller to persist.
+
+        Return None if the hint is new and the target already has `hints_max` hints.
+        """
         if not self.has_room(target, partition, key):
             return None
-        if target not in self._index:
-            self._arm(target)
-        self._note(target, (partition, key), self._out.now)
-        return PutHint(target, partition, key, self._index[target][partition, key].at)
+        if target not in self._hints_by_target:
+            self._schedule_retry(target)
+        self._add_hint(target, (partition, key), self._out.now)
+        return PutHint(target, partition, key, self._hints_by_target[target][partition, key].at)
 
     def waiting(self, partition: int, key: bytes) -> bool:
-        """Whether any member has yet to get this key from here."""
-        return (partition, key) in self._counts
+        """Return whether this node has a pending hint for the key, for any target."""
+        return (partition, key) in self._target_counts
 
     def depth(self, target: NodeId) -> int:
-        return len(self._index.get(target, ()))
+        return len(self._hints_by_target.get(target, ()))
 
     def depths(self) -> tuple[HintCount, ...]:
+        """Return the number of hints and the time of the oldest hint for each target."""
         return tuple(
-            HintCount(target, len(held), next(iter(held.values())).at)
-            for target, held in sorted(self._index.items())
-            if held
+            HintCount(target, len(hints), next(iter(hints.values())).at)
+            for target, hints in sorted(self._hints_by_target.items())
+            if hints
         )
 
-    # --- the way home -------------------------------------------------------------------------
+    # --- delivery -----------------------------------------------------------------------------
 
-    def _arm(self, target: NodeId) -> None:
+    def _schedule_retry(self, target: NodeId) -> None:
         self._out.set_timer(("hints", target), self._out.now + self._config.hint_retry_us)
 
     def retry(self, target: NodeId) -> None:
-        """Give up an unanswered batch and try again."""
+        """Abandon a batch that has timed out, expire old hints, and try to deliver the remaining
+        hints.
+        """
         batch = self._batches.get(target)
         if batch is not None and self._out.now - batch.started >= self._config.hint_retry_us:
-            self._end(target)
+            self._finish_batch(target)
         self._expire(target)
         if self._members.state(target) in (MemberState.REMOVED, MemberState.LEFT):
-            # A write under an older ring was kept for it after the ring had gone on.
-            self._rehome(target, self._placement.ring)
+            # A write that used an older ring can create a hint after its target has left.
+            self._reassign_hints(target, self._placement.ring)
         self.deliver(target)
         if self.depth(target):
-            self._arm(target)
+            self._schedule_retry(target)
 
     def _expire(self, target: NodeId) -> None:
-        """Give up hints older than the window, and say so. The records stay: anti-entropy carries them."""
-        oldest = self._out.now - self._config.hint_window_us
-        held = self._index.get(target, {})
-        old = list(takewhile(lambda place: held[place].at <= oldest, held))[:EXPIRIES_MAX]
-        if not old:
+        """Drop hints that are older than `hint_window_us`, and emit `HintsExpired`.
+
+        The records stay on disk, and anti-entropy delivers them later.
+        """
+        cutoff = self._out.now - self._config.hint_window_us
+        hints = self._hints_by_target.get(target, {})
+        expired = list(takewhile(lambda location: hints[location].at <= cutoff, hints))[
+            :EXPIRIES_MAX
+        ]
+        if not expired:
             return
-        since = held[old[0]].at
+        oldest_created_at = hints[expired[0]].at
         writes: list[DiskWrite] = []
-        for place in old:
-            writes += self._forget(target, place)
+        for location in expired:
+            writes += self._remove_hint(target, location)
         self._out.persist(tuple(writes))
-        self._out.emit(HintsExpired(target, len(old), since))
+        self._out.emit(HintsExpired(target, len(expired), oldest_created_at))
 
     def deliver(self, target: NodeId) -> None:
-        """Send the next batch, if the target is alive (or another shall keep it) and none is on
-        its way."""
-        held = self._index.get(target)
-        away = not self._members.alive(target)
-        if not held or target in self._batches or (away and not self.handing_over):
+        """Send the next batch of hints for `target`, unless a batch is already in flight.
+
+        If the target is down, a draining node sends the batch to other nodes, and any other node
+        waits.
+        """
+        hints = self._hints_by_target.get(target)
+        is_down = not self._members.alive(target)
+        if not hints or target in self._batches or (is_down and not self.handing_over):
             return
-        batch = _Batch(self._out.now, {}, [], away)
-        places = list(held)[: self._config.hint_batch]
-        gone: list[DiskWrite] = []
+        batch = _Batch(self._out.now, {}, [], is_down)
+        locations = list(hints)[: self._config.hint_batch]
+        drops: list[DiskWrite] = []
         traced = self._out.may_trace(4)
-        for place in places:
-            partition, key = place
+        for location in locations:
+            partition, key = location
             record = self._records.load(partition, key)
             if record is None:
-                gone += self._forget(target, place)
+                drops += self._remove_hint(target, location)
                 continue
-            to = self._other_keeper(partition, target) if away else target
-            if to is None:
+            recipient = self._find_other_holder(partition, target) if is_down else target
+            if recipient is None:
                 continue
-            self._next += 1
-            number = -self._next  # negative: a coordinator's write numbers are positive
-            batch.waiting[number] = (place, held[place])
-            self._numbers[number] = target
-            hint_for = target if away else NOBODY
+            self._request_counter += 1
+            # The number is negative, because a coordinator's write numbers are positive.
+            number = -self._request_counter
+            batch.waiting[number] = (location, hints[location])
+            self._target_by_request[number] = target
+            hint_for = target if is_down else NOBODY
             write = ReplicaWrite(number, partition, key, record.versions, hint_for)
-            address = self._members.address(to)
-            self._out.send(to, address, "stream", write, traced=traced, key=key)
+            address = self._members.address(recipient)
+            self._out.send(recipient, address, "stream", write, traced=traced, key=key)
             traced = False
-        if gone:
-            self._persist(gone)
+        if drops:
+            self._persist(drops)
         if batch.waiting:
             self._batches[target] = batch
 
-    def _other_keeper(self, partition: int, target: NodeId) -> NodeId | None:
-        """Another node that could keep a hint: live owners first, then the fallbacks."""
+    def _find_other_holder(self, partition: int, target: NodeId) -> NodeId | None:
+        """Return another live node that can store a hint for `target`, preferring owners to
+        fallback nodes.
+        """
         for name in self._placement.ring.ranking(partition):
             if name not in (target, self._out.name) and self._members.alive(name):
                 return name
         return None
 
     def written(self, number: int, refused: str) -> None:
-        """The target answered one hint."""
-        target = self._numbers.pop(number, None)
+        """Handle the response to one delivered hint, and send the next batch when this batch is
+        complete.
+        """
+        target = self._target_by_request.pop(number, None)
         batch = self._batches.get(target) if target is not None else None
         if target is None or batch is None or number not in batch.waiting:
             return
@@ -226,62 +257,71 @@ class Hints:
         else:
             batch.done.append(sent)
         if not batch.waiting:
-            self._end(target)
-            # A full disk would refuse the same hints again at once, thousands of times a second.
+            self._finish_batch(target)
+            # After a rejection, wait for the retry timer. A full disk would otherwise reject the
+            # same hints thousands of times per second.
             if not batch.refused:
                 self.deliver(target)
 
-    def _end(self, target: NodeId) -> None:
+    def _finish_batch(self, target: NodeId) -> None:
         batch = self._batches.pop(target)
         for number in batch.waiting:
-            self._numbers.pop(number, None)
+            self._target_by_request.pop(number, None)
         writes: list[DiskWrite] = []
-        for place, note in batch.done:
-            if self._index.get(target, {}).get(place) != note:
-                continue  # written again meanwhile: the target has yet to get the newer one
-            # The record stays until every owner has it (`antientropy`): ours may be one
-            # of the copies by which its write was acknowledged.
-            writes += self._forget(target, place)
+        for location, hint in batch.done:
+            if self._hints_by_target.get(target, {}).get(location) != hint:
+                continue  # The key was written again during delivery, so the target still needs it.
+            # The record stays until every owner has it (see `antientropy`), because this copy might
+            # have counted towards the write quorum.
+            writes += self._remove_hint(target, location)
         if writes:
             self._persist(writes)
-            told = HintsHandedOver if batch.handed_over else HintsDelivered
-            self._out.emit(told(target, len(writes), self.depth(target)))
+            fact_type = HintsHandedOver if batch.handed_over else HintsDelivered
+            self._out.emit(fact_type(target, len(writes), self.depth(target)))
 
     def _persist(self, writes: list[DiskWrite]) -> None:
-        done = tuple(writes)
-        self._out.persist(done, lambda refused: self._undo(done) if refused else None)
+        submitted = tuple(writes)
+        self._out.persist(
+            submitted, lambda refused: self._restore_hints(submitted) if refused else None
+        )
 
-    def _undo(self, writes: tuple[DiskWrite, ...]) -> None:
-        """The disk kept the hints we dropped: keep them too, else they come back at the next boot."""
+    def _restore_hints(self, writes: tuple[DiskWrite, ...]) -> None:
+        """Restore hints to the index after their deletion from disk failed, so that memory matches
+        the disk.
+        """
         for write in writes:
             if isinstance(write, DropHint):
-                if write.target not in self._index:
-                    self._arm(write.target)
-                self._note(write.target, (write.partition, write.key), self._out.now)
+                if write.target not in self._hints_by_target:
+                    self._schedule_retry(write.target)
+                self._add_hint(write.target, (write.partition, write.key), self._out.now)
 
     def peer_lost(self, name: NodeId) -> None:
-        """The link to a target broke: what was on its way will be sent again."""
+        """End the batch in flight after the connection to its target is lost. Unacknowledged hints
+        are sent again later.
+        """
         if name in self._batches:
-            self._end(name)
+            self._finish_batch(name)
 
     def ring_changed(self, new: Ring) -> None:
-        present = set(new.members)
-        for target in [t for t in self._index if t not in present]:
-            self._rehome(target, new)
-        for target in list(self._index):
+        ring_members = set(new.members)
+        for target in [t for t in self._hints_by_target if t not in ring_members]:
+            self._reassign_hints(target, new)
+        for target in list(self._hints_by_target):
             self.deliver(target)
 
-    def _rehome(self, target: NodeId, ring: Ring) -> None:
-        """Keep for the present owners what was kept for a member that is off the ring."""
+    def _reassign_hints(self, target: NodeId, ring: Ring) -> None:
+        """Reassign the hints of a member that has left the ring to the current owners of their
+        partitions.
+        """
         if target in self._batches:
-            self._end(target)
+            self._finish_batch(target)
         writes: list[DiskWrite] = []
-        for place in list(self._index.get(target, ())):
-            partition, key = place
+        for location in list(self._hints_by_target.get(target, ())):
+            partition, key = location
             for owner in ring.owners[partition]:
                 if owner != self._out.name:
-                    kept = self.keep(owner, partition, key)
-                    writes += [kept] if kept is not None else []
-            writes += self._forget(target, place)
+                    hint_write = self.keep(owner, partition, key)
+                    writes += [hint_write] if hint_write is not None else []
+            writes += self._remove_hint(target, location)
         if writes:
             self._persist(writes)

@@ -1,9 +1,12 @@
-"""Hash trees (Merkle trees), one per partition: what a node holds, in a few kilobytes.
+"""Merkle trees, one per partition, which summarize a node's data in a few kilobytes.
 
-A leaf is the exclusive or of the fingerprints of its keys, the root that of the leaves (Riak's
-Tictac trees): a write takes the old fingerprint out and puts the new one in, and nothing is read
-back. Trees are built from the disk page by page after a boot, and built again on a timer: a leaf
-that comes out different means that the disk no longer holds what was written (`mended`).
+A leaf is the XOR of the fingerprints of its keys, and the root is the XOR of the leaves, as in
+Riak's Tictac trees. A write removes the old fingerprint and adds the new one without reading from
+disk.
+
+The trees are built page by page from disk at startup, and are rebuilt periodically. If a rebuilt
+leaf differs from the leaf in memory, the disk no longer contains what was written.
+`TreeRebuilt.mended` counts such leaves.
 """
 
 from __future__ import annotations
@@ -24,10 +27,10 @@ from cluster.store.versions import Record, Versions, fingerprint, leaf_of, posit
 
 
 class Leaves:
-    """The leaves of one node's trees, key by key.
+    """Reads and compares the records in the leaves of a node's Merkle trees.
 
-    A page holds at most `keys_per_message` keys and about `page_bytes` of records, so no step of a
-    comparison takes long however full a leaf is.
+    A page has at most `keys_per_message` keys and about `page_bytes` of records, so each step of a
+    comparison is short regardless of the size of the leaf.
     """
 
     def __init__(self, config: RepairConfig, records: Records) -> None:
@@ -37,64 +40,75 @@ class Leaves:
     def page(
         self, partition: int, leaf: int, after: bytes
     ) -> tuple[list[tuple[bytes, Versions]], bytes]:
-        """The records after a key, and the last key that the page covers (empty: to the end)."""
+        """Return a page of a leaf's records after the key `after`, and the last key of that page.
+
+        The returned key is empty if the page reaches the end of the leaf.
+        """
         config = self._config
         leaves = config.tree_leaves
         rows = self._records.leaf(partition, leaf, leaves, after, config.page_bytes)
         del rows[config.keys_per_message :]
-        more = bool(rows) and bool(self._records.leaf(partition, leaf, leaves, rows[-1][0], 1))
-        upto = rows[-1][0] if more else b""
+        has_more = bool(rows) and bool(self._records.leaf(partition, leaf, leaves, rows[-1][0], 1))
+        upto = rows[-1][0] if has_more else b""
         return [(key, record.versions) for key, record in rows], upto
 
     def compare(self, keys: LeafKeys) -> LeafRecords:
-        """The records that the other node holds differently, and the keys that only it holds."""
+        """Compare a peer's page of keys with local data. Return the records that differ and the
+        keys that this node lacks.
+        """
         rows, end = self.page(keys.partition, keys.leaf, keys.after)
-        # Two pages of one leaf: the answer speaks for what both of them cover.
+        # The two pages can end at different keys, so the response covers only their overlap.
         ends = [position(e) for e in (end, keys.upto) if e]
         upto = min((e for e in (end, keys.upto) if e), key=position, default=b"")
-        past = min(ends, default=None)
-        theirs = dict(keys.keys)
+        last_position = min(ends, default=None)
+        remote_fingerprints = dict(keys.keys)
         records: list[tuple[bytes, Versions]] = []
         for key, versions in rows:
-            if past is not None and position(key) > past:
+            if last_position is not None and position(key) > last_position:
                 break
-            if theirs.pop(key, None) != fingerprint(key, versions):
+            if remote_fingerprints.pop(key, None) != fingerprint(key, versions):
                 records.append((key, versions))
-        wanted = tuple(key for key in theirs if past is None or position(key) <= past)
+        wanted = tuple(
+            key
+            for key in remote_fingerprints
+            if last_position is None or position(key) <= last_position
+        )
         return LeafRecords(keys.number, "", upto, tuple(records), wanted)
 
 
 ROW_BYTES: Final = 64
-"""What reading a row costs beside its values, as a page counts."""
+"""Bytes that each row counts against the page size, in addition to its values."""
 HOT_MAX: Final = 4_096
-"""Leaves remembered as just changed; past it, and each time there are twice as many, those that have cooled are
-forgotten."""
+"""Number of recently changed leaves at which expired entries are pruned. After pruning, the
+threshold is twice the number of remaining entries, if that is higher.
+"""
 
 
 PRINTS_MAX: Final = 16_384
-"""Fingerprints remembered; past it all are forgotten, and worked out when they are needed."""
+"""Maximum number of cached fingerprints. The cache is cleared when it is full."""
 
 
 class _Build(Struct):
-    """A partition being read, leaf values so far. Keys up to `at` are in them."""
+    """A tree build that is in progress. `leaves` covers the keys up to position `at`."""
 
     partition: int
     leaves: array[int]
     after: bytes = b""
     at: bytes = b""
-    """The position of `after`; empty before the first page."""
+    """Position of the key `after` in scan order. It is empty before the first page."""
 
 
-class _Pass(Struct):
-    """Totals of the builds since the queue was last empty."""
+class _BuildTotals(Struct):
+    """Totals for the trees that were built since the build queue was last empty."""
 
     partitions: int = 0
     keys: int = 0
     mended: int = 0
+    """Number of leaves whose rebuilt hash differed from the hash in memory."""
 
 
 class Trees:
-    """One tree per partition of which anything is held; the rest are empty, and equal to empty."""
+    """A node's Merkle trees. A partition without data has no stored tree, and its root hash is 0."""
 
     def __init__(
         self, out: Outbox, config: RepairConfig, records: Records, partitions: int
@@ -106,130 +120,145 @@ class Trees:
         self._empty: array[int] = array("Q", bytes(8 * config.tree_leaves))
         self._leaves: dict[int, array[int]] = {}
         self._roots: dict[int, int] = {}
-        self._unknown: set[int] = set()
-        """Partitions whose tree says nothing yet."""
+        self._invalid: set[int] = set()
+        """Partitions whose tree is invalid until it has been rebuilt."""
         self._queue: deque[int] = deque()
         self._build: _Build | None = None
-        self._pass = _Pass()
+        self._totals = _BuildTotals()
         self._rebuild_at = 0
-        self._hot: dict[tuple[int, int], int] = {}
-        """(partition, leaf) -> when it last changed."""
-        self._hot_max = HOT_MAX
-        self._prints: dict[tuple[int, bytes], int] = {}
-        """What was written last under some keys, as fingerprints: the next write takes them out of its leaf."""
+        self._changed_at: dict[tuple[int, int], int] = {}
+        """Time of the latest change to each (partition, leaf), in microseconds."""
+        self._prune_threshold = HOT_MAX
+        self._fingerprints: dict[tuple[int, bytes], int] = {}
+        """Cached fingerprints of recently written keys. The next write to a key needs its old
+        fingerprint to update the leaf.
+        """
 
-    # --- what they say ------------------------------------------------------------------------
+    # --- queries ------------------------------------------------------------------------------
 
     def ready(self, partition: int) -> bool:
-        """Whether the tree covers all that is on disk."""
-        return partition not in self._unknown
+        """Return whether the tree of a partition covers all of its data on disk."""
+        return partition not in self._invalid
 
     def root(self, partition: int) -> int:
-        """64 bits for the whole partition; 0 for an empty one."""
+        """Return the 64-bit root hash of a partition, which is 0 if the partition is empty."""
         return self._roots.get(partition, 0)
 
     def leaves(self, partition: int) -> tuple[int, ...]:
         return tuple(self._leaves.get(partition, self._empty))
 
     def hot(self, partition: int, leaf: int) -> bool:
-        """Whether a leaf changed a moment ago: the same write is on its way to the others."""
-        at = self._hot.get((partition, leaf))
+        """Return whether a leaf changed so recently that the write might not have reached the other
+        replicas.
+        """
+        at = self._changed_at.get((partition, leaf))
         return at is not None and self._out.now - at < self._config.quiet_us
 
-    # --- following the writes -----------------------------------------------------------------
+    # --- incremental updates ------------------------------------------------------------------
 
     def changed(self, partition: int, key: bytes, old: Record | None, new: Record | None) -> None:
-        prints, held_as = self._prints, (partition, key)
-        flip = 0
+        """Update a partition's tree after a record was written or deleted."""
+        fingerprints, cache_key = self._fingerprints, (partition, key)
+        xor_delta = 0
         if old is not None:
-            flip = prints.get(held_as) or fingerprint(key, old.versions)
+            xor_delta = fingerprints.get(cache_key) or fingerprint(key, old.versions)
         if new is not None:
-            if len(prints) >= PRINTS_MAX:
-                prints.clear()
-            prints[held_as] = fingerprint(key, new.versions)
-            flip ^= prints[held_as]
-        if not flip:
+            if len(fingerprints) >= PRINTS_MAX:
+                fingerprints.clear()
+            fingerprints[cache_key] = fingerprint(key, new.versions)
+            xor_delta ^= fingerprints[cache_key]
+        if not xor_delta:
             return
-        place = position(key)
-        leaf = leaf_of(place, self._config.tree_leaves)
-        self._hot[partition, leaf] = self._out.now
-        if len(self._hot) > self._hot_max:
-            self._cool()
-        if partition not in self._unknown:
-            held = self._leaves.get(partition)
-            if held is None:
-                held = self._leaves[partition] = self._empty[:]
-            held[leaf] ^= flip
-            self._roots[partition] = self._roots.get(partition, 0) ^ flip
+        key_position = position(key)
+        leaf = leaf_of(key_position, self._config.tree_leaves)
+        self._changed_at[partition, leaf] = self._out.now
+        if len(self._changed_at) > self._prune_threshold:
+            self._prune_change_times()
+        if partition not in self._invalid:
+            leaves = self._leaves.get(partition)
+            if leaves is None:
+                leaves = self._leaves[partition] = self._empty[:]
+            leaves[leaf] ^= xor_delta
+            self._roots[partition] = self._roots.get(partition, 0) ^ xor_delta
         build = self._build
-        if build is not None and build.partition == partition and place <= build.at:
-            build.leaves[leaf] ^= flip
+        if build is not None and build.partition == partition and key_position <= build.at:
+            build.leaves[leaf] ^= xor_delta
 
-    def _cool(self) -> None:
-        oldest = self._out.now - self._config.quiet_us
-        self._hot = {leaf: at for leaf, at in self._hot.items() if at > oldest}
-        self._hot_max = max(HOT_MAX, 2 * len(self._hot))
+    def _prune_change_times(self) -> None:
+        cutoff = self._out.now - self._config.quiet_us
+        self._changed_at = {leaf: at for leaf, at in self._changed_at.items() if at > cutoff}
+        self._prune_threshold = max(HOT_MAX, 2 * len(self._changed_at))
 
     # --- building -----------------------------------------------------------------------------
 
     def boot(self) -> None:
-        """Everything on disk must be read before a tree is ready."""
+        """Start building the trees from disk. A tree isn't ready until its whole partition has been
+        read.
+        """
         self._rebuild_at = self._out.now + self._config.rebuild_period_us
         self.doubt(p for p in range(self._partitions) if self._records.keys(p))
-        self._arm()
+        self._schedule_tick()
 
     def doubt(self, partitions: Iterable[int]) -> None:
-        """Rebuild these trees: a write was undone, or a record rotted."""
-        self._prints.clear()
+        """Invalidate the trees of these partitions and rebuild them, after a rolled-back write or a
+        corrupt record.
+        """
+        self._fingerprints.clear()
         for partition in partitions:
-            self._unknown.add(partition)
+            self._invalid.add(partition)
             if self._build is not None and self._build.partition == partition:
                 self._build = None
             elif partition in self._queue:
                 continue
             self._queue.append(partition)
-        self._arm()
+        self._schedule_tick()
 
     def doubt_all(self) -> None:
-        """A write was undone, and what came after it: any tree may be wrong."""
+        """Invalidate and rebuild all trees. A failed write also rolls back later writes, so any
+        tree might be wrong.
+        """
         self.doubt(range(self._partitions))
 
-    def _arm(self) -> None:
+    def _schedule_tick(self) -> None:
         due = self._rebuild_at
         if self._queue or self._build is not None:
             due = min(due, self._out.now + self._config.build_pause_us)
         self._out.set_timer(("trees",), due)
 
     def tick(self) -> None:
-        """Read the next page; begin a full rebuild when its time has come."""
+        """Read the next page of the pending builds, and start a full rebuild if one is due."""
         now = self._out.now
         if now >= self._rebuild_at:
             self._rebuild_at = now + self._config.rebuild_period_us
-            held = (p for p in range(self._partitions) if self._records.keys(p) or self.root(p))
+            nonempty_partitions = (
+                p for p in range(self._partitions) if self._records.keys(p) or self.root(p)
+            )
             queued = set(self._queue)
-            self._queue.extend(p for p in held if p not in queued)
-        room = self._config.page_bytes
-        while room > 0 and (self._queue or self._build is not None):
-            room -= self._page(room)
-        if self._pass.partitions and not self._queue and self._build is None:
-            done, self._pass = self._pass, _Pass()
-            self._out.emit(TreeRebuilt(done.partitions, done.keys, done.mended))
-        self._arm()
+            self._queue.extend(p for p in nonempty_partitions if p not in queued)
+        byte_budget = self._config.page_bytes
+        while byte_budget > 0 and (self._queue or self._build is not None):
+            byte_budget -= self._build_page(byte_budget)
+        if self._totals.partitions and not self._queue and self._build is None:
+            totals, self._totals = self._totals, _BuildTotals()
+            self._out.emit(TreeRebuilt(totals.partitions, totals.keys, totals.mended))
+        self._schedule_tick()
 
-    def _page(self, room: int) -> int:
-        """Read one page of the partition in hand; returns about how many bytes that was."""
+    def _build_page(self, byte_budget: int) -> int:
+        """Add the next page of records to the current build, and return the approximate number of
+        bytes read.
+        """
         build = self._build
         if build is None:
             build = self._build = _Build(self._queue.popleft(), self._empty[:])
-        rows = self._records.scan(build.partition, build.after, room)
+        rows = self._records.scan(build.partition, build.after, byte_budget)
         cost = ROW_BYTES
         for key, record in rows:
-            place = position(key)
-            leaf = leaf_of(place, self._config.tree_leaves)
+            key_position = position(key)
+            leaf = leaf_of(key_position, self._config.tree_leaves)
             build.leaves[leaf] ^= fingerprint(key, record.versions)
-            build.after, build.at = key, place
+            build.after, build.at = key, key_position
             cost += ROW_BYTES + sum(len(s.value or b"") for s in record.versions.siblings)
-        self._pass.keys += len(rows)
+        self._totals.keys += len(rows)
         if not rows:
             self._finish(build)
         return cost
@@ -237,12 +266,14 @@ class Trees:
     def _finish(self, build: _Build) -> None:
         partition = build.partition
         self._build = None
-        self._pass.partitions += 1
-        if partition in self._unknown:
-            self._unknown.discard(partition)
+        self._totals.partitions += 1
+        if partition in self._invalid:
+            self._invalid.discard(partition)
         else:
-            held = self._leaves.get(partition, self._empty)
-            self._pass.mended += sum(a != b for a, b in zip(held, build.leaves, strict=True))
+            old_leaves = self._leaves.get(partition, self._empty)
+            self._totals.mended += sum(
+                a != b for a, b in zip(old_leaves, build.leaves, strict=True)
+            )
         root = 0
         for leaf in build.leaves:
             root ^= leaf

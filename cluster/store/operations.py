@@ -1,4 +1,4 @@
-"""Client operations open at a coordinator: their state, replies and latencies."""
+"""The client operations that are open on a coordinator, with their state, responses and latencies."""
 
 from __future__ import annotations
 
@@ -34,18 +34,24 @@ LATENCIES_MAX = 4_096
 
 
 class ReplyTo(Struct, frozen=True):
-    """The one who gets the answer: a client of this node, a part of this node, or a node that forwarded."""
+    """Destination of a response: a client, a component of this node, or a node that forwarded the
+    request.
+    """
 
     request: RequestId = RequestId(0)
     node: NodeId = NOBODY
     number: int = 0
     internal: int = 0
-    """A machine of this node asks, under this number, and not a client."""
+    """Request number of the component of this node that made the request, or 0 for an external
+    request.
+    """
     relayed: bool = False
-    """The node passed on what only a master may decide; else it looks for one that may mint."""
+    """Whether the node relayed the request to a master. If false, it forwarded a write to a replica
+    of the key.
+    """
 
 
-def _nobody() -> deque[NodeId]:
+def _empty_queue() -> deque[NodeId]:
     return deque()
 
 
@@ -59,44 +65,56 @@ class Operation(Struct):
     started: int
     traced: bool
     causes: tuple[FactId, ...] = ()
-    """The fact that it began, if it is traced: what comes of it by a timer comes of that."""
+    """ID of the `OperationStarted` fact, if the operation is traced. It is the cause of facts that
+    the operation's timers emit.
+    """
     w: int = 0
-    """Answers needed: W of a write, R of a read."""
+    """Number of responses required: W for a write, and R for a read."""
     pw: int = 0
-    """Answers needed from primaries."""
+    """Number of responses required from primary replicas."""
     versions: Versions = EMPTY
     pending: dict[NodeId, NodeId] = {}
-    """Who has not answered yet -> the absent owner it stands in for, or empty."""
+    """Nodes that haven't responded yet. A fallback node maps to the owner that it replaces, and an
+    owner maps to an empty name.
+    """
     asked: set[NodeId] = set()
     covered: set[NodeId] = set()
-    """Silent places for which a fallback was asked."""
+    """Unresponsive replicas for which a fallback node has been contacted."""
     done: list[NodeId] = []
     values: dict[NodeId, Versions] = {}
     differ: bool = False
-    """Not all of them are equal."""
-    candidates: deque[NodeId] = field(default_factory=_nobody)
-    """Whom to ask next."""
+    """Whether the replicas returned different versions."""
+    candidates: deque[NodeId] = field(default_factory=_empty_queue)
+    """Nodes to contact next, in order."""
     readers: tuple[NodeId, ...] = ()
-    """Whom a read could ask when it began. Who comes back later is not asked."""
+    """Nodes that were available when the read started. A node that returns later isn't queried."""
     primaries: int = 0
     denials: int = 0
-    """Owners of everything that answered a read, by their own ring and by ours: if nobody has heard of
-    the key, these say so for their partition."""
+    """Number of responses from owners that have the complete partition, according to both their
+    ring and this node's ring. Only these responses can prove that a key doesn't exist.
+    """
     met_filling: bool = False
-    """A read met an owner that is still being filled: whoever was asked is waited for."""
+    """Whether the read reached an owner that is still receiving the partition. If so, the read
+    waits for every queried node.
+    """
     answered: bool = False
     suboperation: bool = False
-    """Done on behalf of another operation here: that one is answered, measured and told."""
+    """Whether this operation runs on behalf of another operation. Only the parent operation is
+    reported to the client, measured and traced.
+    """
     abandoned: bool = False
-    """The client is gone: nobody is answered."""
+    """Whether the client has disconnected, in which case no response is sent."""
     carried: bool = False
-    """Carried out here by the owners on the ring; else its policy sees to it."""
+    """Whether this node executes the operation on the ring's replicas. Otherwise, the
+    architecture's policy handles it.
+    """
     relayed_to: NodeId = NOBODY
-    """The master it was passed on to."""
+    """The master to which the operation was relayed."""
     forwarded_to: bool = False
     refusals: int = 0
-    """How many of the nodes it was forwarded to have refused it."""
+    """Number of nodes that rejected the forwarded request."""
     trouble: str = ""
+    """The latest error that a replica returned."""
     carried_at: int = 0
     """The time at which the replicas were first contacted, in microseconds."""
     awaited_read: int = 0
@@ -120,33 +138,36 @@ _KINDS: Final[dict[type[DataRequest], ClientOperationKind]] = {
 
 
 class Latencies:
-    """Counts and percentiles of the operations that ended since the last pulse."""
+    """Counts and latency percentiles of the operations that finished in the current reporting
+    interval.
+    """
 
     def __init__(self) -> None:
-        self._put: list[int] = []
-        self._get: list[int] = []
+        self._put_samples: list[int] = []
+        self._get_samples: list[int] = []
         self._puts = self._gets = self._failed = 0
         self.speculated = 0
-        """Reads that asked one more, since the last pulse."""
+        """Number of reads in the current interval that sent a speculative request."""
         self.get_p99_us = 0
-        """Of the last interval that had reads."""
+        """99th percentile of read latency in the latest interval that had reads, in microseconds.
+        """
 
     def add(self, kind: ClientOperationKind, took_us: int, *, good: bool) -> None:
         if not good:
             self._failed += 1
         if kind == "get":
             self._gets += 1
-            samples = self._get
+            samples = self._get_samples
         else:
             self._puts += 1
-            samples = self._put
+            samples = self._put_samples
         if len(samples) < LATENCIES_MAX:
             samples.append(took_us)
 
     def take(self) -> OperationRates:
-        """The interval's figures; the next interval starts empty."""
-        put = sorted(self._put)
-        get = sorted(self._get)
+        """Return the statistics of the current interval, and start a new interval."""
+        put = sorted(self._put_samples)
+        get = sorted(self._get_samples)
         rates = OperationRates(
             self._puts,
             self._gets,
@@ -156,22 +177,22 @@ class Latencies:
             _percentile(get, 50),
             _percentile(get, 99),
             self.speculated,
-            _times(put),
-            _times(get),
+            _bucket_durations(put),
+            _bucket_durations(get),
         )
         self.get_p99_us = rates.get_p99_us or self.get_p99_us
         self.speculated = 0
-        self._put, self._get = [], []
+        self._put_samples, self._get_samples = [], []
         self._puts = self._gets = self._failed = 0
         return rates
 
 
-def _times(took: list[int]) -> DurationBuckets:
-    times: DurationBuckets = {}
-    for us in took:
-        bucket = bucket_of(us)
-        times[bucket] = times.get(bucket, 0) + 1
-    return times
+def _bucket_durations(durations: list[int]) -> DurationBuckets:
+    buckets: DurationBuckets = {}
+    for duration_us in durations:
+        bucket = bucket_of(duration_us)
+        buckets[bucket] = buckets.get(bucket, 0) + 1
+    return buckets
 
 
 def _percentile(ordered: list[int], percent: int) -> int:
@@ -180,13 +201,15 @@ def _percentile(ordered: list[int], percent: int) -> int:
 
 ClientResponse = WriteResponse | ReadResponse | Refusal
 MESSAGES_PER_OPERATION = 6
-"""What tracing an operation costs of the budget: its messages are traced all or none."""
+"""Number of messages that a traced operation takes from the trace budget. Either all of its
+messages are traced, or none are.
+"""
 REQUESTED_TRACES_PER_S: Final = 10
-"""Operations per second that a node traces because their clients ask for it."""
+"""Maximum number of operations per second that a node traces at a client's request."""
 
 
 class Operations:
-    """The open operations, oldest first."""
+    """The operations that are open on this node, oldest first."""
 
     def __init__(self, out: Outbox, members: Membership) -> None:
         self._out = out
@@ -196,10 +219,10 @@ class Operations:
         self.latencies = Latencies()
         self._requested_traces: deque[int] = deque(maxlen=REQUESTED_TRACES_PER_S)
         """The start times of the latest operations that were traced on request."""
-        self.on_suboperation: Callable[[Operation, ClientResponse, Outcome], None] = _nothing
-        """Called with what came of a suboperation."""
+        self.on_suboperation: Callable[[Operation, ClientResponse, Outcome], None] = _ignore_result
+        """Callback that receives the result of a suboperation."""
         self.on_internal: Callable[[int, ClientResponse], None] = lambda _number, _response: None
-        """Called with the answer to what a machine of this node asked."""
+        """Callback that receives the response to a request from a component of this node."""
 
     def begin(
         self,
@@ -219,25 +242,30 @@ class Operations:
         )
         self.open[op.number] = op
         if op.traced:
-            shown = key_text(request.key)
-            began = self._out.emit(OperationStarted(op.number, op.kind, shown, partition, owners))
-            op.causes = (began.id,)
+            key_label = key_text(request.key)
+            started_fact = self._out.emit(
+                OperationStarted(op.number, op.kind, key_label, partition, owners)
+            )
+            op.causes = (started_fact.id,)
         return op
 
     def _should_trace(self, request: DataRequest) -> bool:
-        """Follow the client's wish within the rate limit, and otherwise sample."""
-        wish = request.trace if isinstance(request, PutRequest | GetRequest) else None
-        if wish is False:
+        """Return whether to trace a request. A client's choice applies within the rate limit, and
+        other requests are sampled.
+        """
+        requested = request.trace if isinstance(request, PutRequest | GetRequest) else None
+        if requested is False:
             return False
         recent, now = self._requested_traces, self._out.now
-        if wish and (len(recent) < REQUESTED_TRACES_PER_S or now - recent[0] >= 1_000_000):
+        if requested and (len(recent) < REQUESTED_TRACES_PER_S or now - recent[0] >= 1_000_000):
             recent.append(now)
             return True
         return self._out.may_trace(MESSAGES_PER_OPERATION)
 
     def suboperation(self, op: Operation) -> Operation:
-        """Repeat an operation on behalf of the first, whose client need not wait for it: it has the whole time
-        of an operation from now on.
+        """Open a copy of an operation that runs in the background, with its own full timeout.
+
+        The client of the original operation doesn't have to wait for the copy.
         """
         self._number += 1
         suboperation = Operation(
@@ -253,7 +281,7 @@ class Operations:
         return suboperation
 
     def read_for(self, op: Operation, on_result: Callable[[ClientResponse], None]) -> Operation:
-        """Open a read of the key of an update. The read isn't counted as a client operation."""
+        """Open the read that precedes an update. The read isn't counted as a client operation."""
         read = self.suboperation(op)
         read.request = GetRequest(op.request.key)
         read.on_result = on_result
@@ -261,7 +289,9 @@ class Operations:
         return read
 
     def send(self, op: Operation, node: NodeId, body: Message) -> None:
-        """Send a message that this operation needs."""
+        """Send a message to `node` as part of an operation, and trace it if the operation is
+        traced.
+        """
         address = self._members.address(node)
         self._out.send(node, address, "stream", body, traced=op.traced, key=op.request.key)
 
@@ -273,7 +303,9 @@ class Operations:
         self.open.pop(op.number, None)
 
     def respond(self, op: Operation, response: ClientResponse, outcome: Outcome) -> None:
-        """Answer; the operation may stay open for the replicas it still owes something."""
+        """Send an operation's response. The operation stays open, because some replicas might not
+        have responded yet.
+        """
         op.answered = True
         if op.suboperation:
             if op.on_result is not None:
@@ -281,12 +313,12 @@ class Operations:
             else:
                 self.on_suboperation(op, response, outcome)
             return
-        took = self._out.now - op.started
-        of_client = not op.reply_to.node and not op.reply_to.internal
-        if of_client:
-            self.latencies.add(op.kind, took, good=outcome in ("ok", "absent"))
+        duration = self._out.now - op.started
+        from_client = not op.reply_to.node and not op.reply_to.internal
+        if from_client:
+            self.latencies.add(op.kind, duration, good=outcome in ("ok", "absent"))
         if op.traced:
-            live = sum(1 for s in op.versions.siblings if s.value is not None)
+            live_siblings = sum(1 for s in op.versions.siblings if s.value is not None)
             self._out.emit(
                 OperationFinished(
                     op.number,
@@ -295,13 +327,13 @@ class Operations:
                     outcome,
                     tuple(op.done),
                     op.primaries,
-                    live,
-                    took,
+                    live_siblings,
+                    duration,
                 )
             )
         if op.abandoned:
             return
-        if of_client:
+        if from_client:
             self._out.reply(op.reply_to.request, response)
         else:
             self.answer(op.reply_to, response, traced=op.traced)
@@ -315,20 +347,23 @@ class Operations:
             return
         elif reply_to.relayed:
             address = self._members.address(reply_to.node)
-            told = Relayed(reply_to.number, response)
-            self._out.send(reply_to.node, address, "stream", told, traced=traced)
+            relayed = Relayed(reply_to.number, response)
+            self._out.send(reply_to.node, address, "stream", relayed, traced=traced)
         elif not isinstance(response, ReadResponse):
             address = self._members.address(reply_to.node)
             body = Forwarded(reply_to.number, response)
             self._out.send(reply_to.node, address, "stream", body, traced=traced)
 
     def abandon(self, request: RequestId) -> None:
-        """The client is gone. Its operation goes on: replicas are owed what was begun."""
+        """Mark an operation as abandoned after its client disconnects.
+
+        The operation continues, so that a write that has started still reaches all replicas.
+        """
         for op in self.open.values():
             if op.reply_to.request == request and not op.reply_to.node and not op.reply_to.internal:
                 op.abandoned = True
                 return
 
 
-def _nothing(_op: Operation, _response: ClientResponse, _outcome: Outcome) -> None:
-    """Stands for suboperations where nobody has any."""
+def _ignore_result(_op: Operation, _response: ClientResponse, _outcome: Outcome) -> None:
+    """Ignore the result of a suboperation. This is the default for `on_suboperation`."""

@@ -1,18 +1,23 @@
-"""Quorum reads: whom to ask, when enough have answered, and read repair.
+"""Quorum reads: replica selection, quorum rules and read repair.
 
-Asks R replicas, this node first, then one more for each that is late, lost or still being filled;
-and one more beside them, once, when they take longer than reads usually do (speculative retry).
-A replica that is still being filled joins the merge (it may hold the newest write) but proves
-nothing; once one was met, whoever was asked is waited for, so that reads and writes still meet.
+A read queries R replicas, starting with this node. It queries one more node for each replica that
+times out, disconnects or is still receiving the partition. It also sends one speculative request if
+the replicas take longer than usual. The versions of a replica that is still receiving the partition
+are merged, because they might include the newest write, but the response doesn't count towards the
+quorum. After such a response, the read waits for every queried node, so that read and write quorums
+still overlap.
 
-What is found is an answer; that there is nothing must be proved. An acknowledged write is on W disks:
-those of owners, of members that stood in for them and keep it until every owner has it, or of the
-owners before a change of the ring, from whom the present ones take it before they answer for it. So a
-client is told "never written" only when N-W+1 owners of everything have never heard of the key, and no
-other member within reach has either. Until then it is "no quorum": the key may well exist. W members or more
-that are out of reach may have taken a write since: then the answer names them, also those that came back too
-late to be asked. To refuse it instead would keep everybody who reads before he writes from new keys on both
-sides of a split.
+Reporting that a key doesn't exist needs more evidence than returning a value. An acknowledged write
+is on W disks. These belong to owners, to fallback nodes that keep the write until every owner has
+it, or to former owners, from which the current owners copy the partition before they serve it. A
+read therefore reports a missing key only if N-W+1 owners with the complete partition don't have the
+key, and no other reachable member has it. Otherwise, the read fails with "no quorum", because the
+key might exist.
+
+If W or more members are unreachable, they might have accepted a write without the other members.
+The response then lists them, including members that returned too late to be queried. The read
+doesn't fail in this case, because clients that read before they write could then not create keys on
+either side of a network partition.
 """
 
 from __future__ import annotations
@@ -33,6 +38,8 @@ from cluster.store.versions import Versions, has_past, has_value, includes, merg
 
 
 class Reads:
+    """Executes quorum reads for the coordinator."""
+
     def __init__(
         self,
         out: Outbox,
@@ -49,7 +56,7 @@ class Reads:
         self._replica = replica
         self._operations = operations
         self.filling: set[int] = set()
-        """Partitions this node owns but may not answer for yet (kept by transfers)."""
+        """Partitions that this node owns but is still receiving. `Transfers` maintains this set."""
 
     def begin(self, op: Operation, request: GetRequest) -> None:
         op.w = request.r or self._config.read_quorum
@@ -57,42 +64,45 @@ class Reads:
         op.readers = self._placement.readers(op.partition)
         needed = max(op.w, op.pw)
         if len(op.readers) < needed:
-            have = f"{len(op.readers)} of {needed} replicas can be reached"
-            self._operations.finish(op, Refusal(503, "no quorum", have), "failed")
+            detail = f"{len(op.readers)} of {needed} replicas can be reached"
+            self._operations.finish(op, Refusal(503, "no quorum", detail), "failed")
             return
         if op.all_owners:
             owners = self._placement.ring.owners[op.partition]
             needed = max(needed, sum(node in owners for node in op.readers))
-        first = op.readers[:needed]
+        first_replicas = op.readers[:needed]
         op.candidates = deque(op.readers[needed:])
-        # All are pending before any answers: this node's own answer comes at once, and must not
-        # look like that of the last one asked.
-        op.pending = dict.fromkeys(first, NOBODY)
-        for node in first:
-            self._ask(op, node)
-        if op.values and not op.answered and not self._told_all(op):
-            self._ask_all(op)  # this node has nothing: probably there is nothing, so save a round
+        # Mark all nodes as pending first. The local replica responds synchronously, and its
+        # response must not look like the last one.
+        op.pending = dict.fromkeys(first_replicas, NOBODY)
+        for node in first_replicas:
+            self._query(op, node)
+        if op.values and not op.answered and not self._is_conclusive(op):
+            # The key probably doesn't exist, so querying all nodes now saves a round trip.
+            self._query_remaining(op)
 
-    def _ask_next(self, op: Operation) -> None:
+    def _query_next(self, op: Operation) -> None:
         if not op.candidates or op.answered:
             return
         node = op.candidates.popleft()
         op.pending[node] = NOBODY
-        self._ask(op, node)
+        self._query(op, node)
 
-    def _ask(self, op: Operation, node: NodeId) -> None:
+    def _query(self, op: Operation, node: NodeId) -> None:
         key = op.request.key
         if node == self._out.name:
-            held = self._replica.read(op.partition, key)
+            versions = self._replica.read(op.partition, key)
             filling, owner = op.partition in self.filling, self._placement.owns(op.partition)
-            self.value(op.number, node, held, filling=filling, owner=owner)
+            self.value(op.number, node, versions, filling=filling, owner=owner)
             return
         self._operations.send(op, node, ReplicaRead(op.number, op.partition, key))
 
     def value(
         self, number: int, node: NodeId, versions: Versions, *, filling: bool, owner: bool
     ) -> None:
-        """A replica answered. `owner`: by the ring that it follows."""
+        """Handle a replica's response to a read. `owner` is true if the replica owns the partition
+        in its own ring.
+        """
         op = self._operations.open.get(number)
         if op is None or node not in op.pending:
             return
@@ -105,24 +115,26 @@ class Reads:
         op.values[node] = versions
         if filling:
             op.met_filling = True
-            self._ask_next(op)
+            self._query_next(op)
         else:
             op.done.append(node)
             if node in self._placement.ring.owners[op.partition]:
                 op.primaries += 1
                 op.denials += owner
         if len(op.done) >= op.w or not op.pending:
-            self._judge(op)
+            self._check_progress(op)
 
-    def _enough(self, op: Operation) -> bool:
-        proved = op.primaries if len(op.done) == op.primaries else self._proved(op)
-        return proved >= op.w and op.primaries >= op.pw
+    def _has_quorum(self, op: Operation) -> bool:
+        counted = op.primaries if len(op.done) == op.primaries else self._count_quorum_responses(op)
+        return counted >= op.w and op.primaries >= op.pw
 
-    def _proved(self, op: Operation) -> int:
-        """The number of answers that count. A stand-in answers for an owner that is believed gone, or at
-        least suspected; while all owners are only slow it proves nothing: two stand-ins that knew
-        nothing would make a key absent that every owner held. Nor does it while no owner has
-        answered, if any may still.
+    def _count_quorum_responses(self, op: Operation) -> int:
+        """Return the number of responses that count towards the read quorum.
+
+        A fallback node counts only in place of an owner that is dead or suspected. If the owners
+        are merely slow, two fallback nodes without the key could otherwise hide a key that every
+        owner has. Fallback nodes also don't count until one owner has responded, unless all owners
+        are dead.
         """
         if len(op.done) == op.primaries:
             return op.primaries
@@ -132,14 +144,17 @@ class Reads:
             return 0
         return op.primaries + min(len(op.done) - op.primaries, max(0, op.w - alive))
 
-    def _judge(self, op: Operation) -> None:
+    def _check_progress(self, op: Operation) -> None:
+        """Finish the read if it has a quorum, and otherwise query another node or fail if no
+        response is pending.
+        """
         if op.answered:
             return
-        if self._enough(op) and not (op.met_filling and op.pending):
+        if self._has_quorum(op) and not (op.met_filling and op.pending):
             if not (op.all_owners and self._awaits_owner(op)):
                 self._conclude(op)
         elif not op.pending:
-            self._ask_next(op)
+            self._query_next(op)
             if not op.pending and not op.answered:
                 self._fail(op)
 
@@ -149,131 +164,149 @@ class Reads:
         return any(node in op.pending and node not in op.covered for node in owners)
 
     def _conclude(self, op: Operation) -> None:
-        """Enough have answered for what they hold; for that nobody holds anything, all are asked."""
-        if self._told_all(op):
+        """Finish a read that has a quorum. If the key wasn't found, query the remaining nodes
+        first.
+        """
+        if self._is_conclusive(op):
             self._finish(op)
             return
-        self._ask_all(op)
+        self._query_remaining(op)
         if op.answered or op.pending.keys() - op.covered:
             return
-        if self._denied(op):
+        if self._is_proven_absent(op):
             self._finish(op)
         else:
             self._fail(op)
 
-    def _ask_all(self, op: Operation) -> None:
-        others = list(op.candidates)[: self._config.witnesses_max]
+    def _query_remaining(self, op: Operation) -> None:
+        remaining = list(op.candidates)[: self._config.witnesses_max]
         op.candidates.clear()
-        op.pending.update(dict.fromkeys(others, NOBODY))
-        for node in others:
-            self._ask(op, node)
+        op.pending.update(dict.fromkeys(remaining, NOBODY))
+        for node in remaining:
+            self._query(op, node)
 
-    def _told_all(self, op: Operation) -> bool:
-        """Whether an answer needs no proof that there is nothing more. Rooms prove it themselves; where
-        copies follow a master, its word is enough.
+    def _is_conclusive(self, op: Operation) -> bool:
+        """Return whether the versions found so far can be returned without querying all nodes.
 
-        What only stand-ins hold of a typed value is what was done to it since its owners are gone.
+        Internal reads always qualify, because rooms do their own check. Reads in architectures with
+        a master also qualify, because the master is authoritative. A typed value that comes only
+        from fallback nodes doesn't qualify, because it contains only the updates since its owners
+        became unavailable.
         """
         siblings = op.versions.siblings
         if len(siblings) == 1 and siblings[0].value is not None and op.primaries:
-            return True  # as nearly always
+            return True  # This is the common case.
         if op.reply_to.internal or not self._placement.spares:
             return True
         if op.primaries == 0 and any(reserved(s.content_type) for s in op.versions.siblings):
             return False
         return has_past(op.versions)
 
-    def _denied(self, op: Operation) -> bool:
-        """Whether so many owners have never heard of the key that no W of them can have it."""
-        return op.denials > self._placement.ring.replicas - self._needed()
+    def _is_proven_absent(self, op: Operation) -> bool:
+        """Return whether so many owners lack the key that no write quorum of owners can have stored
+        it.
+        """
+        return op.denials > self._placement.ring.replicas - self._write_quorum()
 
-    def _needed(self) -> int:
-        """Disks that prove a write."""
+    def _write_quorum(self) -> int:
+        """Return the number of replicas that an acknowledged write is stored on."""
         return min(self._config.write_quorum, self._placement.ring.replicas)
 
-    def _out_of_reach(self, op: Operation) -> tuple[NodeId, ...]:
-        """Members that did not answer, if they are enough to have taken a write without the others.
+    def _unreachable_members(self, op: Operation) -> tuple[NodeId, ...]:
+        """Return the members that didn't respond, if they are enough to form a write quorum by
+        themselves.
 
-        Who is alive now but was not when the read began has not been asked; nor has who is back and not on
-        the ring yet.
+        The result includes members that weren't queried because they returned after the read
+        started or haven't rejoined the ring yet.
         """
         members, alive = self._placement.ring.members, self._members.alive
-        unasked: set[NodeId] = set()
+        not_queried: set[NodeId] = set()
         if self._placement.spares:
-            unasked = {*members, *self._members.ring_members()} - set(op.readers)
-        silent = [
+            not_queried = {*members, *self._members.ring_members()} - set(op.readers)
+        unreachable = [
             name
-            for name in sorted({*members, *unasked, *self._members.removed()})
-            if name not in op.values and (name in op.pending or name in unasked or not alive(name))
+            for name in sorted({*members, *not_queried, *self._members.removed()})
+            if name not in op.values
+            and (name in op.pending or name in not_queried or not alive(name))
         ]
-        return tuple(silent) if len(silent) >= self._needed() else ()
+        return tuple(unreachable) if len(unreachable) >= self._write_quorum() else ()
 
     def patience(self) -> int:
-        """The time that a read waits for those it asked before it asks one more."""
+        """Return how long a read waits before it sends a speculative request, in microseconds."""
         config = self._config
         usual = self._operations.latencies.get_p99_us
         if usual <= config.speculate_after_us <= config.replica_timeout_us:
-            return config.speculate_after_us  # nearly always, and each read asks
+            return config.speculate_after_us  # This is a fast path for the common case.
         return min(max(config.speculate_after_us, usual), config.replica_timeout_us)
 
     def speculate(self, op: Operation) -> None:
-        """One of those asked is slow: ask one more, beside it (Dean and Barroso 2013)."""
+        """Query one more replica because a response is slow (Dean and Barroso 2013)."""
         if op.pending and op.candidates and not op.answered:
             self._operations.latencies.speculated += 1
-            self._ask_next(op)
+            self._query_next(op)
 
     def replace(self, op: Operation, silent: NodeId) -> None:
-        """Go on without a silent replica (its late answer still counts)."""
+        """Continue a read without an unresponsive replica. A late response from that replica still
+        counts.
+        """
         op.covered.add(silent)
-        if self._enough(op) and not op.answered:
+        if self._has_quorum(op) and not op.answered:
             self._conclude(op)
         else:
-            self._ask_next(op)
+            self._query_next(op)
 
     def expire(self, op: Operation) -> None:
-        """The deadline has passed."""
-        if self._enough(op) and (self._told_all(op) or self._denied(op)):
+        """Finish or fail a read whose deadline has passed."""
+        if self._has_quorum(op) and (self._is_conclusive(op) or self._is_proven_absent(op)):
             self._finish(op)
         else:
             self._fail(op)
 
     def _fail(self, op: Operation) -> None:
-        if self._enough(op):
-            self._operations.finish(op, Refusal(503, "no quorum", self._unproved(op)), "failed")
+        if self._has_quorum(op):
+            self._operations.finish(
+                op, Refusal(503, "no quorum", self._describe_unknown_outcome(op)), "failed"
+            )
             return
-        got = f"{self._proved(op)} of {max(op.w, op.pw)} replicas answered"
+        detail = f"{self._count_quorum_responses(op)} of {max(op.w, op.pw)} replicas answered"
         if op.met_filling:
-            got += "; others are still being filled"
-        self._operations.finish(op, Refusal(503, "no quorum", got), "failed")
+            detail += "; others are still being filled"
+        self._operations.finish(op, Refusal(503, "no quorum", detail), "failed")
 
-    def _unproved(self, op: Operation) -> str:
-        """The reason nobody knows whether the key was written."""
+    def _describe_unknown_outcome(self, op: Operation) -> str:
+        """Return the message that explains why the read can't determine whether the key exists."""
         owners = self._placement.ring.owners[op.partition]
-        away = " ".join(n for n in owners if n not in op.done) or "its owners"
-        held = "only stand-ins have some of it" if op.versions.siblings else "nobody else has it"
-        return f"it may exist: {held}, and {away} cannot tell now"
+        missing_owners = " ".join(n for n in owners if n not in op.done) or "its owners"
+        evidence = (
+            "only stand-ins have some of it" if op.versions.siblings else "nobody else has it"
+        )
+        return f"it may exist: {evidence}, and {missing_owners} cannot tell now"
 
     def _finish(self, op: Operation) -> None:
-        live = has_value(op.versions)
-        out_of_reach = () if op.versions.siblings else self._out_of_reach(op)
+        exists = has_value(op.versions)
+        out_of_reach = () if op.versions.siblings else self._unreachable_members(op)
         response = ReadResponse(op.versions, tuple(op.done), op.primaries, out_of_reach)
-        self._operations.finish(op, response, "ok" if live else "absent")
+        self._operations.finish(op, response, "ok" if exists else "absent")
         if op.differ:
             self._repair(op)
 
     def _repair(self, op: Operation) -> None:
-        """Send the merged state to owners that were behind (read repair, Dynamo 5)."""
+        """Send the merged versions to the owners that returned stale data (read repair; Dynamo,
+        section 5).
+        """
         owners = self._placement.ring.owners[op.partition]
-        behind = [
+        stale_owners = [
             node
-            for node, held in op.values.items()
-            if held is not op.versions and node in owners and not includes(held, op.versions)
+            for node, versions in op.values.items()
+            if versions is not op.versions
+            and node in owners
+            and not includes(versions, op.versions)
         ]
-        if not behind:
+        if not stale_owners:
             return
         key = op.request.key
-        self._out.emit(ReadRepaired(key_text(key), tuple(behind)))
-        for node in behind:
+        self._out.emit(ReadRepaired(key_text(key), tuple(stale_owners)))
+        for node in stale_owners:
             if node == self._out.name:
                 self._replica.write(op.partition, key, op.versions)
             else:

@@ -1,7 +1,8 @@
-"""The records of one node: minting writes, merging what others know, and a write-through cache.
+"""A node's local records: applying client writes, merging replicated versions, and a write-through
+cache.
 
-A write is confirmed once it is on disk here (`Persisted`), never before. One for a partition that
-others own is kept with a hint for them.
+A write is acknowledged only after it is on this node's disk (`Persisted`). A write to a partition
+that this node doesn't own is stored with a hint for the owners.
 """
 
 from __future__ import annotations
@@ -22,28 +23,29 @@ from cluster.store.tombstones import ReapedKeys
 from cluster.store.versions import EMPTY, Record, Versions, merge, minting_actor, put, size
 
 OnChange = Callable[[int, bytes, Record | None, Record | None], None]
-"""Called with partition, key, what was held and what is held now."""
+"""Callback that receives the partition, the key, the old record and the new record after a change.
+"""
 
 
 class RecordCache:
-    """`Records` with this input's own writes on top: a write-through cache for the length of one input.
+    """A write-through cache over `Records` that lasts for the handling of one input.
 
-    Effects are performed after the input that asked for them, so during an input the disk still shows
-    what was before, and nobody may build on a record that is already out of date. Because every write
-    passes here with the record it replaces, hash trees follow without reading anything back. Pages
-    (`scan`, `leaf`) show the disk's.
+    Effects run after the input that produced them, so the disk doesn't show an input's own writes
+    yet. The cache prevents later steps of the same input from using an outdated record. It also
+    reports every write with the record that it replaces, so the Merkle trees are updated without
+    disk reads. `scan` and `leaf` bypass the cache.
     """
 
     def __init__(self, records: Records) -> None:
         self._records = records
         self.held: dict[tuple[int, bytes], Record | None] = {}
-        """What this input has read or written."""
+        """Records that the current input has read or written, by (partition, key)."""
         self.keys: Callable[[int], int] = records.keys
-        """How many keys are held of a partition."""
+        """Function that returns the number of keys stored in a partition."""
         self.on_change: OnChange = lambda _partition, _key, _old, _new: None
 
     def begin(self) -> None:
-        """A new input: what the last one wrote can be read below by now."""
+        """Clear the cache for a new input. The previous input's writes are now visible in storage."""
         self.held.clear()
 
     def wrote(self, writes: tuple[DiskWrite, ...]) -> None:
@@ -54,16 +56,16 @@ class RecordCache:
                 self._change(write.partition, write.key, None)
 
     def _change(self, partition: int, key: bytes, record: Record | None) -> None:
-        place = (partition, key)
-        old = self.held[place] if place in self.held else self.load(partition, key)
-        self.held[place] = record
+        cache_key = (partition, key)
+        old = self.held[cache_key] if cache_key in self.held else self.load(partition, key)
+        self.held[cache_key] = record
         self.on_change(partition, key, old, record)
 
     def load(self, partition: int, key: bytes) -> Record | None:
-        place = (partition, key)
-        if place in self.held:
-            return self.held[place]
-        record = self.held[place] = self._records.load(partition, key)
+        cache_key = (partition, key)
+        if cache_key in self.held:
+            return self.held[cache_key]
+        record = self.held[cache_key] = self._records.load(partition, key)
         return record
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
@@ -75,34 +77,34 @@ class RecordCache:
         return self._records.leaf(partition, leaf, leaves, after, bytes_max)
 
     def hints(self) -> Iterator[tuple[NodeId, int, bytes, int]]:
-        """All hints, read once at boot."""
+        """Return all stored hints. The node reads them once at startup."""
         return self._records.hints()
 
     def meta(self, name: str) -> bytes | None:
         return self._records.meta(name)
 
 
-# Refused before anything is stored, so that what a replica holds always fits one frame: one oversized
-# key would stop the transfer of all others.
-_CROWDED = Refusal(
+# Oversized records are rejected before they are stored, so that every record fits in one frame. A
+# single oversized record would block the transfer of all other keys.
+_TOO_MANY_SIBLINGS = Refusal(
     409,
     "too many siblings",
     "not written: the key has too many unresolved values; read it, then write with the context"
     " of that read",
 )
-_LONG = Refusal(
+_CONTEXT_TOO_LONG = Refusal(
     409,
     "context too long",
     "not written: this key's causal context has as many entries as it may; read it, then write it"
     " under another key",
 )
-_MIXED = Refusal(
+_TYPED_VALUE_CONFLICT = Refusal(
     409,
     "does not fit",
     "not written: the key holds a typed value; change it by an update, or replace it by a put with"
     " the context of a read",
 )
-_FULL = Refusal(
+_TOO_MANY_HINTS = Refusal(
     503,
     "too many hints",
     "not written: this node stands in for an owner for whom it keeps as many hints as it may;"
@@ -111,6 +113,8 @@ _FULL = Refusal(
 
 
 class Replica:
+    """Applies client writes and replicated writes to this node's records."""
+
     def __init__(
         self,
         out: Outbox,
@@ -125,25 +129,28 @@ class Replica:
         self._hints = hints
         self._reaped_keys = reaped_keys
         self._serial = 0
-        self._distrusted = 0
-        """Actors up to this serial mint no more (see `distrust_actors`)."""
+        self._retired_serial = 0
+        """Highest retired actor serial. Retired actors create no more versions (see
+        `retire_actors`).
+        """
 
     def read(self, partition: int, key: bytes) -> Versions:
-        """The record held of a key; `EMPTY` where there is none."""
+        """Return the local versions of a key, or `EMPTY` if this node has no record."""
         record = self._records.load(partition, key)
         return record.versions if record is not None else EMPTY
 
     def owns(self, partition: int) -> bool:
-        """By the ring that this node follows."""
+        """Return whether this node owns the partition in its current ring."""
         return self._placement.owns(partition)
 
     def distrust_actors(self) -> None:
-        """The disk refused a write: what was minted with it is undone here, not at its peers.
+        """Retire all existing actors after a failed disk write.
 
-        An actor that went on from the older record would give one dot to two writes, and one of
-        them would be lost. So every actor handed out before has minted its last.
+        The failed write is rolled back locally, but peers might have received it. An actor that
+        continued from the older record would assign the same dot to two writes, and one of them
+        would be lost.
         """
-        self._distrusted = self._serial
+        self._retired_serial = self._serial
 
     def mint(
         self,
@@ -153,71 +160,79 @@ class Replica:
         then: OnDisk,
         observed: Versions = EMPTY,
     ) -> Versions | Refusal:
-        """Give a client's write its dot, store it, and return all that is now known of the key.
+        """Assign a dot to a client's write, store it, and return the key's new versions.
 
-        A refusal means that nothing was stored. Room for hints is asked for first: a write that
-        is refused by its own minter may not be sent to others. `observed` is the result of a read,
-        which is merged into this replica's record before the write is applied.
+        If the method returns a `Refusal`, nothing was stored. Hint capacity is checked first,
+        because a write that this node rejects must not be sent to other replicas. `observed` is the
+        result of a read, which is merged into the local record before the write is applied.
         """
         key = request.key
         if not all(
-            self._hints.has_room(t, partition, key) for t in self._owed(partition, hint_for)
+            self._hints.has_room(t, partition, key) for t in self._hint_targets(partition, hint_for)
         ):
-            return _FULL
-        held = self._records.load(partition, key)
+            return _TOO_MANY_HINTS
+        record = self._records.load(partition, key)
         self._serial += 1
-        actor = minting_actor(held, self._out.name, self._out.epoch, self._serial, self._distrusted)
+        actor = minting_actor(
+            record, self._out.name, self._out.epoch, self._serial, self._retired_serial
+        )
         before = (
-            held.versions
-            if held is not None
+            record.versions
+            if record is not None
             else Versions(self._reaped_keys.context(partition, key), ())
         )
         if observed.siblings:
             before = merge(before, observed)
-        after = self._after(before, actor, request)
+        after = self._apply_request(before, actor, request)
         if isinstance(after, Refusal):
             return after
-        if (above := _above(key, before, after, actor)) > NO_TOKEN:
-            return Refusal(409, FENCED, fence_text(above, self._out.name), above.number)
+        if (higher_token := _find_higher_token(key, before, after, actor)) > NO_TOKEN:
+            return Refusal(
+                409, FENCED, fence_text(higher_token, self._out.name), higher_token.number
+            )
         config = self._out.config.data
         if len(after.context) > config.context_entries_max:
-            return _LONG
+            return _CONTEXT_TOO_LONG
         if len(after.siblings) > 1:
-            crowded = len(after.siblings) > config.siblings_max
-            if crowded or size(after) > config.record_bytes_max:
-                return _CROWDED
+            too_many_siblings = len(after.siblings) > config.siblings_max
+            if too_many_siblings or size(after) > config.record_bytes_max:
+                return _TOO_MANY_SIBLINGS
             self._out.emit(SiblingsKept(key_text(key), len(after.siblings)))
         self._store(partition, key, Record(after, actor), hint_for, then)
         return after
 
-    def _after(self, before: Versions, actor: str, request: WriteRequest) -> Versions | Refusal:
+    def _apply_request(
+        self, before: Versions, actor: str, request: WriteRequest
+    ) -> Versions | Refusal:
         now = self._out.now
         match request:
             case PutRequest(_, value, content_type, context):
                 after = put(before, context, actor, value, content_type, now)
-                mixed = any(reserved(s.content_type) for s in after.siblings)
-                return _MIXED if mixed else after
+                has_typed_sibling = any(reserved(s.content_type) for s in after.siblings)
+                return _TYPED_VALUE_CONFLICT if has_typed_sibling else after
             case DeleteRequest(_, context):
                 return put(before, context, actor, None, "", now)
             case UpdateRequest(_, update):
-                changed = updated(before, actor, update, now, self._out.config.data)
-                if isinstance(changed, Misfit):
-                    return Refusal(409, "does not fit", f"not written: {changed.why}")
-                return changed
+                result = updated(before, actor, update, now, self._out.config.data)
+                if isinstance(result, Misfit):
+                    return Refusal(409, "does not fit", f"not written: {result.why}")
+                return result
 
     def find_fence(self, partition: int, key: bytes, versions: Versions) -> Token:
-        """Return the token that fences off a coordinator's write, or `NO_TOKEN` if it is allowed.
+        """Return the token that fences off a coordinator's write, or `NO_TOKEN` if the write is
+        allowed.
 
-        Only asked of new writes: what hints, trees and transfers bring was taken by somebody.
+        Only new writes are checked. Versions from hints, anti-entropy and transfers have already
+        been accepted by a replica.
         """
-        if room_of(key) is None or (held := self._records.load(partition, key)) is None:
+        if room_of(key) is None or (record := self._records.load(partition, key)) is None:
             return NO_TOKEN
-        return fencing_token(held.versions, versions)
+        return fencing_token(record.versions, versions)
 
     def fenced(self, partition: int, key: bytes, versions: Versions) -> str:
         """Return the message for `find_fence`, or an empty string if the write is allowed."""
-        above = self.find_fence(partition, key, versions)
-        return fence_text(above, self._out.name) if above.number else ""
+        higher_token = self.find_fence(partition, key, versions)
+        return fence_text(higher_token, self._out.name) if higher_token.number else ""
 
     def write(
         self,
@@ -227,27 +242,34 @@ class Replica:
         hint_for: NodeId = NOBODY,
         then: OnDisk | None = None,
     ) -> None:
-        """Merge what another replica knows; `then` is called once the result is on disk. A key that no client may
-        write is not taken: an empty one would be the beginning of every page that is read after it."""
+        """Merge another replica's versions into the local record, and call `then` when the result
+        is on disk.
+
+        An empty or oversized key is ignored. An empty key would be mistaken for the start of a
+        scan, which would then never advance.
+        """
         if not 0 < len(key) <= self._out.config.data.key_bytes_max:
             self._out.persist((), then)
             return
-        held = self._records.load(partition, key)
-        if held is None:
-            fresh = self._reaped_keys.cut(partition, key, versions)
-            if fresh.siblings or not versions.siblings:
-                self._store(partition, key, Record(fresh), hint_for, then)
+        record = self._records.load(partition, key)
+        if record is None:
+            newer_versions = self._reaped_keys.cut(partition, key, versions)
+            if newer_versions.siblings or not versions.siblings:
+                self._store(partition, key, Record(newer_versions), hint_for, then)
             else:
-                self._out.persist((), then)  # older than a deletion that is over
+                # The write is older than a delete that was already reaped.
+                self._out.persist((), then)
             return
-        after = merge(held.versions, versions)
-        if after == held.versions and not hint_for and self._placement.owns(partition):
+        after = merge(record.versions, versions)
+        if after == record.versions and not hint_for and self._placement.owns(partition):
             self._out.persist((), then)
             return
-        self._store(partition, key, Record(after, held.mine), hint_for, then)
+        self._store(partition, key, Record(after, record.mine), hint_for, then)
 
-    def _owed(self, partition: int, hint_for: NodeId) -> tuple[NodeId, ...]:
-        """To whom a record must be handed on because its partition is not this node's own."""
+    def _hint_targets(self, partition: int, hint_for: NodeId) -> tuple[NodeId, ...]:
+        """Return the nodes that need a hint for a write, which is none if this node owns the
+        partition.
+        """
         if self._placement.owns(partition):
             return ()
         return (hint_for,) if hint_for else self._placement.ring.owners[partition]
@@ -257,8 +279,8 @@ class Replica:
     ) -> None:
         writes: list[DiskWrite] = [PutRecord(partition, key, record)]
         if not self._placement.owns(partition):
-            # A write for an absent owner, or one that followed an older ring than ours.
-            targets = self._owed(partition, hint_for)
+            # This node is a fallback node, or the coordinator used an older ring.
+            targets = self._hint_targets(partition, hint_for)
             for target in targets:
                 hint = self._hints.keep(target, partition, key)
                 if hint is None:
@@ -276,8 +298,10 @@ class Replica:
         self._out.persist(tuple(writes), then)
 
 
-def _above(key: bytes, before: Versions, after: Versions, actor: str) -> Token:
-    """For a room's record: a token above that of the value just minted, which it did not replace."""
+def _find_higher_token(key: bytes, before: Versions, after: Versions, actor: str) -> Token:
+    """Return the higher token that fences off a new write to a room's record, or `NO_TOKEN` if
+    there is none.
+    """
     if room_of(key) is None:
         return NO_TOKEN
     counter = after.context[actor]

@@ -1,15 +1,15 @@
-"""The ring: which members own which partition, the same answer on every node without asking.
+"""The ring: the assignment of partitions to members, which every node computes independently.
 
-Q fixed partitions; owners are a pure function of the member set and Q. Every (partition, member)
-pair has a score (rendezvous hashing: Thaler and Ravishankar 1998); pairs are taken by falling
-score while the partition lacks owners and the member is below its load cap (the cap is the idea
-of Mirrokni, Thorup and Zadimoghaddam, "Consistent Hashing with Bounded Loads", 2016). Taking the
-best pair first over the whole table, rather than partition by partition, is what keeps both the
-load and the movement inside their bounds.
+There are Q fixed partitions, and their owners are a pure function of the member set and Q. Every
+(partition, member) pair has a score (rendezvous hashing: Thaler and Ravishankar 1998). Pairs are
+accepted in order of decreasing score, as long as the partition needs owners and the member is below
+its load cap (Mirrokni, Thorup and Zadimoghaddam, "Consistent Hashing with Bounded Loads", 2016).
+The pairs are ordered across the whole table, not partition by partition, which limits both the
+imbalance and the amount of data that moves.
 
-Liveness does not count: a dead member keeps its place (`cluster.membership.membership` says who is on the
-ring). `lay_out` has the tables of the architectures with a master; `plan` what joins and drains would
-move, before anything moves.
+The ring ignores liveness, so a dead member keeps its partitions. `cluster.membership.membership`
+decides which members are in the ring. `build_layout` also builds the tables for the architectures
+with a master, and `plan` previews the effect of joins and drains.
 """
 
 from __future__ import annotations
@@ -30,34 +30,40 @@ from cluster.membership.members import NodeId
 
 @dataclass(frozen=True)
 class Ring:
-    """An ownership table."""
+    """A table that assigns owners to each partition."""
 
     members: tuple[NodeId, ...]
-    """Sorted."""
+    """Names of the members, sorted."""
     partitions: int
     replicas: int
     digest: str
-    """Equal digests mean equal owners."""
+    """Hash of the ring's inputs. Rings with the same digest have the same owners."""
     owners: tuple[tuple[NodeId, ...], ...]
-    """Per partition, best first."""
+    """The owners of each partition, in order of preference."""
     _rankings: dict[int, tuple[NodeId, ...]] = field(
         default_factory=dict[int, tuple[NodeId, ...]], compare=False, repr=False
     )
 
     def ranking(self, partition: int) -> tuple[NodeId, ...]:
-        """Every member: the owners first, then the fallbacks in the order in which they serve.
+        """Return all members in order of preference for a partition: the owners, and then the
+        fallback nodes.
 
-        Worked out when it is first asked for: with a thousand members most never are.
+        The ranking is computed on first use, because a large cluster never needs most rankings.
         """
         ranked = self._rankings.get(partition)
         if ranked is None:
-            held = self.owners[partition]
-            rest = sorted((-_score(partition, m), m) for m in self.members if m not in held)
-            ranked = self._rankings[partition] = (*held, *(m for _, m in rest))
+            partition_owners = self.owners[partition]
+            scored_fallbacks = sorted(
+                (-_score(partition, m), m) for m in self.members if m not in partition_owners
+            )
+            ranked = self._rankings[partition] = (
+                *partition_owners,
+                *(m for _, m in scored_fallbacks),
+            )
         return ranked
 
     def load(self) -> dict[NodeId, int]:
-        """The number of the partitions*replicas places that each member holds."""
+        """Return the number of partition replicas that each member owns."""
         load = dict.fromkeys(self.members, 0)
         for owners in self.owners:
             for owner in owners:
@@ -66,21 +72,24 @@ class Ring:
 
 
 def partition_of(key: bytes, partitions: int) -> int:
-    """The partition of a key: the leading bits of its hash, so partitions are ranges of a circle."""
+    """Return the partition of a key. Each partition is a contiguous range of key hashes."""
     return key_hash(key) * partitions >> 32
 
 
 @lru_cache(maxsize=4_096)
 def key_hash(key: bytes) -> int:
-    """A key's place on the circle, 0 <= hash < 2**32.
+    """Return a key's position on the ring as a 32-bit unsigned hash.
 
-    Cached: the same few are asked for most, and hashing them anew was 3 % of a simulated message's instructions.
+    The result is cached, because a few keys are used most often. Without the cache, hashing takes
+    3% of the instructions for a simulated message.
     """
     return int.from_bytes(hashlib.blake2b(key, digest_size=4).digest(), "big")
 
 
 def ring_digest(members: tuple[NodeId, ...], partitions: int, replicas: int) -> str:
-    """Eight hex digits that name a member set and its table's shape."""
+    """Return eight hexadecimal digits that identify a member set, partition count and replica
+    count.
+    """
     text = f"{partitions}/{replicas}/" + ",".join(members)
     return hashlib.blake2b(text.encode(), digest_size=4).hexdigest()
 
@@ -91,84 +100,92 @@ def _score(partition: int, member: NodeId) -> int:
 
 
 @lru_cache(maxsize=4_096)
-def _bids(member: NodeId, partitions: int) -> tuple[tuple[int, int, NodeId], ...]:
-    """A member's (negated score, partition, itself), best first: the same in every member set."""
+def _scored_partitions(member: NodeId, partitions: int) -> tuple[tuple[int, int, NodeId], ...]:
+    """Return a member's (negated score, partition, member) entries, best first. They don't depend
+    on the other members.
+    """
     return tuple(sorted((-_score(p, member), p, member) for p in range(partitions)))
 
 
 @lru_cache(maxsize=256)
 def _build(members: tuple[NodeId, ...], partitions: int, replicas: int, slack: float) -> Ring:
-    wanted = min(replicas, len(members))
-    cap = ceil(partitions * wanted / max(1, len(members)) * slack)
+    replica_count = min(replicas, len(members))
+    cap = ceil(partitions * replica_count / max(1, len(members)) * slack)
     load = dict.fromkeys(members, 0)
     owners: list[list[NodeId]] = [[] for _ in range(partitions)]
-    missing = partitions * wanted
-    # Merged lazily: of a thousand members' bids only the best few hundred are ever looked at.
-    for _, partition, member in merge(*(_bids(m, partitions) for m in members)):
-        if len(owners[partition]) < wanted and load[member] < cap:
+    missing = partitions * replica_count
+    # The merge is lazy, because only the best few hundred entries are needed even with a thousand
+    # members.
+    for _, partition, member in merge(*(_scored_partitions(m, partitions) for m in members)):
+        if len(owners[partition]) < replica_count and load[member] < cap:
             owners[partition].append(member)
             load[member] += 1
             missing -= 1
             if not missing:
                 break
-    # With a tight cap the last partitions may find every other member full: least loaded first.
-    for partition, held in enumerate(owners):
-        while len(held) < wanted:
-            free = [m for m in members if m not in held]
-            best = min(free, key=lambda m: (load[m], -_score(partition, m), m))
-            held.append(best)
+    # With a tight cap, every eligible member might be full. Assign the remaining replicas to the
+    # least loaded members.
+    for partition, partition_owners in enumerate(owners):
+        while len(partition_owners) < replica_count:
+            candidates = [m for m in members if m not in partition_owners]
+            best = min(candidates, key=lambda m: (load[m], -_score(partition, m), m))
+            partition_owners.append(best)
             load[best] += 1
     return Ring(
         members=members,
         partitions=partitions,
-        replicas=wanted,
+        replicas=replica_count,
         digest=ring_digest(members, partitions, replicas),
-        owners=tuple(tuple(held) for held in owners),
+        owners=tuple(tuple(partition_owners) for partition_owners in owners),
     )
 
 
 def build_ring(members: tuple[NodeId, ...], partitions: int, replicas: int, slack: float) -> Ring:
-    """The ring of a member set, cached, so that many simulated nodes compute it once."""
+    """Return the ring for a member set. The result is cached, so simulated nodes share one
+    computation.
+    """
     return _build(tuple(sorted(members)), partitions, replicas, slack)
 
 
 def lay_out(architecture: ArchitectureConfig, ring: RingConfig, names: tuple[NodeId, ...]) -> Ring:
-    """The ownership table of each architecture. Members that hold nothing are not in it.
+    """Return the ownership table for an architecture. Members that store no data are omitted.
 
-    `masterless` spreads the partitions over all. `single` gives all to its one master, `primary` to its
-    workers by hash modulo their number, `failover` and `majority` everything to everybody.
+    `masterless` spreads the partitions over all members. `single` assigns them all to the master.
+    `primary` assigns them to the workers by hash modulo the number of workers. `failover` and
+    `majority` replicate every partition on every member.
     """
     ordered = tuple(sorted(names))
     match architecture.kind:
         case "masterless":
             return build_ring(ordered, ring.partitions, ring.replicas, ring.load_slack)
         case "single":
-            return _everywhere((fixed_master(architecture),), ring.partitions)
+            return _fully_replicated_ring((fixed_master(architecture),), ring.partitions)
         case "primary":
             master = fixed_master(architecture)
             workers = tuple(name for name in ordered if name != master)
             return by_modulo(workers or (master,), ring.partitions)
         case "failover" | "majority":
-            return _everywhere(ordered, ring.partitions)
+            return _fully_replicated_ring(ordered, ring.partitions)
 
 
 def fixed_master(architecture: ArchitectureConfig) -> NodeId:
-    """The master that `single` and `primary` were founded with."""
+    """Return the master of a `single` or `primary` cluster, which is its first founding member."""
     return NodeId(architecture.founders[0])
 
 
 @lru_cache(maxsize=256)
 def by_modulo(workers: tuple[NodeId, ...], partitions: int) -> Ring:
-    """One copy each, at the worker that hash modulo number of workers says.
+    """Return a table that assigns each partition to one worker, by hash modulo the number of
+    workers.
 
-    What everybody writes first, and what moves nearly everything when the number changes.
+    This naive scheme moves nearly every partition when the number of workers changes.
     """
     owners = tuple((workers[_hash(p) % len(workers)],) for p in range(partitions))
     return Ring(workers, partitions, 1, _digest("modulo", workers, partitions), owners)
 
 
 @lru_cache(maxsize=256)
-def _everywhere(holders: tuple[NodeId, ...], partitions: int) -> Ring:
+def _fully_replicated_ring(holders: tuple[NodeId, ...], partitions: int) -> Ring:
     digest = _digest("whole", holders, partitions)
     return Ring(holders, partitions, len(holders), digest, (holders,) * partitions)
 
@@ -187,7 +204,7 @@ PlanErrorCode = Literal["other", "already-member", "not-member", "no-members"]
 
 
 class PlanError(ValueError):
-    """The change makes no sense. Its text says why."""
+    """The requested ring change is invalid. `code` identifies the reason."""
 
     def __init__(self, message: str = "", code: PlanErrorCode = "other") -> None:
         super().__init__(message)
@@ -195,44 +212,49 @@ class PlanError(ValueError):
 
 
 class PartitionMove(Struct, frozen=True):
-    """One partition to be filled at a new owner."""
+    """The transfer of one partition to a new owner."""
 
     partition: int
     to: NodeId
     sources: tuple[NodeId, ...]
-    """Its owners before: whoever is alive of them can give it."""
+    """Previous owners of the partition. Any of them that is alive can be the source."""
     keys: int | None
-    """None when nobody said how many there are."""
+    """Number of keys in the partition, or None if it is unknown."""
 
 
 class NodeShare(Struct, frozen=True):
-    """The change for one node."""
+    """The effect of a planned ring change on one node."""
 
     node: NodeId
     before: int
-    """Places (partition, replica) it holds."""
+    """Number of partition replicas that the node owns before the change."""
     after: int
     gains: int
     gives: int
     keys: int | None
-    """It must fetch; from each of N-W+1 sources."""
+    """Number of keys that the node must fetch from each of N-W+1 sources, or None if it is unknown.
+    """
 
 
 class RingPlan(Struct, frozen=True):
+    """A preview of the partition moves that a set of joins and drains would cause."""
+
     joins: tuple[NodeId, ...]
     drains: tuple[NodeId, ...]
     moves: tuple[PartitionMove, ...]
-    """By partition."""
+    """The planned transfers, sorted by partition."""
     shares: tuple[NodeShare, ...]
-    """Of every node before or after, by name."""
+    """The effect on each node in the old or the new ring, sorted by name."""
     keys: int | None
     balance_before: float
-    """The largest load over the mean; 1 is perfect."""
+    """Highest node load divided by the mean load, before the change. A value of 1 is perfectly
+    balanced.
+    """
     balance_after: float
     owners_wanted: int
-    """N."""
+    """Configured number of replicas per partition (N)."""
     short_before: int
-    """Partitions with fewer owners than N."""
+    """Number of partitions with fewer than N owners before the change."""
     short_after: int
     digest_after: str
 
@@ -245,10 +267,10 @@ def plan(
     slack: float,
     keys: Mapping[int, int],
 ) -> RingPlan:
-    """The changes when `joins` come and `drains` give up their places, before anything moves.
+    """Compute which partitions would move if `joins` joined the ring and `drains` left it.
 
-    Because owners follow from the member set alone, what it says is what the nodes will do. `keys`: how
-    many keys each partition has, as far as known. Raises PlanError.
+    The plan is exact, because ownership depends only on the member set. `keys` has the number of
+    keys in each partition for which it is known. Raise `PlanError` if the change is invalid.
     """
     members = set(ring.members)
     for name in joins:
@@ -256,15 +278,15 @@ def plan(
             raise PlanError(f"{name} is on the ring already, it cannot join", "already-member")
     for name in drains:
         if name not in members:
-            known = " ".join(sorted(members))
+            member_names = " ".join(sorted(members))
             raise PlanError(
-                f"{name} is not on the ring, it cannot be drained (there are: {known})",
+                f"{name} is not on the ring, it cannot be drained (there are: {member_names})",
                 "not-member",
             )
-    rest = (members | set(joins)) - set(drains)
-    if not rest:
+    remaining = (members | set(joins)) - set(drains)
+    if not remaining:
         raise PlanError("nobody would be left to hold anything", "no-members")
-    after = build_ring(tuple(sorted(rest)), ring.partitions, owners_wanted, slack)
+    after = build_ring(tuple(sorted(remaining)), ring.partitions, owners_wanted, slack)
     moves = tuple(
         PartitionMove(partition, to, before, keys.get(partition))
         for partition, before in enumerate(ring.owners)
@@ -277,7 +299,7 @@ def plan(
         drains=tuple(sorted(drains)),
         moves=moves,
         shares=_shares(ring, after, moves),
-        keys=_total(moves),
+        keys=_total_keys(moves),
         balance_before=balance(ring),
         balance_after=balance(after),
         owners_wanted=owners_wanted,
@@ -288,22 +310,24 @@ def plan(
 
 
 def balance(ring: Ring) -> float:
-    """The largest load over the mean."""
+    """Return the highest member load divided by the mean load."""
     load = ring.load()
     return max(load.values()) * len(load) / max(1, sum(load.values()))
 
 
 def _shares(before: Ring, after: Ring, moves: tuple[PartitionMove, ...]) -> tuple[NodeShare, ...]:
-    held, holds = before.load(), after.load()
+    old_load, new_load = before.load(), after.load()
     shares: list[NodeShare] = []
     for name in sorted({*before.members, *after.members}):
-        mine = tuple(move for move in moves if move.to == name)
-        was, now = held.get(name, 0), holds.get(name, 0)
-        gives = was + len(mine) - now
-        shares.append(NodeShare(name, was, now, len(mine), gives, _total(mine)))
+        incoming = tuple(move for move in moves if move.to == name)
+        old_count, new_count = old_load.get(name, 0), new_load.get(name, 0)
+        gives = old_count + len(incoming) - new_count
+        shares.append(
+            NodeShare(name, old_count, new_count, len(incoming), gives, _total_keys(incoming))
+        )
     return tuple(shares)
 
 
-def _total(moves: tuple[PartitionMove, ...]) -> int | None:
-    known = [move.keys for move in moves if move.keys is not None]
-    return sum(known) if len(known) == len(moves) else None
+def _total_keys(moves: tuple[PartitionMove, ...]) -> int | None:
+    key_counts = [move.keys for move in moves if move.keys is not None]
+    return sum(key_counts) if len(key_counts) == len(moves) else None

@@ -1,25 +1,28 @@
-"""Tombstone reaping: a deletion is forgotten only when every member has confirmed it.
+"""Tombstone reaping: remove a tombstone only after every member has confirmed the delete.
 
-A tombstone is all that keeps an older value, on some disk or in some message, from coming back.
-So time alone never reaps it (in Cassandra a node that was away longer than gc_grace resurrects
-what was deleted). Once a key has been nothing but tombstones for `tombstone_grace_us`, an owner
-proposes it to every member ever known that has not left with empty hands, alive, dead or removed.
-Each confirms only if
+A tombstone prevents an older value on another disk, or in a delayed message, from reappearing.
+Tombstones therefore never expire by time alone. (In Cassandra, a node that is down for longer than
+gc_grace resurrects deleted data.) When a key has had only tombstones for `tombstone_grace_us`, an
+owner proposes to reap it. The proposal goes to every member ever known, whether alive, dead or
+removed, except members that left after draining. A member confirms only if all of these conditions
+are true:
 
-- it holds exactly these versions of the key, or nothing,
-- it keeps no hint for the key, and coordinates no operation on it,
-- it knows no member that the proposer has not asked,
+- It has exactly the proposed versions of the key, or no record.
+- It has no hint for the key, and isn't coordinating an operation on the key.
+- It knows of no member that is missing from the proposal.
 
-and it enters the key among its `ReapedKeys` first. A member that does not answer stops it, and
-`ReapingWaited` says who. When all have confirmed, no disk holds an older value, and what is still
-under way meets a reaped key. Then each drops the record, if it is still the one it confirmed; what
-was written meanwhile stays.
+A member adds the key to its `ReapedKeys` before it confirms. A member that doesn't respond blocks
+the round, and `ReapingWaited` names that member. When all members have confirmed, no disk has an
+older value, and `ReapedKeys` filters any write that is still in flight. Each member then deletes
+the record, unless the record has changed since the confirmation.
 
-A lost commit leaves a tombstone somewhere: whoever holds it proposes again, the first owner after
-one grace, the next after two, a holder that is no owner last. Rounds may overlap: each is safe by
-itself. A member found with something older is given the tombstone, so that the next round passes.
+If a commit message is lost, a member keeps its tombstone and proposes it again. The first owner
+proposes after one grace period, the second owner after two, and non-owners last. Rounds may
+overlap, because each round is safe on its own. A member that has an older version receives the
+tombstone, so that the next round succeeds.
 
-Bounded: one round per node, `batch` keys of one partition, `scan_bytes` read per look.
+A node runs one round at a time, with at most `batch` keys of one partition, and reads at most
+`scan_bytes` per scan.
 """
 
 from __future__ import annotations
@@ -43,12 +46,12 @@ from cluster.store.versions import Context, Record, Versions, merge, size
 from cluster.undecodable import UNDECODABLE
 
 Place = tuple[int, bytes]
-"""(partition, key)."""
+"""Location of a record in the store, as (partition, key)."""
 REAPED_KEYS_BLOB: Final = "sealed"
 
 
 class _ReapedKey(Struct, frozen=True, array_like=True):
-    """`until` is by this node's clock."""
+    """The causal context of one reaped key. The entry expires at `until`, by this node's clock."""
 
     partition: int
     key: bytes
@@ -61,72 +64,79 @@ _decoder: Final = msgspec.msgpack.Decoder(tuple[_ReapedKey, ...])
 
 
 class ReapedKeys:
-    """Keys whose deletion is over, with the version vector it had reached, so that late writes cannot
-    resurrect them.
+    """The causal contexts of recently reaped keys, which prevent late writes from resurrecting
+    them.
 
-    A node enters a key when it confirms that the key may be reaped, and before it says so that is on its
-    disk. From then on a write that arrives late (it waited in a socket of a paused process, in a page of
-    a transfer) is cut to what the deletion had not seen, wherever no record is left to do that. A new
-    record of the key begins with its context. Entries last another grace, then the key is forgotten
-    whole: a message older than that must have waited in its sender for longer than `tombstone_grace_us`
-    after the sender itself had confirmed.
+    A node persists an entry before it confirms that the key can be reaped. A write can arrive late,
+    for example from the socket of a paused process or in a page of a transfer. If the key has no
+    record, such a write is reduced to the versions that the delete didn't cover. A new record of
+    the key starts from the entry's context.
 
-    Bounded: `seals_max`; a node without room does not confirm, and the tombstone stays.
+    An entry expires after one more grace period. A message that arrives after that would have had
+    to wait in its sender for longer than `tombstone_grace_us` after the sender confirmed.
+
+    A node stores at most `seals_max` entries. When it is full, it doesn't confirm, and the
+    tombstone stays.
     """
 
     def __init__(self, out: Outbox, config: ReapConfig, records: Records) -> None:
         self._out = out
         self._config = config
         self._records = records
-        self._held: dict[Place, _ReapedKey] = {}
+        self._entries: dict[Place, _ReapedKey] = {}
 
     def load(self) -> None:
-        """Read the entries of an earlier boot."""
+        """Load the entries that were persisted before a restart."""
         blob = self._records.meta(REAPED_KEYS_BLOB)
         if blob is None:
             return
         try:
-            held = _decoder.decode(blob)
+            entries = _decoder.decode(blob)
         except UNDECODABLE:
-            return  # damaged: as after a lost disk, the keys are only protected elsewhere
-        self._held = {(entry.partition, entry.key): entry for entry in held}
+            # The data is corrupt. As after a disk loss, only the other nodes protect these keys.
+            return
+        self._entries = {(entry.partition, entry.key): entry for entry in entries}
 
     def room(self) -> int:
-        """The number of keys that may still be entered."""
-        return self._config.seals_max - len(self._held)
+        """Return the number of entries that can still be added."""
+        return self._config.seals_max - len(self._entries)
 
     def put(self, partition: int, key: bytes, context: Context) -> None:
-        """Enter a key. Not on disk before `blob` is."""
+        """Add an entry in memory. The caller must persist the result of `blob` to make it durable."""
         until = self._out.now + self._config.tombstone_grace_us
-        self._held[partition, key] = _ReapedKey(partition, key, context, until)
+        self._entries[partition, key] = _ReapedKey(partition, key, context, until)
 
     def blob(self) -> PutMeta:
-        """All entries, for the disk."""
-        return PutMeta(REAPED_KEYS_BLOB, _encode(tuple(self._held.values())))
+        """Return a disk write that stores all entries."""
+        return PutMeta(REAPED_KEYS_BLOB, _encode(tuple(self._entries.values())))
 
     def expire(self) -> None:
         now = self._out.now
-        over = [place for place, entry in self._held.items() if entry.until <= now]
-        for place in over:
-            del self._held[place]
+        expired = [location for location, entry in self._entries.items() if entry.until <= now]
+        for location in expired:
+            del self._entries[location]
 
     def context(self, partition: int, key: bytes) -> Context:
-        """The context that the deletion of a key had seen; empty if the key was not reaped."""
-        entry = self._held.get((partition, key)) if self._held else None
+        """Return the causal context of a reaped key's delete, or an empty context if the key wasn't
+        reaped.
+        """
+        entry = self._entries.get((partition, key)) if self._entries else None
         return entry.context if entry is not None else {}
 
     def cut(self, partition: int, key: bytes, versions: Versions) -> Versions:
-        """The part of a write to a key without a record that is newer than its deletion. No siblings: nothing."""
+        """Remove the siblings that a reaped delete covers from an incoming write. The result might
+        have no siblings.
+        """
         context = self.context(partition, key)
         return merge(versions, Versions(context, ())) if context else versions
 
 
 _ROW_BYTES = 64
-"""What reading a record costs beside its key and values."""
+"""Bytes that each record counts against the scan limit, in addition to its key and values."""
 
 
 class _Round(Struct):
-    """One proposal of this node."""
+    """The state of a reaping proposal that this node has made."""
 
     number: int
     partition: int
@@ -134,10 +144,12 @@ class _Round(Struct):
     started: int
     waiting: list[NodeId]
     agreed: set[int] = field(default_factory=set[int])
-    """Rows that everybody so far has confirmed."""
+    """Indexes of the rows that every respondent so far has confirmed."""
 
 
 class Reaper:
+    """Finds old tombstones, proposes to reap them, and responds to the proposals of other members."""
+
     def __init__(
         self,
         out: Outbox,
@@ -163,9 +175,11 @@ class Reaper:
         self._after = b""
         self._waiting_on = ""
         self._clean: set[int] = set()
-        """Partitions read from end to end without a tombstone, and none was written since."""
-        self._met = False
-        """Whether the partition being read has shown a tombstone so far."""
+        """Partitions in which a full scan found no tombstone, and to which no tombstone has been
+        written since.
+        """
+        self._found_tombstone = False
+        """Whether the current partition scan has found a tombstone so far."""
 
     def changed(self, partition: int, new: Record | None) -> None:
         if new is None:
@@ -173,17 +187,19 @@ class Reaper:
         for sibling in new.versions.siblings:
             if sibling.value is None:
                 self._clean.discard(partition)
-                self._met = True
+                self._found_tombstone = True
 
     def doubt_all(self) -> None:
-        """Writes were undone: what is on disk now was not told."""
+        """Mark every partition for a new scan, because rolled-back writes might have restored
+        tombstones.
+        """
         self._clean.clear()
-        self._met = True
+        self._found_tombstone = True
 
     # --- proposing ----------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Look for tombstones whose time has come, and propose some."""
+        """Scan for tombstones whose grace period has passed, and propose to reap a batch of them."""
         self._out.set_timer(("reap",), self._out.now + self._config.period_us)
         self._reaped_keys.expire()
         round_ = self._round
@@ -191,50 +207,56 @@ class Reaper:
             if self._out.now - round_.started < self._config.round_timeout_us:
                 return
             self._round = None
-            self._waits(round_.partition, len(round_.rows), f"{round_.waiting[0]} to respond")
-        partition, rows = self._look()
+            self._report_wait(round_.partition, len(round_.rows), f"{round_.waiting[0]} to respond")
+        partition, rows = self._scan_for_tombstones()
         if not rows:
             return
-        blocker = self._blocker()
+        blocker = self._blocking_condition()
         if blocker:
-            self._waits(partition, len(rows), blocker)
+            self._report_wait(partition, len(rows), blocker)
             return
         self._propose(partition, rows)
 
-    def _look(self) -> tuple[int, RecordPage]:
-        """The next tombstones due, all of one partition; reads a bounded amount."""
+    def _scan_for_tombstones(self) -> tuple[int, RecordPage]:
+        """Scan a limited number of bytes, and return a partition and its next tombstones that are
+        due.
+        """
         partitions = self._placement.ring.partitions
-        left = self._config.scan_bytes
+        byte_budget = self._config.scan_bytes
         clean, keys = self._clean, self._records.keys
         if not self._after and not any(p not in clean and keys(p) for p in range(partitions)):
-            self._met = False
-            return 0, ()  # as most of the time: nothing is held that could be a tombstone
+            self._found_tombstone = False
+            return 0, ()  # This is the common case: no partition can contain a tombstone.
         for _ in range(2 * partitions):
             partition = self._partition = self._partition % partitions
             rows: list[tuple[bytes, Record]] = []
             if partition not in clean and keys(partition):
-                rows = self._records.scan(partition, self._after, left)
+                rows = self._records.scan(partition, self._after, byte_budget)
             if not rows:
-                if self._after and not self._met:
+                if self._after and not self._found_tombstone:
                     self._clean.add(partition)
                 self._partition += 1
-                self._after, self._met = b"", False
+                self._after, self._found_tombstone = b"", False
                 continue
             due: list[tuple[bytes, Versions]] = []
             for key, record in rows:
                 self._after = key
-                left -= _ROW_BYTES + len(key) + size(record.versions)
-                self._met = self._met or any(s.value is None for s in record.versions.siblings)
-                if self._due(partition, record.versions):
+                byte_budget -= _ROW_BYTES + len(key) + size(record.versions)
+                self._found_tombstone = self._found_tombstone or any(
+                    s.value is None for s in record.versions.siblings
+                )
+                if self._is_due(partition, record.versions):
                     due.append((key, record.versions))
                     if len(due) == self._config.batch:
                         break
-            if due or left <= 0:
+            if due or byte_budget <= 0:
                 return partition, tuple(due)
         return 0, ()
 
-    def _due(self, partition: int, versions: Versions) -> bool:
-        """Whether it is nothing but tombstones, old enough for this node to propose it."""
+    def _is_due(self, partition: int, versions: Versions) -> bool:
+        """Return whether the versions are all tombstones, and old enough for this node to propose
+        them.
+        """
         if any(sibling.value is not None for sibling in versions.siblings):
             return False
         owners = self._placement.ring.owners[partition]
@@ -242,36 +264,38 @@ class Reaper:
         newest = max((sibling.written_at for sibling in versions.siblings), default=0)
         return newest + (1 + rank) * self._config.tombstone_grace_us <= self._out.now
 
-    def _everybody(self) -> tuple[NodeId, ...]:
-        """Every member ever known whose disk may still hold something, this node included."""
+    def _members_with_data(self) -> tuple[NodeId, ...]:
+        """Return every known member whose disk might still contain data, including this node."""
         return tuple(n for n, claim in sorted(self._members.claims.items()) if may_hold(claim))
 
-    def _blocker(self) -> str:
-        for name in self._everybody():
+    def _blocking_condition(self) -> str:
+        for name in self._members_with_data():
             if name != self._out.name and not self._members.alive(name):
                 return f"{name} to return"
         return ""
 
     def _propose(self, partition: int, rows: RecordPage) -> None:
         self._number += 1
-        everybody = self._everybody()
-        waiting = list(everybody) if self._out.name in everybody else [self._out.name, *everybody]
+        members = self._members_with_data()
+        waiting = list(members) if self._out.name in members else [self._out.name, *members]
         round_ = _Round(self._number, partition, rows, self._out.now, waiting)
         round_.agreed = set(range(len(rows)))
         self._round = round_
-        ask = ReapAsk(self._number, partition, everybody, rows)
-        for name in everybody:
+        proposal = ReapAsk(self._number, partition, members, rows)
+        for name in members:
             if name != self._out.name:
-                self._out.send(name, self._members.address(name), "stream", ask)
-        self._confirm(ask, self._out.name)
+                self._out.send(name, self._members.address(name), "stream", proposal)
+        self._confirm(proposal, self._out.name)
 
-    def _waits(self, partition: int, keys: int, why: str) -> None:
-        if why != self._waiting_on:
-            self._waiting_on = why
-            self._out.emit(ReapingWaited(partition, keys, why))
+    def _report_wait(self, partition: int, keys: int, reason: str) -> None:
+        if reason != self._waiting_on:
+            self._waiting_on = reason
+            self._out.emit(ReapingWaited(partition, keys, reason))
 
     def answered(self, answer: ReapAnswer, sender: NodeId) -> None:
-        """A member (or this node) has looked at what was proposed."""
+        """Handle a member's response to a reaping proposal, and commit when every member has
+        confirmed.
+        """
         round_ = self._round
         if round_ is None or round_.number != answer.number or sender not in round_.waiting:
             return
@@ -284,7 +308,7 @@ class Reaper:
                 self._out.send(sender, self._members.address(sender), "stream", write, key=key)
         if not round_.agreed:
             self._round = None
-            self._waits(
+            self._report_wait(
                 round_.partition, len(round_.rows), f"{sender} to store only the same tombstones"
             )
         elif not round_.waiting:
@@ -294,7 +318,7 @@ class Reaper:
     def _commit(self, round_: _Round) -> None:
         rows = tuple(round_.rows[index] for index in sorted(round_.agreed))
         commit = ReapCommit(round_.partition, rows)
-        for name in self._everybody():
+        for name in self._members_with_data():
             if name != self._out.name:
                 self._out.send(name, self._members.address(name), "stream", commit)
         self.bury(commit)
@@ -304,65 +328,68 @@ class Reaper:
     # --- confirming ---------------------------------------------------------------------------
 
     def asked(self, ask: ReapAsk, sender: NodeId) -> None:
-        """Another node proposes."""
-        sane = ask.partition < self._placement.ring.partitions
-        if sane and sender in self._members.claims and len(ask.rows) <= self._config.batch:
+        """Validate another node's reaping proposal and respond to it."""
+        is_valid = ask.partition < self._placement.ring.partitions
+        if is_valid and sender in self._members.claims and len(ask.rows) <= self._config.batch:
             self._confirm(ask, sender)
 
-    def _confirm(self, ask: ReapAsk, proposer: NodeId) -> None:
+    def _confirm(self, proposal: ReapAsk, proposer: NodeId) -> None:
         agreed: list[int] = []
-        unlike: list[int] = []
-        if set(self._everybody()) <= {*ask.members, self._out.name}:
-            busy = {op.request.key for op in self._operations.open.values()}
-            for index, (key, versions) in enumerate(ask.rows):
-                record = self._records.load(ask.partition, key)
+        mismatched: list[int] = []
+        if set(self._members_with_data()) <= {*proposal.members, self._out.name}:
+            busy_keys = {op.request.key for op in self._operations.open.values()}
+            for index, (key, versions) in enumerate(proposal.rows):
+                record = self._records.load(proposal.partition, key)
                 if record is not None and record.versions != versions:
-                    unlike.append(index)
+                    mismatched.append(index)
                 elif (
-                    key not in busy
-                    and not self._hints.waiting(ask.partition, key)
+                    key not in busy_keys
+                    and not self._hints.waiting(proposal.partition, key)
                     and self._reaped_keys.room() > 0
                 ):
-                    self._reaped_keys.put(ask.partition, key, versions.context)
+                    self._reaped_keys.put(proposal.partition, key, versions.context)
                     agreed.append(index)
-        answer = ReapAnswer(ask.number, tuple(agreed), tuple(unlike))
+        answer = ReapAnswer(proposal.number, tuple(agreed), tuple(mismatched))
         if not agreed:
-            self._answer(proposer, answer)
+            self._respond(proposer, answer)
             return
-        # It is on disk before anybody counts on it.
+        # The entries must be on disk before the proposer relies on the confirmation.
         self._out.persist(
             (self._reaped_keys.blob(),),
-            lambda refused: None if refused else self._answer(proposer, answer),
+            lambda refused: None if refused else self._respond(proposer, answer),
         )
 
-    def _answer(self, proposer: NodeId, answer: ReapAnswer) -> None:
+    def _respond(self, proposer: NodeId, answer: ReapAnswer) -> None:
         if proposer == self._out.name:
             self.answered(answer, proposer)
         else:
             self._out.send(proposer, self._members.address(proposer), "stream", answer)
 
     def committed(self, commit: ReapCommit, sender: NodeId) -> None:
-        """Everybody has confirmed."""
-        sane = commit.partition < self._placement.ring.partitions
-        if sane and sender in self._members.claims and len(commit.rows) <= self._config.batch:
+        """Handle a commit message, which means that every member has confirmed the proposal."""
+        is_valid = commit.partition < self._placement.ring.partitions
+        if is_valid and sender in self._members.claims and len(commit.rows) <= self._config.batch:
             self.bury(commit)
 
     def bury(self, commit: ReapCommit) -> None:
-        """Drop what is still as it was confirmed, and still entered."""
+        """Delete the committed records that are unchanged since their confirmation and are still in
+        `ReapedKeys`.
+        """
         writes: list[DiskWrite] = []
         for key, versions in commit.rows:
             reaped = self._reaped_keys.context(commit.partition, key) == versions.context
             record = self._records.load(commit.partition, key)
-            same = record is not None and record.versions == versions
-            if reaped and same and not self._hints.waiting(commit.partition, key):
+            unchanged = record is not None and record.versions == versions
+            if reaped and unchanged and not self._hints.waiting(commit.partition, key):
                 writes.append(DropRecord(commit.partition, key))
         if writes:
             self._out.persist(tuple(writes))
 
 
 def may_hold(claim: Claim) -> bool:
-    """Whether a member's disk may hold, or bring back, something of the cluster's.
+    """Return whether a member's disk might contain cluster data.
 
-    A dead or removed member may return with all it had, and so may one that left undrained.
+    A dead or removed member can return with all of its data, and so can a member that left without
+    draining.
     """
     return claim.state is not MemberState.LEFT or not claim.draining

@@ -1,16 +1,18 @@
-"""Partition transfer: a new owner pulls the past from members that hold it, page by page.
+"""Partition transfer: a new owner fetches a partition's existing data from other members, page by
+page.
 
-A new owner is not readable until it has merged from N-W+1 holders that lack nothing themselves,
-because these meet every write quorum of the ring before (`TransferSource` says who may claim that).
-It asks the owners first, then every other live member. If there are not enough such holders (a
-cluster that is just forming, two of three owners replaced at once under different views), having
-merged from every other owner and asked every live member is all there is to know.
+A new owner doesn't count towards read quorums until it has merged the partition from N-W+1 complete
+replicas, because these overlap every write quorum of the previous ring. `TransferSource` defines
+which replicas are complete. The new owner queries the other owners first, and then every other live
+member. There might not be enough complete replicas, for example in a new cluster, or when two of
+three owners are replaced at once under different membership views. In that case, the transfer
+finishes when it has merged from every other owner and every live member.
 
-A transfer is queued until one of `transfers_parallel` places is free, goes page by page within
-`transfer_bytes_per_s`, and says what it waits for. When a source fails, another begins at its own
-beginning, and the first goes on later from its last durable key. The operator may cancel one
-partition; the others go on. Transfers are pulled because a push by former owners would need them
-alive.
+At most `transfers_parallel` transfers run at a time, limited to `transfer_bytes_per_s`. A blocked
+transfer reports what it is waiting for. If a source fails, the transfer starts on another source,
+and can later resume the first source from its last persisted key. An operator can cancel the
+transfer of one partition without affecting the rest. The new owner pulls the data, because a push
+would require the former owners to be alive.
 """
 
 from __future__ import annotations
@@ -45,27 +47,33 @@ from cluster.store.ring import Ring
 from cluster.store.versions import Record
 
 TOGETHER_MS: Final = 3_600_000
-"""Disks that began within this time may have taken the place of disks that were lost together."""
+"""Disks that were created within this many milliseconds of each other might replace disks that were
+lost together.
+"""
 
 
 class SourceProgress(Struct, array_like=True):
-    """The progress of merging one source. Stored with the pages, so that it outlives a restart."""
+    """The progress of a transfer from one source. It is persisted with each page, so it survives a
+    restart.
+    """
 
     after: bytes = b""
-    """The last key that is merged and on disk."""
+    """Last key that has been merged and persisted."""
     keys: int = 0
     size: int = 0
     total: int = 0
-    """Keys the source said it holds."""
+    """Number of keys that the source reported for the partition."""
     incomplete: bool = False
-    """It lacked something itself when it gave one of its pages."""
+    """Whether the source's own replica was incomplete when it sent any of its pages."""
 
 
 class StoredTransfer(Struct, frozen=True, array_like=True):
-    """The stored part of a transfer: enough to go on after a restart under the same ring.
+    """The persisted state of a transfer, which lets it resume after a restart if the ring is
+    unchanged.
 
-    Sound because the pages are merged and on disk, and because what a source took since then under that
-    ring is ordinary traffic among its owners, of whom this node is one (down or not).
+    Resuming is safe because the received pages are on disk. Any later write to the source under the
+    same ring is replicated to all owners in the usual way, including this node, even if it was
+    down.
     """
 
     digest: str
@@ -74,47 +82,53 @@ class StoredTransfer(Struct, frozen=True, array_like=True):
 
 
 class PartitionTransfer(Struct):
-    """One partition being filled: from whom, how far, how fast, and what it waits for."""
+    """The state of one incoming partition transfer: its sources, progress and blocking condition."""
 
     partition: int
     merged: set[NodeId] = field(default_factory=set[NodeId])
-    """Holders that lacked nothing and whose pages are all on disk here."""
+    """Complete replicas whose pages have all been persisted on this node."""
     asked: set[NodeId] = field(default_factory=set[NodeId])
-    """Members that gave all they had, complete or not, since it last began to wait."""
+    """Members that have sent all of their data, complete or not, since the transfer last had to
+    wait.
+    """
     given: set[NodeId] = field(default_factory=set[NodeId])
-    """Members that ever did so while they lacked something: asked again only for the whole."""
+    """Members that have sent all pages of an incomplete replica. They send data again only when
+    their replica is complete.
+    """
     silent: set[NodeId] = field(default_factory=set[NodeId])
-    """Sources that left a page unanswered: others are tried first."""
+    """Sources that failed to respond to a page request. Other sources are tried first."""
     progress: dict[NodeId, SourceProgress] = field(default_factory=dict[NodeId, SourceProgress])
-    """Of sources that have given a part."""
+    """Progress of each source that has sent part of its data."""
     cancelled: bool = False
-    """By the operator."""
+    """Whether an operator has cancelled the transfer."""
     drainers: set[NodeId] = field(default_factory=set[NodeId])
-    """Members that drain, of whom this node takes what they hold, whoever else has given."""
+    """Draining members whose data this node must fetch, regardless of the other sources."""
     only_drainers: bool = False
-    """It is readable already: it is here only for those."""
+    """Whether the partition is already readable, and the transfer only fetches data from draining
+    members.
+    """
     source: NodeId = NOBODY
     number: int = 0
-    """Of the page in flight, or being brought to disk; 0 when none is."""
+    """Request number of the page that is in flight or being persisted, or 0 if there is none."""
     asked_at: int = 0
     started: int = 0
-    """When the present source began to give."""
+    """Time when the transfer from the current source started, in microseconds."""
     started_size: int = 0
-    """Bytes it had given before: in an earlier try, or an earlier life."""
+    """Bytes that the current source had already sent in earlier attempts or before a restart."""
     told: int = 0
-    """When progress was last told."""
+    """Time of the latest progress report, in microseconds."""
     keys: int = 0
-    """From all sources so far."""
+    """Number of keys received from all sources so far."""
     size: int = 0
     waiting_on: str = ""
     waited: int = 0
-    """How often in a row it found itself waiting for that."""
+    """Number of consecutive attempts that were blocked by the condition in `waiting_on`."""
     retry_at: int = 0
-    """Not asked again before."""
+    """Earliest time of the next attempt, in microseconds."""
 
     @property
     def present(self) -> SourceProgress:
-        """The progress of the present source."""
+        """The progress of the current source."""
         return self.progress.setdefault(self.source, SourceProgress())
 
     @property
@@ -126,21 +140,23 @@ class PartitionTransfer(Struct):
         return "waiting" if self.waiting_on else "queued"
 
     def rate(self, now: int) -> int:
-        """Bytes a second that the present source has given."""
-        took = now - self.started
-        if not self.source or took <= 0:
+        """Return the transfer rate from the current source, in bytes per second."""
+        elapsed = now - self.started
+        if not self.source or elapsed <= 0:
             return 0
-        return (self.present.size - self.started_size) * SECOND // took
+        return (self.present.size - self.started_size) * SECOND // elapsed
 
     def eta_us(self, now: int) -> int | None:
-        """The time that the present source will still take; None when nobody can know yet."""
+        """Estimate the remaining time for the current source in microseconds, or return None if it
+        is unknown.
+        """
         if not self.source:
             return None
         progress, rate = self.present, self.rate(now)
         if not rate or not progress.keys:
             return None
-        left = max(0, progress.total - progress.keys)
-        return left * (progress.size // progress.keys) * SECOND // rate
+        remaining_keys = max(0, progress.total - progress.keys)
+        return remaining_keys * (progress.size // progress.keys) * SECOND // rate
 
     def row(self, now: int, needed: int) -> TransferRow:
         return TransferRow(
@@ -158,20 +174,22 @@ class PartitionTransfer(Struct):
 
 
 class Throttle(Struct):
-    """A budget of bytes that grows with time; what was spent beyond it must be waited for."""
+    """A token bucket that limits the transfer rate. After a page overdraws the budget, the next
+    request has to wait.
+    """
 
     bytes_per_s: int
-    """0: no limit."""
+    """Rate limit in bytes per second, or 0 for no limit."""
     level: int = 0
     at: int = 0
 
     def wait_us(self, now: int) -> int:
-        """The time until more may be asked for."""
+        """Return the number of microseconds until the next page may be requested."""
         if not self.bytes_per_s:
             return 0
         gained = (now - self.at) * self.bytes_per_s // SECOND
         if gained:
-            # Unused budget does not pile up: after a quiet hour the link is no less busy.
+            # Unused budget doesn't accumulate, so an idle period isn't followed by a burst.
             self.level = min(0, self.level + gained)
             self.at = now
         return 0 if self.level >= 0 else -self.level * SECOND // self.bytes_per_s + 1
@@ -182,10 +200,10 @@ class Throttle(Struct):
 
 
 class SourceChoice:
-    """From whom a partition is filled: who comes next, and when it is enough.
+    """Chooses the next source for a partition transfer, and decides when the transfer is complete.
 
-    N-W+1 holders that lack nothing meet every write quorum of the ring before; a member that drains must
-    give what it holds whoever else has given.
+    N-W+1 complete replicas are enough, because they overlap every write quorum of the previous
+    ring. The data of a draining member must always be fetched in addition.
     """
 
     def __init__(
@@ -195,96 +213,106 @@ class SourceChoice:
         self._config = config
         self._members = members
         self._placement = placement
-        self._taken: dict[NodeId, set[int]] = {}
-        """Partitions of which a member without places (it drains) has given all it holds."""
+        self._fetched: dict[NodeId, set[int]] = {}
+        """For each draining member, the partitions whose data this node has fetched completely."""
 
     def ring_changed(self, new: Ring) -> None:
-        """Whoever has places again will hold what nobody has taken."""
-        for name in self._taken.keys() & set(new.members):
-            del self._taken[name]
+        """Forget what was fetched from members that have rejoined the ring, because they receive
+        new writes again.
+        """
+        for name in self._fetched.keys() & set(new.members):
+            del self._fetched[name]
 
     def gave(self, source: NodeId, partition: int) -> None:
-        """A source has given all that it holds."""
+        """Record that `source` has sent all of its data for a partition."""
         if source not in self._placement.ring.members:
-            self._taken.setdefault(source, set()).add(partition)
+            self._fetched.setdefault(source, set()).add(partition)
 
     def took(self, source: NodeId, partition: int) -> bool:
-        """Whether this node has taken all that a member without places holds."""
-        return partition in self._taken.get(source, ())
+        """Return whether this node has fetched all of a draining member's data for a partition."""
+        return partition in self._fetched.get(source, ())
 
     def needed(self) -> int:
-        """N-W+1: how many holders of everything are enough."""
+        """Return the number of complete replicas that a transfer needs, which is N-W+1."""
         return max(1, self._placement.ring.replicas - self._config.write_quorum + 1)
 
     def enough(self, transfer: PartitionTransfer) -> bool:
-        """Whether the partition is as whole as it can be made."""
+        """Return whether a transfer has merged enough sources, or all sources that it can get."""
         if self.undrained(transfer):
             return False
         if transfer.only_drainers or len(transfer.merged) >= self.needed():
             return True
         owners = set(self._placement.ring.owners[transfer.partition]) - {self._out.name}
-        everybody = set(self._members.others(MemberState.ALIVE))
-        heard = transfer.asked | transfer.merged
-        return owners <= heard and everybody <= heard
+        live_members = set(self._members.others(MemberState.ALIVE))
+        fetched_from = transfer.asked | transfer.merged
+        return owners <= fetched_from and live_members <= fetched_from
 
     def new_disks(self, partition: int) -> int:
-        """The number of owners that have a disk about as new as this node's, or newer."""
+        """Return the number of owners whose disks are about as new as this node's disk, or newer."""
         claims, owners = self._members.claims, self._placement.ring.owners[partition]
-        since = self._members.own.disk - TOGETHER_MS
-        return sum(name in claims and claims[name].disk > since for name in owners)
+        cutoff = self._members.own.disk - TOGETHER_MS
+        return sum(name in claims and claims[name].disk > cutoff for name in owners)
 
     def undrained(self, transfer: PartitionTransfer) -> set[NodeId]:
-        """Members that drain and have yet to give what they hold of it.
+        """Return the draining members whose data for this partition still has to be fetched.
 
-        Who has places again does not drain any more, and keeps what it holds.
+        A member that has rejoined the ring is excluded, because it keeps its data.
         """
         partition = transfer.partition
-        present = self._placement.ring.members
+        ring_members = self._placement.ring.members
         return {
             name
             for name in transfer.drainers
-            if name not in present and self._members.alive(name) and not self.took(name, partition)
+            if name not in ring_members
+            and self._members.alive(name)
+            and not self.took(name, partition)
         }
 
     def next_source(self, transfer: PartitionTransfer) -> NodeId | None:
-        """Members that drain first, then owners, then fallbacks, then anybody."""
+        """Return the next source to try, preferring draining members, then owners, then fallback
+        nodes, then any live member.
+        """
         drainers = sorted(self.undrained(transfer))
         if drainers or transfer.only_drainers:
             return min(drainers, key=lambda n: n in transfer.silent, default=None)
         ranked = self._placement.ring.ranking(transfer.partition)
         alive = self._members.others(MemberState.ALIVE)
-        done = transfer.asked | transfer.merged
-        names = [n for n in ranked if n in alive and n not in done]
-        names += [n for n in alive if n not in ranked and n not in done]
+        fetched_from = transfer.asked | transfer.merged
+        names = [n for n in ranked if n in alive and n not in fetched_from]
+        names += [n for n in alive if n not in ranked and n not in fetched_from]
         return min(names, key=lambda n: n in transfer.silent, default=None)
 
     def only_looks(self, transfer: PartitionTransfer) -> bool:
-        """Whether the present source has given all it has, and is asked only if it has everything now."""
+        """Return whether the current source has already sent its data, and should send again only
+        if it is now complete.
+        """
         return transfer.source in transfer.given and transfer.source not in self.undrained(transfer)
 
     def lacking(self, transfer: PartitionTransfer) -> str:
-        """Everybody alive was asked and it is not enough: what it waits for."""
+        """Describe what a transfer is waiting for after it has tried every live member."""
         owners = self._placement.ring.owners[transfer.partition]
-        absent = [n for n in owners if n != self._out.name and not self._members.alive(n)]
-        unfilled = [n for n in owners if n in transfer.asked]
-        if absent:
-            return f"{absent[0]} to return"
-        if unfilled:
-            return f"{unfilled[0]} to finish its own transfer"
+        down_owners = [n for n in owners if n != self._out.name and not self._members.alive(n)]
+        incomplete_owners = [n for n in owners if n in transfer.asked]
+        if down_owners:
+            return f"{down_owners[0]} to return"
+        if incomplete_owners:
+            return f"{incomplete_owners[0]} to finish its own transfer"
         return "another replica"
 
 
 class TransferSource:
-    """The source side of transfers: which partitions are complete here, and serving their pages.
+    """The sending side of transfers, which tracks the complete partitions on this node and serves
+    their pages.
 
-    A new owner must merge from N-W+1 complete holders. A present owner is complete once it is filled. A
-    *former* owner may claim it only towards its heirs, the owners from the very moment at which it ceased
-    to be one: whoever became an owner later also needs the writes of the ring between, and the former
-    owner never saw those (tests/store/test_ring_changes.py).
+    A new owner must merge from N-W+1 complete replicas. A current owner is complete when its own
+    transfer has finished. A *former* owner is complete only for its successors, which are the nodes
+    that have been owners ever since it lost the partition. A node that became an owner later also
+    needs the writes from the rings in between, which the former owner never received (see
+    tests/store/test_ring_changes.py).
 
-    A source serves a page only under the same ring: from then on it treats a late write of an older ring
-    as a hint for the new owners, so no write falls between the page and the change. Nothing is deleted at
-    the source.
+    A source serves a page only if both nodes use the same ring. From then on, the source stores a
+    hint for the new owners whenever a late write from an older ring arrives, so no write is missed.
+    A transfer never deletes data at the source.
     """
 
     def __init__(
@@ -301,58 +329,60 @@ class TransferSource:
         self._placement = placement
         self._records = records
         self.complete: set[int] = set(range(placement.ring.partitions))
-        """Partitions that this node owns and lacks nothing of."""
-        self._heirs: dict[int, set[NodeId]] = {}
-        """Partitions it lacked nothing of when it ceased to own them: who has owned them since."""
+        """Partitions that this node owns and has completely."""
+        self._successors: dict[int, set[NodeId]] = {}
+        """For each partition that was complete when this node lost it, the nodes that have owned it
+        ever since.
+        """
 
     def restore(self, complete: tuple[int, ...]) -> None:
-        """Start from what was complete in an earlier boot."""
+        """Restore the set of complete partitions that was saved before a restart."""
         self.complete = set(complete) & set(self._placement.owned())
 
     def doubt_all(self) -> None:
-        """This node may have missed anything."""
+        """Mark every partition as incomplete, because this node might have missed writes."""
         self.complete.clear()
-        self._heirs.clear()
+        self._successors.clear()
 
     def ring_changed(self, old: Ring, new: Ring) -> None:
         me = self._out.name
         for partition, owners in enumerate(new.owners):
             if me in owners:
-                self._heirs.pop(partition, None)
+                self._successors.pop(partition, None)
                 if me not in old.owners[partition]:
                     self.complete.discard(partition)
             elif partition in self.complete:
                 self.complete.discard(partition)
-                self._heirs[partition] = set(owners)
-            elif partition in self._heirs:
-                self._heirs[partition] &= set(owners)
+                self._successors[partition] = set(owners)
+            elif partition in self._successors:
+                self._successors[partition] &= set(owners)
 
     def dropping(self, partition: int) -> None:
-        """Its copies go, because its owners have them: nobody is to be filled from here."""
-        self._heirs.pop(partition, None)
+        """Stop offering a former partition as complete, because its local copy is being deleted."""
+        self._successors.pop(partition, None)
 
     def whole_for(self, partition: int, asker: NodeId) -> bool:
-        """Whether this node lacks nothing that `asker` needs of a partition."""
-        return partition in self.complete or asker in self._heirs.get(partition, ())
+        """Return whether this node has all of the data that `asker` needs for a partition."""
+        return partition in self.complete or asker in self._successors.get(partition, ())
 
     def serve(self, fetch: Fetch, asker: NodeId) -> None:
-        """Give another node one page of a partition."""
+        """Send one page of a partition to the node that requested it."""
         ring = self._placement.ring
         if asker not in self._members.claims:
             return
         partition = fetch.partition
         refused = ""
-        whole = self.whole_for(partition, asker)
+        is_complete = self.whole_for(partition, asker)
         rows: list[tuple[bytes, Record]] = []
         last, total = True, 0
         if fetch.digest != ring.digest:
             refused = f"{self._out.name} to use the same ring"
-        elif partition < ring.partitions and (whole or not fetch.only_if_whole):
+        elif partition < ring.partitions and (is_complete or not fetch.only_if_whole):
             total = self._records.keys(partition)
             if total:
                 limit = self._config.transfer_page_bytes
                 rows = self._records.scan(partition, fetch.after, limit)
-            # Most partitions fit one page: only a page in the middle costs a second look.
+            # Most partitions fit in one page, which needs no second scan to detect the end.
             if rows and (fetch.after or len(rows) < total):
                 last = not self._records.scan(partition, rows[-1][0], 1)
         self._out.send(
@@ -364,7 +394,7 @@ class TransferSource:
                 partition,
                 tuple((key, record.versions) for key, record in rows),
                 last,
-                whole,
+                is_complete,
                 refused,
                 total,
             ),
@@ -372,14 +402,18 @@ class TransferSource:
 
 
 RETRIES_MAX: Final = 10
-"""A wait is looked at again after one retry period more each time, up to this many."""
+"""Maximum delay between attempts, in retry periods. The delay grows by one period after each
+blocked attempt.
+"""
 WAITS_UNTOLD: Final = 3
-"""A wait is told when it lasts: nodes follow a new ring within moments of each other."""
+"""Number of blocked attempts after which a wait is reported. Short waits are normal, because nodes
+adopt a new ring at slightly different times.
+"""
 CANCELLED: Final = "cancelled by the operator"
 
 
 class Transfers:
-    """The partitions that this node has yet to fill."""
+    """Fetches the partitions that this node owns but doesn't have completely."""
 
     def __init__(
         self,
@@ -400,23 +434,25 @@ class Transfers:
         self._transfers: dict[int, PartitionTransfer] = {}
         self._cancelled: set[int] = set()
         self._stored: set[int] = set()
-        """Partitions whose progress is on disk."""
+        """Partitions whose transfer progress is stored on disk."""
         self._choice = SourceChoice(out, config, members, placement)
         self._by_number: dict[int, int] = {}
         self._number = out.numbers
         self._throttle = Throttle(config.transfer_bytes_per_s)
         self._alone = False
-        """This node wants to join and has met nobody yet: there is nobody to fill it."""
+        """Whether this node is joining and hasn't found another member yet, so no source exists."""
         self.filling: set[int] = set()
-        """Owned but not readable yet; shared with the coordinator."""
+        """Partitions that this node owns but is still receiving. The coordinator shares this set.
+        """
         self.unproven: set[int] = set()
-        """Partitions that this node filled while so many of their owners had new disks that a write may have been on
-        these alone."""
+        """Partitions whose transfer finished while at least W owners had new disks. An acknowledged
+        write might have been lost with the old disks.
+        """
 
-    # --- what must be filled ------------------------------------------------------------------
+    # --- tracking incomplete partitions -------------------------------------------------------
 
     def restore(self, complete: tuple[int, ...], unproven: tuple[int, ...] = ()) -> None:
-        """Go on where an earlier boot ended, on the ring that it used."""
+        """Resume the transfers that were in progress before a restart, using the saved ring."""
         self.unproven.update(unproven)
         self.source.restore(complete)
         blob = self._records.meta("cancelled")
@@ -424,90 +460,103 @@ class Transfers:
             self._cancelled = set(msgspec.msgpack.decode(blob, type=tuple[int, ...]))
         self.refresh(restored=True)
 
-    def _kept_of(self, partition: int) -> StoredTransfer | None:
-        """The part of a transfer that an earlier boot stored, if it was under this ring."""
+    def _load_progress(self, partition: int) -> StoredTransfer | None:
+        """Load a partition's saved transfer state. Return None if there is none, or if it is for
+        another ring.
+        """
         blob = self._records.meta(_progress_name(partition))
         if not blob:
             return None
         self._stored.add(partition)
-        kept = msgspec.msgpack.decode(blob, type=StoredTransfer)
-        return kept if kept.digest == self._placement.ring.digest else None
+        saved = msgspec.msgpack.decode(blob, type=StoredTransfer)
+        return saved if saved.digest == self._placement.ring.digest else None
 
     def doubt_all(self) -> None:
-        """This node may have missed anything: it joins, or the ring went on without it."""
+        """Restart the transfer of every owned partition, because this node is joining or was
+        removed from the ring.
+        """
         self._alone = len(self._placement.ring.members) == 1
         self.source.doubt_all()
         for partition in list(self._transfers):
-            self._forget(partition)
+            self._remove_transfer(partition)
         self.refresh()
 
     def ring_changed(self, old: Ring, new: Ring) -> None:
-        """Fill what this node owns now and did not own before."""
+        """Start transfers for the partitions that this node has gained in a ring change."""
         self._alone = False
         self.source.ring_changed(old, new)
         self._choice.ring_changed(new)
         for transfer in list(self._transfers.values()):
-            self._let_go(transfer)
+            self._release_source(transfer)
             transfer.retry_at = transfer.waited = 0
-            # Who has just lost its places may have taken a write behind the page it gave last.
+            # A source that has left the ring might have accepted a write behind its last page, so
+            # its transfer starts again.
             for name in transfer.progress.keys() - set(new.members):
                 del transfer.progress[name]
             if transfer.only_drainers:
-                self._forget(transfer.partition)  # who drains will ask again
+                self._remove_transfer(
+                    transfer.partition
+                )  # The draining member will repeat its request.
         self.refresh()
 
     def refresh(self, *, restored: bool = False) -> None:
-        """Compare what this node owns with what it lacks."""
+        """Create a transfer for each owned partition that is incomplete, and drop transfers that
+        are no longer needed.
+        """
         complete = self.source.complete
-        wanted = {p for p in self._placement.owned() if p not in complete}
+        incomplete = {p for p in self._placement.owned() if p not in complete}
         if self.unproven:
             self.unproven.intersection_update(self._placement.owned())
         for partition, transfer in list(self._transfers.items()):
-            if transfer.only_drainers == (partition in wanted):
-                self._forget(partition)
-        fresh = sorted(wanted - self._transfers.keys())
-        for partition in fresh:
+            if transfer.only_drainers == (partition in incomplete):
+                self._remove_transfer(partition)
+        new_partitions = sorted(incomplete - self._transfers.keys())
+        for partition in new_partitions:
             transfer = self._transfers[partition] = PartitionTransfer(partition)
             if partition in self._cancelled:
                 transfer.cancelled = True
                 transfer.waiting_on = CANCELLED
-            if restored and (kept := self._kept_of(partition)) is not None:
-                transfer.merged = set(kept.merged)
-                transfer.progress = kept.progress
+            if restored and (saved := self._load_progress(partition)) is not None:
+                transfer.merged = set(saved.merged)
+                transfer.progress = saved.progress
         self.filling.clear()
-        self.filling.update(wanted)
-        if gone := self._cancelled - wanted:
-            self._cancelled -= gone
+        self.filling.update(incomplete)
+        if obsolete := self._cancelled - incomplete:
+            self._cancelled -= obsolete
             self._store_cancelled()
-        if fresh:
-            self._out.emit(TransfersQueued(tuple(fresh), self._config.transfers_parallel))
+        if new_partitions:
+            self._out.emit(TransfersQueued(tuple(new_partitions), self._config.transfers_parallel))
         self.pump()
 
     def waiting(self) -> tuple[int, ...]:
-        """Partitions still being filled, sorted."""
+        """Return the sorted partitions that this node is still receiving."""
         return tuple(sorted(self.filling))
 
     def whole(self) -> bool:
-        """Whether this node has all that it owns, and from enough others that had everything."""
+        """Return whether this node has received all of its partitions from enough complete
+        replicas.
+        """
         return not (self.filling or self.unproven)
 
     def rows(self) -> tuple[TransferRow, ...]:
         now, needed = self._out.now, self._choice.needed()
         return tuple(self._transfers[p].row(now, needed) for p in sorted(self._transfers))
 
-    def _forget(self, partition: int) -> None:
-        self._let_go(self._transfers.pop(partition))
+    def _remove_transfer(self, partition: int) -> None:
+        self._release_source(self._transfers.pop(partition))
         if partition in self._stored:
             self._stored.discard(partition)
             self._out.persist((PutMeta(_progress_name(partition), b""),))
 
     def owe(self, leaver: NodeId, partitions: tuple[int, ...]) -> tuple[int, ...]:
-        """The partitions, of these, that this node has yet to take from a member that drains.
+        """Return the subset of `partitions` that this node still has to fetch from a draining
+        member.
 
-        It begins to, if it owns them: beside transfer them, or only for that.
+        For each such partition that this node owns, add the member as a source, and start a
+        transfer if none is running.
         """
-        owed = tuple(p for p in partitions if not self._choice.took(leaver, p))
-        for partition in owed:
+        remaining = tuple(p for p in partitions if not self._choice.took(leaver, p))
+        for partition in remaining:
             if partition >= self._placement.ring.partitions or not self._placement.owns(partition):
                 continue
             transfer = self._transfers.get(partition)
@@ -516,14 +565,14 @@ class Transfers:
                     partition, only_drainers=True
                 )
             transfer.drainers.add(leaver)
-        if owed:
+        if remaining:
             self.pump()
-        return owed
+        return remaining
 
-    # --- what the operator wants --------------------------------------------------------------
+    # --- operator commands --------------------------------------------------------------------
 
     def command(self, request: RequestId, order: TransferCommand) -> None:
-        """Cancel one transfer, or resume it; answered when that is on disk."""
+        """Cancel or resume the transfer of one partition, and respond when the change is on disk."""
         partition = order.partition
         transfer = self._transfers.get(partition)
         if (
@@ -531,12 +580,12 @@ class Transfers:
             or transfer.only_drainers
             or (order.act == "resume" and not transfer.cancelled)
         ):
-            what = "being filled by" if order.act == "cancel" else "cancelled at"
-            detail = f"partition {partition} is not {what} {self._out.name}"
+            expected_state = "being filled by" if order.act == "cancel" else "cancelled at"
+            detail = f"partition {partition} is not {expected_state} {self._out.name}"
             self._out.reply(request, Refusal(409, "no such transfer", detail))
             return
         if order.act == "cancel" and not transfer.cancelled:
-            self._let_go(transfer)
+            self._release_source(transfer)
             transfer.cancelled = True
             transfer.waiting_on = CANCELLED
             self._cancelled.add(partition)
@@ -551,27 +600,29 @@ class Transfers:
         self.pump()
 
     def _store_cancelled(self, request: RequestId | None = None) -> None:
-        def stored(refused: str) -> None:
+        def on_persisted(refused: str) -> None:
             if request is not None:
-                wrong = Refusal(503, "not stored", f"a restart would forget it: {refused}")
-                self._out.reply(request, wrong if refused else None)
+                error = Refusal(503, "not stored", f"a restart would forget it: {refused}")
+                self._out.reply(request, error if refused else None)
 
         blob = msgspec.msgpack.encode(tuple(sorted(self._cancelled)))
-        self._out.persist((PutMeta("cancelled", blob),), stored)
+        self._out.persist((PutMeta("cancelled", blob),), on_persisted)
 
-    # --- pulling ------------------------------------------------------------------------------
+    # --- requesting pages ---------------------------------------------------------------------
 
     def pump(self) -> None:
-        """Keep as many transfers going as may be, and come back for those that must wait."""
+        """Run as many transfers as the limits allow, and set a timer for the transfers that have to
+        wait.
+        """
         active = [f for f in self._transfers.values() if not f.cancelled]
         if not active or self._alone:
             return
         now = self._out.now
         for transfer in active:
-            quiet = now - transfer.asked_at
-            if transfer.number and quiet >= self._config.transfer_timeout_us:
+            elapsed = now - transfer.asked_at
+            if transfer.number and elapsed >= self._config.transfer_timeout_us:
                 self._stall(
-                    transfer, f"{transfer.source} has not responded for {quiet // 1_000} ms"
+                    transfer, f"{transfer.source} has not responded for {elapsed // 1_000} ms"
                 )
         running = 0
         for transfer in [*(f for f in active if f.source), *(f for f in active if not f.source)]:
@@ -584,26 +635,28 @@ class Transfers:
             wait = self._throttle.wait_us(now)
             self._out.set_timer(("transfers",), now + (wait or self._config.transfer_retry_us))
 
-    def _let_go(self, transfer: PartitionTransfer) -> None:
-        """Stop with the present source; what it gave stays."""
+    def _release_source(self, transfer: PartitionTransfer) -> None:
+        """Stop fetching from the current source, but keep its progress."""
         self._by_number.pop(transfer.number, None)
         transfer.number = 0
         transfer.source = NOBODY
 
-    def _stall(self, transfer: PartitionTransfer, why: str) -> None:
-        """The source failed: another is tried, and this one later from where it stopped."""
-        self._out.emit(TransferStalled(transfer.partition, transfer.source, why))
+    def _stall(self, transfer: PartitionTransfer, reason: str) -> None:
+        """Report that the current source has failed, so that the transfer tries another source
+        first.
+        """
+        self._out.emit(TransferStalled(transfer.partition, transfer.source, reason))
         transfer.silent.add(transfer.source)
-        self._let_go(transfer)
+        self._release_source(transfer)
 
     def _advance(self, transfer: PartitionTransfer) -> None:
         if self._choice.enough(transfer):
-            self._done(transfer)
+            self._finish_transfer(transfer)
             return
         if not transfer.source:
             source = self._choice.next_source(transfer)
             if source is None:
-                self._wait(transfer)
+                self._retry_later(transfer)
                 return
             transfer.source = source
             transfer.started = self._out.now
@@ -612,25 +665,27 @@ class Transfers:
                 keys = transfer.present.keys
                 self._out.emit(TransferStarted(transfer.partition, source, keys))
         if not self._throttle.wait_us(self._out.now):
-            self._ask(transfer)
+            self._request_page(transfer)
 
-    def _wait(self, transfer: PartitionTransfer) -> None:
-        """Everybody alive was asked and it is not enough: ask all again later."""
-        self._waits_for(transfer, self._choice.lacking(transfer))
+    def _retry_later(self, transfer: PartitionTransfer) -> None:
+        """Schedule another attempt with all sources, because the live members didn't have enough
+        data.
+        """
+        self._set_waiting(transfer, self._choice.lacking(transfer))
         transfer.asked.clear()
         transfer.silent.clear()
 
-    def _waits_for(self, transfer: PartitionTransfer, why: str) -> None:
-        if why != transfer.waiting_on:
-            transfer.waiting_on = why
+    def _set_waiting(self, transfer: PartitionTransfer, reason: str) -> None:
+        if reason != transfer.waiting_on:
+            transfer.waiting_on = reason
             transfer.waited = 0
         transfer.waited += 1
-        patience = min(transfer.waited, RETRIES_MAX) * self._config.transfer_retry_us
-        transfer.retry_at = self._out.now + patience
+        delay = min(transfer.waited, RETRIES_MAX) * self._config.transfer_retry_us
+        transfer.retry_at = self._out.now + delay
         if transfer.waited == WAITS_UNTOLD:
-            self._out.emit(TransferWaited(transfer.partition, why))
+            self._out.emit(TransferWaited(transfer.partition, reason))
 
-    def _ask(self, transfer: PartitionTransfer) -> None:
+    def _request_page(self, transfer: PartitionTransfer) -> None:
         self._number += 1
         transfer.number = self._number
         transfer.asked_at = self._out.now
@@ -645,62 +700,67 @@ class Transfers:
         address = self._members.address(transfer.source)
         self._out.send(transfer.source, address, "stream", fetch)
 
-    # --- what comes back ----------------------------------------------------------------------
+    # --- receiving pages ----------------------------------------------------------------------
 
     def page(self, page: FetchPage, sender: NodeId) -> None:
-        """A source answered: merge, then ask for what follows."""
+        """Merge a page from a source, and request the next page when this page is on disk."""
         partition = self._by_number.pop(page.number, None)
         transfer = self._transfers.get(partition) if partition is not None else None
         if transfer is None or transfer.number != page.number or transfer.source != sender:
             return
         if page.refused:
-            self._let_go(transfer)
-            self._waits_for(transfer, page.refused)
-            return  # the retry timer asks again
+            self._release_source(transfer)
+            self._set_waiting(transfer, page.refused)
+            return  # The retry timer repeats the request.
         if sender not in transfer.given or page.complete:
             transfer.waiting_on = ""
             transfer.waited = 0
-        before = transfer.present
+        old_progress = transfer.present
         size = 0
         for key, versions in page.records:
             size += len(key) + sum(len(s.value or b"") for s in versions.siblings)
             self._replica.write(transfer.partition, key, versions)
         self._throttle.spend(size)
-        ahead = SourceProgress(
-            after=page.records[-1][0] if page.records else before.after,
-            keys=before.keys + len(page.records),
-            size=before.size + size,
+        new_progress = SourceProgress(
+            after=page.records[-1][0] if page.records else old_progress.after,
+            keys=old_progress.keys + len(page.records),
+            size=old_progress.size + size,
             total=page.total,
-            incomplete=before.incomplete or not page.complete,
+            incomplete=old_progress.incomplete or not page.complete,
         )
         number = transfer.number
-        # The barrier: what was merged is on disk before it counts or more is asked for.
+        # This write is a barrier. The page counts, and the next page is requested, only when the
+        # merged records are on disk.
         self._out.persist(
-            self._kept(transfer, ahead, last=page.last),
-            lambda refused: self._merged(transfer, number, ahead, page.last, refused),
+            self._progress_writes(transfer, new_progress, last=page.last),
+            lambda refused: self._on_page_persisted(
+                transfer, number, new_progress, page.last, refused
+            ),
         )
 
-    def _kept(
-        self, transfer: PartitionTransfer, ahead: SourceProgress, *, last: bool
+    def _progress_writes(
+        self, transfer: PartitionTransfer, new_progress: SourceProgress, *, last: bool
     ) -> tuple[PutMeta, ...]:
-        """The state to store beside a page; nothing for a partition that fits one."""
+        """Return the progress record to persist with a page. A partition that fits in one page
+        needs none.
+        """
         partition = transfer.partition
         if last and partition not in self._stored:
             return ()
         self._stored.add(partition)
-        progress = {**transfer.progress, transfer.source: ahead}
+        progress = {**transfer.progress, transfer.source: new_progress}
         merged = tuple(sorted(transfer.merged))
         if last:
             del progress[transfer.source]
-            merged += () if ahead.incomplete else (transfer.source,)
-        kept = StoredTransfer(self._placement.ring.digest, merged, progress)
-        return (PutMeta(_progress_name(partition), msgspec.msgpack.encode(kept)),)
+            merged += () if new_progress.incomplete else (transfer.source,)
+        saved = StoredTransfer(self._placement.ring.digest, merged, progress)
+        return (PutMeta(_progress_name(partition), msgspec.msgpack.encode(saved)),)
 
-    def _merged(
+    def _on_page_persisted(
         self,
         transfer: PartitionTransfer,
         number: int,
-        ahead: SourceProgress,
+        new_progress: SourceProgress,
         last: bool,
         refused: str,
     ) -> None:
@@ -708,42 +768,44 @@ class Transfers:
             return
         transfer.number = 0
         if refused:
-            self._let_go(transfer)
-            self._waits_for(transfer, "the disk to store the received data")
+            self._release_source(transfer)
+            self._set_waiting(transfer, "the disk to store the received data")
             return
-        transfer.keys += ahead.keys - transfer.present.keys
-        transfer.size += ahead.size - transfer.present.size
-        transfer.progress[transfer.source] = ahead
+        transfer.keys += new_progress.keys - transfer.present.keys
+        transfer.size += new_progress.size - transfer.present.size
+        transfer.progress[transfer.source] = new_progress
         if not last:
-            self._tell(transfer)
+            self._report_progress(transfer)
             if not self._throttle.wait_us(self._out.now):
-                self._ask(transfer)
+                self._request_page(transfer)
             else:
-                self.pump()  # the timer comes back when the budget has grown
+                self.pump()  # The timer continues the transfer when the rate limit allows it.
             return
-        self._source_done(transfer, ahead)
+        self._finish_source(transfer, new_progress)
         self._advance(transfer)
         self.pump()
 
-    def _source_done(self, transfer: PartitionTransfer, ahead: SourceProgress) -> None:
+    def _finish_source(self, transfer: PartitionTransfer, new_progress: SourceProgress) -> None:
         source = transfer.source
-        looked_only = self._choice.only_looks(transfer) and ahead.incomplete
-        took = self._out.now - transfer.started
-        self._let_go(transfer)
+        sent_nothing = self._choice.only_looks(transfer) and new_progress.incomplete
+        elapsed = self._out.now - transfer.started
+        self._release_source(transfer)
         del transfer.progress[source]
         transfer.silent.discard(source)
         transfer.asked.add(source)
-        if ahead.incomplete:
+        if new_progress.incomplete:
             transfer.given.add(source)
         else:
             transfer.merged.add(source)
-        if not looked_only:
+        if not sent_nothing:
             self._choice.gave(source, transfer.partition)
             self._out.emit(
-                TransferFinished(transfer.partition, source, ahead.keys, ahead.size, took)
+                TransferFinished(
+                    transfer.partition, source, new_progress.keys, new_progress.size, elapsed
+                )
             )
 
-    def _tell(self, transfer: PartitionTransfer) -> None:
+    def _report_progress(self, transfer: PartitionTransfer) -> None:
         now = self._out.now
         if now - max(transfer.told, transfer.started) < self._config.transfer_told_us:
             return
@@ -761,25 +823,29 @@ class Transfers:
             )
         )
 
-    def _done(self, transfer: PartitionTransfer) -> None:
-        self._forget(transfer.partition)
+    def _finish_transfer(self, transfer: PartitionTransfer) -> None:
+        self._remove_transfer(transfer.partition)
         if transfer.only_drainers:
             return
-        self._weigh(transfer)
+        self._update_unproven(transfer)
         self.filling.discard(transfer.partition)
         self.source.complete.add(transfer.partition)
         self._out.emit(PartitionFilled(transfer.partition, len(self.filling)))
         self._out.set_timer(("remember",), self._out.now + self._config.transfer_retry_us)
 
-    def _weigh(self, transfer: PartitionTransfer) -> None:
-        """Whether what was merged proves that nothing is lacking."""
+    def _update_unproven(self, transfer: PartitionTransfer) -> None:
+        """Update `unproven` according to whether the merged sources guarantee that no write is
+        missing.
+        """
         if len(transfer.merged) >= self._choice.needed():
             self.unproven.discard(transfer.partition)
         elif self._choice.new_disks(transfer.partition) >= self._config.write_quorum:
             self.unproven.add(transfer.partition)
 
     def peer_lost(self, name: NodeId) -> None:
-        """The link to a source broke: ask again a little later, by then perhaps another."""
+        """Stall the transfers from a source whose connection was lost, and retry them after a
+        delay.
+        """
         for transfer in list(self._transfers.values()):
             if transfer.source == name and transfer.number:
                 self._stall(transfer, f"the link to {name} broke")

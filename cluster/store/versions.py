@@ -1,14 +1,14 @@
-"""Versions of a key: siblings with dotted version vectors.
+"""The versions of a key: siblings with dotted version vectors.
 
-Follows DVV sets (Almeida, Baquero, Goncalves, Preguica, Fonte, "Scalable and Accurate Causality
-Tracking for Eventually Consistent Stores", 2014; Riak's dvvset.erl): each sibling carries the dot
-of the write that made it, the whole carries one context {actor: highest counter}.
+The design follows DVV sets (Almeida, Baquero, Goncalves, Preguica, Fonte, "Scalable and Accurate
+Causality Tracking for Eventually Consistent Stores", 2014; Riak's dvvset.erl). Each sibling has the
+dot of the write that created it, and the key has one causal context, {actor: highest counter}.
 
-A {actor: counter} context is sound only if whoever minted counter c held all events of that actor
-below c. So an actor is *one holding of one key by one boot of one replica*: a replica that has no
-record of the key, or that has been restarted since, mints under an actor id never used before.
-That covers a lost disk, a record handed off and deleted, and a write sent out before a crash could
-persist it. (Riak met the same bug as kv679 and answered with per-key actor epochs.)
+Such a context is correct only if the replica that assigned counter c had all of that actor's
+earlier writes. An actor therefore identifies *one record of one key in one run of one replica*. A
+replica that has no record of the key, or that has restarted, uses a new actor ID. This rule covers
+a lost disk, a record that was handed off and deleted, and a write that was replicated but not
+persisted before a crash. Riak fixed the same problem, known as kv679, with per-key actor epochs.
 """
 
 from __future__ import annotations
@@ -24,26 +24,30 @@ Actor = Annotated[str, Meta(min_length=1, max_length=128)]
 Counter = Annotated[int, Meta(ge=1, le=2**53)]
 
 Context = Annotated[dict[Actor, Counter], Meta(max_length=4_096)]
-"""{actor: highest counter seen}."""
+"""A version vector, which maps each actor to the highest counter seen from that actor."""
 ShownContext = Annotated[
     dict[Actor, Annotated[int, Meta(ge=1, le=2**53 - 2**32)]], Meta(max_length=4_096)
 ]
-"""One that a client shows. It is not trusted near the last `Counter`: no write of the key could follow it."""
+"""A causal context that a client supplies. Its counters must stay well below the maximum, so that
+later writes can still increment them.
+"""
 
 
 class Sibling(Struct, frozen=True, array_like=True, gc=False):
-    """One value nobody has superseded. `value` None is a tombstone."""
+    """One version of a key that no other write has superseded. A `value` of None is a tombstone."""
 
     actor: Actor
     counter: Counter
     value: bytes | None
     content_type: Annotated[str, Meta(max_length=256)]
     written_at: Annotated[int, Meta(ge=0, le=2**62)]
-    """Microseconds, the minting replica's clock. Shown to people, never compared."""
+    """Time of the write in microseconds, by the clock of the replica that accepted it. It is never
+    used to order versions.
+    """
 
 
 class Versions(Struct, frozen=True, array_like=True, gc=False):
-    """All a replica knows of one key."""
+    """A replica's state for one key: the causal context and the concurrent siblings."""
 
     context: Context
     siblings: tuple[Sibling, ...]
@@ -57,7 +61,7 @@ def _covers(context: Context, sibling: Sibling) -> bool:
 
 
 def join_contexts(a: Context, b: Context) -> Context:
-    """The least context that covers both."""
+    """Return the smallest causal context that covers both contexts."""
     joined = dict(a)
     for actor, counter in b.items():
         if joined.get(actor, 0) < counter:
@@ -66,7 +70,9 @@ def join_contexts(a: Context, b: Context) -> Context:
 
 
 def _replaces(new: Versions, old: Versions) -> bool:
-    """Whether `new` is one value whose writer had seen all of `old`, as in most writes."""
+    """Return whether `new` is a single value that supersedes all of `old`, which is the common
+    case.
+    """
     if len(new.siblings) != 1:
         return False
     (written,), seen = new.siblings, new.context
@@ -82,9 +88,9 @@ def _replaces(new: Versions, old: Versions) -> bool:
 
 
 def merge(a: Versions, b: Versions) -> Versions:
-    """The knowledge of both replicas together: commutative, associative, idempotent.
+    """Merge the versions of two replicas. The operation is commutative, associative and idempotent.
 
-    A sibling survives if the other side also holds it or has never seen its dot.
+    A sibling is kept if the other side also has it, or has never seen its dot.
     """
     if a == b:
         return a
@@ -102,7 +108,7 @@ def merge(a: Versions, b: Versions) -> Versions:
 
 
 def includes(a: Versions, b: Versions) -> bool:
-    """Whether `a` already knows everything that `b` knows."""
+    """Return whether `a` already contains or supersedes every version in `b`."""
     merged = merge(a, b)
     return merged is a or merged == a
 
@@ -115,10 +121,10 @@ def put(
     content_type: str,
     written_at: int,
 ) -> Versions:
-    """The replica's state after a client that had read `context` writes `value`.
+    """Return a key's versions after a client writes `value` with the causal context `context`.
 
-    Siblings the client had seen are superseded; those it had not seen stay beside the new one.
-    `context` may hold actors and counters this replica never met; they are kept.
+    The write supersedes the siblings that the context covers, and keeps the other siblings. Actors
+    and counters in `context` that this replica has never seen are preserved.
     """
     counter = max(held.context.get(actor, 0), context.get(actor, 0)) + 1
     kept = [s for s in held.siblings if not _covers(context, s)]
@@ -131,10 +137,10 @@ def put(
 
 
 def readable(versions: Versions) -> tuple[Sibling, ...]:
-    """The values that a reader has to choose from.
+    """Return the distinct live values among a key's siblings.
 
-    Not a deletion that nobody had seen who wrote beside it, nor twice what two writes have in common: a key
-    that was deleted and written again, or written once by a put that was sent twice, has one value.
+    Tombstones and duplicates are omitted. A key therefore has a single value after a concurrent
+    delete and write, or after a put that was sent twice.
     """
     values = {
         (s.value, s.content_type): s for s in reversed(versions.siblings) if s.value is not None
@@ -143,28 +149,31 @@ def readable(versions: Versions) -> tuple[Sibling, ...]:
 
 
 def has_value(versions: Versions) -> bool:
-    """Whether they hold anything but deletions."""
+    """Return whether any sibling is a live value instead of a tombstone."""
     siblings = versions.siblings
-    if len(siblings) == 1:  # as nearly always
+    if len(siblings) == 1:  # This is the common case.
         return siblings[0].value is not None
     return any(sibling.value is not None for sibling in siblings)
 
 
 def has_past(versions: Versions) -> bool:
-    """Whether they hold a value, or tell of one: they do not if all they know is deletions of nothing."""
+    """Return whether a key has a value or once had one. Deleting a key that never existed doesn't
+    count.
+    """
     return has_value(versions) or sum(versions.context.values()) > len(versions.siblings)
 
 
 def size(versions: Versions) -> int:
-    """Bytes of all values."""
+    """Return the total size of the sibling values in bytes."""
     return sum(len(s.value) for s in versions.siblings if s.value is not None)
 
 
 class Record(Struct, frozen=True, array_like=True, gc=False):
-    """The value that a replica stores under a key.
+    """The data that a replica stores for one key.
 
-    `mine` is the actor under which this holding mints, empty until it first does. It is only
-    valid during the boot that made it (its epoch is part of the actor id).
+    `mine` is the actor ID that this replica uses for its writes to the record, and is empty until
+    the first such write. The ID contains the node's epoch, so it is valid only until the node
+    restarts.
     """
 
     versions: Versions
@@ -174,16 +183,19 @@ class Record(Struct, frozen=True, array_like=True, gc=False):
 def minting_actor(
     held: Record | None, node: str, epoch: int, serial: int, distrusted: int = 0
 ) -> str:
-    """The actor to mint under, reusing the record's own only within one holding and one boot.
+    """Return the actor ID for a new write. The record's actor is reused only if this run of the
+    node created it.
 
-    `serial` must be fresh within this boot whenever it is used. Actors with a serial up to
-    `distrusted` mint no more: a disk refused a write since, so the record may have been put back
-    to before a dot that others already hold.
+    `serial` must be unique within this run. Actors with a serial up to `distrusted` aren't reused,
+    because a failed disk write might have rolled the record back to before a dot that other
+    replicas already have.
     """
     prefix = f"{node}.{epoch:x}."
-    mine = held.mine if held is not None else ""
-    if mine.startswith(prefix) and (not distrusted or int(mine[len(prefix) :], 16) > distrusted):
-        return mine
+    own_actor = held.mine if held is not None else ""
+    if own_actor.startswith(prefix) and (
+        not distrusted or int(own_actor[len(prefix) :], 16) > distrusted
+    ):
+        return own_actor
     return f"{prefix}{serial:x}"
 
 
@@ -193,84 +205,94 @@ def replica_of(actor: str) -> str:
 
 POSITION_BYTES: Final = 16
 LEAVES_MAX: Final = 65_536
-"""A leaf is named by the first two bytes of a position at most."""
+"""Maximum number of leaves in a Merkle tree. The first two bytes of a key's position select its
+leaf.
+"""
 
-# Replicas learn the actors of a context in different orders: sorted, they encode alike.
+# Replicas learn the actors of a context in different orders. Sorting makes their encodings
+# identical.
 _encode = msgspec.msgpack.Encoder(order="deterministic").encode
 
 
 @lru_cache(maxsize=4_096)
 def position(key: bytes) -> bytes:
-    """A key's place in the order in which records are scanned, the same on every node, so that a leaf of a
-    hash tree is one range of them. Cached, as `key_hash` is.
+    """Return a key's position in scan order, which is the same on every node.
+
+    Each leaf of a Merkle tree is a contiguous range of positions. The result is cached for the same
+    reason as in `key_hash`.
     """
     return blake2b(key, digest_size=POSITION_BYTES).digest()
 
 
 def leaf_of(place: bytes, leaves: int) -> int:
-    """The leaf of a position, of a tree with `leaves` (a power of two) leaves."""
+    """Return the leaf that contains a position, in a tree whose number of `leaves` is a power of
+    two.
+    """
     return int.from_bytes(place[:2], "big") * leaves >> 16
 
 
 def leaf_range(leaf: int, leaves: int) -> tuple[bytes, bytes]:
-    """The two-byte prefixes between which a leaf's positions lie; the end is exclusive.
+    """Return the inclusive start and the exclusive end of the positions in a leaf.
 
-    The last leaf ends with three bytes, because nothing of two lies past all of it.
+    The bounds are two-byte prefixes, except that the end of the last leaf is longer than any
+    position, because no two-byte prefix sorts after all positions.
     """
     width = LEAVES_MAX // leaves
-    first, past = leaf * width, (leaf + 1) * width
-    end = past.to_bytes(2, "big") if past < LEAVES_MAX else b"\xff" * (POSITION_BYTES + 1)
+    first, next_start = leaf * width, (leaf + 1) * width
+    end = (
+        next_start.to_bytes(2, "big") if next_start < LEAVES_MAX else b"\xff" * (POSITION_BYTES + 1)
+    )
     return first.to_bytes(2, "big"), end
 
 
 def fingerprint(key: bytes, versions: Versions) -> int:
-    """64 bits that differ whenever two replicas hold different things under a key.
+    """Return a 64-bit hash of a key and its versions, for comparing replicas.
 
-    Covers all that must be equal between replicas (context, dots, values) and nothing that differs for
-    good reason (`Record.mine`).
+    The hash covers the context, dots and values, which must be equal on all replicas. It excludes
+    `Record.mine`, which legitimately differs.
     """
     return int.from_bytes(blake2b(_encode((key, versions)), digest_size=8).digest(), "big")
 
 
 TypeName = Literal["counter", "set", "map", "register", "lww"]
-"""A type of `cluster.store.crdt`."""
+"""Name of a CRDT type in `cluster.store.crdt`."""
 Kind = Literal["value", "deleted", TypeName, "room"]
 
 
 class RoomCopyShown(Struct, frozen=True):
-    """A room's record, for people."""
+    """A summary of a room's stored record, for display."""
 
     behaviour: str
     token: int
     node: str
-    """The process that holds the name."""
+    """Name of the node that has registered the room."""
     bytes: int
-    """Of the checkpoint; -1 when only the name is kept."""
+    """Size of the checkpoint in bytes, or -1 if only the registration is stored."""
     failed: bool
 
 
 class SiblingShown(Struct, frozen=True):
-    """One value nobody has superseded."""
+    """One sibling of a key, in the form that the HTTP API returns."""
 
     actor: str
     counter: int
     replica: str
-    """Who minted it."""
+    """Name of the replica that accepted the write."""
     written_at: int
-    """Microseconds since 1970, by that node's clock."""
+    """Time of the write in microseconds since the Unix epoch, by that replica's clock."""
     kind: Kind
     content_type: str
     size: int
     value: str
-    """The beginning of it, base64; of a typed value what it comes to, as JSON text."""
+    """The start of the value in base64, or a typed value as JSON text."""
     room: RoomCopyShown | None = None
 
 
 class CopyShown(Struct, frozen=True):
-    """One node's copy of a key, as `GET /kv/KEY?here=1` shows it."""
+    """One node's replica of a key, as `GET /kv/KEY?here=1` returns it."""
 
     node: str
     owner: bool
-    """By the ring that this node follows."""
+    """Whether the node owns the key in its current ring."""
     context: Context
     siblings: tuple[SiblingShown, ...]

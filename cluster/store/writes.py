@@ -1,12 +1,13 @@
-"""Quorum writes: where they go, when enough disks have them, and fallbacks for silent replicas.
+"""Quorum writes: replica selection, acknowledgement, and fallback nodes for unresponsive replicas.
 
-A write is minted by a node that holds the key (an owner, or a fallback standing in for one); any
-other node forwards it. The full merged state of the key goes to the other replicas at once; the
-client is answered when W of them have it on disk. A replica that stays silent is covered by a
-fallback with a hint, also after the client has its answer (Dynamo 4.5, 4.6).
+A replica of the key, either an owner or a fallback node, assigns the write's version. Any other
+node forwards the write to a replica. That replica sends the key's full merged state to the other
+replicas in parallel, and responds to the client when W replicas have persisted it. If a replica
+doesn't respond, a fallback node stores the write with a hint, even after the client has its
+response (Dynamo, sections 4.5 and 4.6).
 
-"Not written" is said only if nothing was sent or stored anywhere; everything else that misses its
-quorum is "maybe written".
+The outcome is "not written" only if nothing was sent or stored anywhere. Any other write that
+misses its quorum is "maybe written".
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ from cluster.store.replica import Replica
 
 
 class Writes:
+    """Executes quorum writes for the coordinator."""
+
     def __init__(
         self,
         out: Outbox,
@@ -43,53 +46,55 @@ class Writes:
         self._operations = operations
 
     def mints_here(self, op: Operation) -> bool:
-        """Return whether `begin` would mint the write on this node instead of forwarding it."""
+        """Return whether `begin` would apply the write on this node instead of forwarding it."""
         if op.reply_to.node and not op.reply_to.relayed:
             return True
         return any(t.node == self._out.name for t in self._placement.targets(op.partition))
 
     def begin(self, op: Operation, request: WriteRequest) -> None:
-        """Mint here and send to the other replicas, or forward to a node that may mint."""
+        """Apply a write locally and replicate it, or forward it if this node isn't a replica of the
+        key.
+        """
         targets = self._placement.targets(op.partition)
-        own = next((t for t in targets if t.node == self._out.name), None)
-        if own is None and (op.reply_to.relayed or not op.reply_to.node):
-            # Owners that are alive first; those only suspected last.
-            nearest = sorted(targets, key=lambda t: not self._members.alive(t.node))
-            op.candidates = deque(t.node for t in nearest)
+        local_target = next((t for t in targets if t.node == self._out.name), None)
+        if local_target is None and (op.reply_to.relayed or not op.reply_to.node):
+            # Try live nodes before suspected nodes.
+            live_first = sorted(targets, key=lambda t: not self._members.alive(t.node))
+            op.candidates = deque(t.node for t in live_first)
             self._forward(op, request)
             return
-        places = len(targets)
-        if own is None:
-            own = Target(self._out.name)
-            places += 1
+        reachable = len(targets)
+        if local_target is None:
+            local_target = Target(self._out.name)
+            reachable += 1
         op.w = request.w or self._config.write_quorum
         op.pw = request.pw
         needed = max(op.w, op.pw)
-        if places < needed:
-            why = f"not written: {places} of {needed} replicas can be reached"
-            self._operations.finish(op, Refusal(503, "no quorum", why), "not written")
+        if reachable < needed:
+            detail = f"not written: {reachable} of {needed} replicas can be reached"
+            self._operations.finish(op, Refusal(503, "no quorum", detail), "not written")
             return
-        refusal = self._mint(op, request, own)
+        refusal = self._mint(op, request, local_target)
         if refusal is not None:
             self._operations.finish(op, refusal, "not written")
             return
         for target in targets:
-            if target.node != own.node:
+            if target.node != local_target.node:
                 self._send(op, target)
         owners = self._placement.ring.owners[op.partition]
         if len(targets) < len(owners) and self._placement.spares:
             served = {target.hint_for or target.node for target in targets}
-            for absent in owners:
-                if absent not in served:
-                    self._cover(op, absent, absent)
+            for owner in owners:
+                if owner not in served:
+                    self._send_to_fallback(op, owner, owner)
 
-    def _mint(self, op: Operation, request: WriteRequest, own: Target) -> Refusal | None:
-        op.pending[own.node] = own.hint_for
-        op.asked.add(own.node)
+    def _mint(self, op: Operation, request: WriteRequest, local_target: Target) -> Refusal | None:
+        op.pending[local_target.node] = local_target.hint_for
+        op.asked.add(local_target.node)
         versions = self._replica.mint(
             op.partition,
             request,
-            own.hint_for,
+            local_target.hint_for,
             lambda refused: self.written(op.number, self._out.name, refused),
             op.versions,
         )
@@ -107,14 +112,14 @@ class Writes:
 
     def _forward(self, op: Operation, request: WriteRequest) -> None:
         if not op.candidates:
-            return  # the deadline answers: somebody may have written it
+            return  # An earlier node might have applied the write, so wait for the deadline.
         node = op.candidates.popleft()
         op.asked.add(node)
         op.forwarded_to = True
         op.pending = {node: NOBODY}
         self._operations.send(op, node, Forward(op.number, request))
 
-    # --- what comes back ----------------------------------------------------------------------
+    # --- handling responses -------------------------------------------------------------------
 
     def written(self, number: int, node: NodeId, refused: str, fence: int = 0) -> None:
         """Handle a replica's response. `fence` is the token number that fenced the write, or 0."""
@@ -123,7 +128,8 @@ class Writes:
             return
         hint_for = op.pending.pop(node)
         if refused and (fence := read_fence(fence, refused)):
-            # No fallback may keep it either. Whoever took it before holds it: the outcome is unknown.
+            # A fenced write must not go to a fallback node. Other replicas might already have
+            # stored it, so the outcome is unknown.
             if not op.answered:
                 self._operations.finish(op, Refusal(409, FENCED, refused, fence), "failed")
             elif not op.pending:
@@ -131,7 +137,7 @@ class Writes:
             return
         if refused:
             op.trouble = refused
-            self._cover(op, node, hint_for or node)
+            self._send_to_fallback(op, node, hint_for or node)
         else:
             op.done.append(node)
             if not hint_for and node in self._placement.ring.owners[op.partition]:
@@ -141,15 +147,15 @@ class Writes:
                 self._operations.close(op)
             return
         if len(op.done) >= op.w and op.primaries >= op.pw:
-            live = len([s for s in op.versions.siblings if s.value is not None])
+            live_siblings = len([s for s in op.versions.siblings if s.value is not None])
             context = op.versions.context
-            response = WriteResponse("ok", tuple(op.done), op.primaries, context, live)
+            response = WriteResponse("ok", tuple(op.done), op.primaries, context, live_siblings)
             self._operations.respond(op, response, "ok")
             if not op.pending:
                 self._operations.close(op)
 
     def forwarded(self, number: int, response: WriteResponse | Refusal) -> None:
-        """The node that minted a forwarded write has its outcome."""
+        """Handle the response from the node to which a write was forwarded."""
         op = self._operations.open.get(number)
         if op is None or op.answered or not op.forwarded_to:
             return
@@ -157,44 +163,48 @@ class Writes:
             op.refusals += 1
             if op.refusals == len(op.asked):
                 self._operations.finish(op, response, "failed")
-            return  # another was asked before and may have written it: it, or the deadline, answers
+            return  # An earlier node might have applied the write, so wait for it or the deadline.
         op.done = list(response.replicas)
         op.primaries = response.primaries
         outcome: Outcome = "ok" if response.outcome == "ok" else "maybe written"
         self._operations.finish(op, response, outcome)
 
     def replace(self, op: Operation, request: WriteRequest, silent: NodeId) -> None:
-        """Go on without a silent node (its late answer still counts).
+        """Continue a write without an unresponsive node. A late response from that node still
+        counts.
 
-        A put that is minted twice leaves one value twice; to refuse the retry would cost
-        availability exactly during failures. An update would count twice: it goes to one node only,
-        and if that stays silent nobody knows whether it was written.
+        A forwarded put is retried on another replica, because applying it twice only stores a
+        duplicate sibling, and not retrying would reduce availability during failures. An update
+        isn't idempotent, so it is sent to one node only. If that node doesn't respond, the outcome
+        is unknown.
         """
         if op.forwarded_to:
             if not isinstance(request, UpdateRequest):
                 self._forward(op, request)
         elif silent in op.pending:
-            self._cover(op, silent, op.pending[silent] or silent)
+            self._send_to_fallback(op, silent, op.pending[silent] or silent)
 
-    def _cover(self, op: Operation, silent: NodeId, owed_to: NodeId) -> None:
-        """Ask a fallback to keep a hint for a silent replica, once."""
-        if silent in op.covered:
+    def _send_to_fallback(
+        self, op: Operation, unresponsive_node: NodeId, hint_target: NodeId
+    ) -> None:
+        """Send the write with a hint to a fallback node, at most once per unresponsive replica."""
+        if unresponsive_node in op.covered:
             return
-        op.covered.add(silent)
+        op.covered.add(unresponsive_node)
         for node in self._placement.fallbacks(op.partition):
             if node not in op.asked and node != self._out.name:
-                self._send(op, Target(node, owed_to))
+                self._send(op, Target(node, hint_target))
                 return
-        # Nobody is left: keep the hint here, beside our own copy.
-        if owed_to != self._out.name:
-            self._replica.write(op.partition, op.request.key, op.versions, owed_to)
+        # No fallback node is left, so store the hint on this node.
+        if hint_target != self._out.name:
+            self._replica.write(op.partition, op.request.key, op.versions, hint_target)
 
     def expire(self, op: Operation) -> None:
-        """The deadline has passed."""
+        """Close a write whose deadline has passed, and report "maybe written" if it has no quorum."""
         if op.answered:
             self._operations.close(op)
             return
-        why = op.trouble or f"{len(op.done)} of {max(op.w, 1)} replicas confirmed in time"
+        detail = op.trouble or f"{len(op.done)} of {max(op.w, 1)} replicas confirmed in time"
         context = op.versions.context
-        maybe = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, why)
-        self._operations.finish(op, maybe, "maybe written")
+        response = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, detail)
+        self._operations.finish(op, response, "maybe written")

@@ -11,7 +11,7 @@ from cluster.membership.members import MemberState, NodeId
 from cluster.messages import DeleteRequest, PutRequest, Refusal, WriteResponse
 from cluster.sim.world import NO_SPACE
 from cluster.store.crdt import CounterAdd, MapUpdate, Misfit, RegisterSet, SetAdd, Update, updated
-from cluster.store.replica import _MIXED
+from cluster.store.replica import _TYPED_VALUE_CONFLICT
 from cluster.store.ring import PlanError, build_ring, plan
 from cluster.store.transfer import CANCELLED
 from cluster.store.versions import EMPTY, Versions, merge
@@ -74,7 +74,7 @@ def test_wording_of_invalid_plans(
 def test_wording_of_fixed_messages() -> None:
     assert CANCELLED == "cancelled by the operator"
     assert NO_SPACE == "no space left on device"
-    assert _MIXED.detail.startswith("not written: the key holds a typed value")
+    assert _TYPED_VALUE_CONFLICT.detail.startswith("not written: the key holds a typed value")
 
 
 def test_wording_of_a_write_without_a_quorum() -> None:
