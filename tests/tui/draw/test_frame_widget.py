@@ -29,19 +29,22 @@ class Terminal:
         self._rows = view.render_lines(view.size.region)
         self.cells: dict[tuple[int, int], tuple[str, str]] = {}
 
-    def take(self, *rows: int) -> None:
-        """Write these rows, as Textual does."""
-        for y in rows or range(len(self._rows)):
-            row, column, code = y, 0, ""
-            for told in TOLD.finditer(self._rows[y].render(Console())):
-                line, place, style, char = told.groups()
-                if line:
-                    row, column = int(line) - 1, int(place or 1) - 1
-                elif char:
-                    self.cells[row, column] = char, code
-                    column += 1
-                else:
-                    code = style
+    def repaint(self) -> None:
+        """Write all rows, as Textual does."""
+        for y, row in enumerate(self._rows):
+            self.write(f"\x1b[{y + 1}H{row.render(Console())}")
+
+    def write(self, text: str) -> None:
+        row, column, code = 0, 0, ""
+        for told in TOLD.finditer(text):
+            line, place, style, char = told.groups()
+            if line:
+                row, column = int(line) - 1, int(place or 1) - 1
+            elif char:
+                self.cells[row, column] = char, code
+                column += 1
+            else:
+                code = style
 
 
 async def test_a_terminal_that_is_told_what_changed_shows_the_whole_picture() -> None:
@@ -56,7 +59,7 @@ async def test_a_terminal_that_is_told_what_changed_shows_the_whole_picture() ->
         view = pilot.app.query_one(FrameView)
         view.show(Frame(width, height))
         terminal = Terminal(view)
-        terminal.take()
+        terminal.repaint()
         for _ in range(40):
             standing = Frame(width, height)
             for (y, x), (char, ink) in cells(30).items():
@@ -64,7 +67,7 @@ async def test_a_terminal_that_is_told_what_changed_shows_the_whole_picture() ->
             view.show(standing.with_cells(cells(9)))
             for _ in range(random.randrange(3)):
                 view.move(cells(9))
-            terminal.take(0)
+            terminal.write(view.render_changes())
             anew = Terminal(view)
-            anew.take()
+            anew.repaint()
             assert terminal.cells == anew.cells
