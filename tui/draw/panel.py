@@ -68,7 +68,10 @@ def fit(text: str, width: int) -> str:
 
 def first_fitting(variants: Sequence[str], width: int) -> str:
     """Return the first variant of a label that fits, or an empty string if none does."""
-    return next((text for text in variants if len(text) <= width), "")
+    for text in variants:
+        if len(text) <= width:
+            return text
+    return ""
 
 
 def paint_panel(
@@ -109,9 +112,8 @@ def _paint_border(frame: Frame, box: Box, role: str) -> None:
     frame.text(box.x, box.y, f"╭{line}╮", role)
     frame.text(box.x, box.bottom - 1, f"╰{line}╯", role)
     ink = ink_index(Ink(role))
-    for y in range(box.y + 1, box.bottom - 1):
-        frame.put(box.x, y, "│", ink)
-        frame.put(box.right - 1, y, "│", ink)
+    for x in (box.x, box.right - 1):
+        frame.vertical(x, box.y + 1, box.height - 2, "│", ink)
 
 
 def _paint_title(frame: Frame, box: Box, title: str, tab: ScreenName | None) -> int:
