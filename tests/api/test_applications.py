@@ -16,7 +16,7 @@ from cluster.membership.members import NodeId
 from tests.client.support import ENVIRONMENT
 from tests.real.stage import stage
 
-PAGE = Path(__file__).parents[2] / "cluster/api/APPLICATIONS.md"
+PAGE = Path(__file__).parents[2] / "docs/applications/client.md"
 
 
 def program() -> str:

@@ -32,7 +32,7 @@ from tests.world import World
 
 pytestmark = pytest.mark.usefixtures("restore_behaviours")
 
-PAGE = Path(__file__).parents[2] / "cluster/api/ROOMS.md"
+PAGE = Path(__file__).parents[2] / "docs/applications/rooms.md"
 MOMENT = CallbackContext(5_000_000, "party", "1.n1.a")
 
 json_values = st.recursive(

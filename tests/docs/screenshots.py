@@ -1,0 +1,156 @@
+"""Generates the screenshots in docs/images: `python -m tests.docs.screenshots`.
+
+A seeded simulation follows the steps of docs/getting-started.md, and the dashboard's own painters
+draw each screen. The same code therefore always produces the same files. The README's animation
+is not from the simulator; `tests.tui.export.test_export` generates it from a real recording.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND
+from cluster.experiments import compare
+from cluster.experiments.compare_record import ARCHITECTURES
+from cluster.faults import FaultOrder
+from cluster.membership.members import NodeId
+from cluster.sim.manual_requests import ManualRequest, ReplicaQuery
+from cluster.sim.watch import ManualFault, Play, Setup, WatchAnswer, WatchOrder, WatchSession
+from tui.draw.frame import Frame
+from tui.export.files import moving_svg
+from tui.fold.fold import fold
+from tui.key_operations import choose_node
+from tui.names import ScreenName
+from tui.recording.rec_format import TimelineStatus
+from tui.recording.timeline import LiveBuffer
+from tui.scene import CompareState, Scene
+from tui.screens.registry import paint_screen
+from tui.sources.simulated_keys import as_copies, with_result
+from tui.view.key_operation import KeyOperation, describe_operation
+from tui.view.model import ClusterView, Inspection, Simulated
+
+IMAGES: Final = Path(__file__).parents[2] / "docs" / "images"
+SEED: Final = 1
+WIDTH, HEIGHT = 120, 36
+STEP_US: Final = 50 * MS
+KEY: Final = "greeting"
+VICTIM: Final = NodeId("n3")
+
+
+class Tutorial:
+    """A simulated cluster, and the state that a dashboard would keep about it."""
+
+    def __init__(self) -> None:
+        self._session = WatchSession()
+        self._timeline = LiveBuffer()
+        self._operation: KeyOperation | None = None
+        self.view = ClusterView()
+        self.now = 0
+        self._send(Setup(SEED, nodes=5, rooms=40))
+
+    def _send(self, order: WatchOrder) -> WatchAnswer:
+        answer = self._session.answer(order)
+        assert not answer.refused, answer.refused
+        self.now = answer.now
+        self.view = fold(self.view, answer.facts)
+        self._timeline.add(answer.facts, self.view, answer.now)
+        for result in answer.results:
+            assert self._operation is not None
+            self._operation = with_result(self._operation, result)
+        return answer
+
+    def run(self, duration_us: int) -> None:
+        end = self.now + duration_us
+        while self.now < end:
+            self._send(Play(min(end, self.now + STEP_US), within_us=60 * SECOND))
+
+    def inject(self, fault: FaultOrder, node: NodeId) -> None:
+        self._send(ManualFault(fault, node))
+
+    def put(self, key: str, value: str) -> str:
+        """Write a key as the `w` shortcut does, and return the dashboard's notice."""
+        node = choose_node(self.view, self.now, key, None)
+        assert node is not None
+        self._operation = KeyOperation("put", key, value, node, self.now)
+        self._send(ManualRequest(1, "put", node, key.encode(), value.encode()))
+        self.run(SECOND)
+        assert self._operation.outcome == "ok"
+        return describe_operation(self._operation)
+
+    def inspect(self, key: str) -> Inspection:
+        nodes = tuple(self.view.nodes)
+        stored = self._send(ReplicaQuery(key.encode(), nodes)).stored
+        return Inspection(key, copies=as_copies(nodes, stored, self.now), offered=(key,))
+
+    def scene(self, selected: NodeId | None = None) -> Scene:
+        begin, marks = self._timeline.begin_us, tuple(self._timeline.marks)
+        return Scene(
+            view=self.view,
+            now=self.now,
+            selected=selected,
+            own=True,
+            source="sim",
+            simulated=Simulated(SEED, speed=1.0, reached=1.0),
+            line=TimelineStatus(begin, self.now, live=True, following=True, marks=marks),
+            followed_key=self._operation.key if self._operation else "",
+            writable=True,
+            operation=self._operation,
+        )
+
+
+def comparison() -> CompareState:
+    """Return the Compare tab's state after one run of its default schedule."""
+    schedule = CompareState().chosen
+    orders = (compare.ComparisonOrder(schedule, SEED, kind, 0) for kind in ARCHITECTURES)
+    rows = [compare.play(order) for order in orders]
+    return CompareState(found={schedule: compare.gathered(schedule, SEED, 0, rows)})
+
+
+def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
+    """Yield the file name, the screen and the scene of each screenshot."""
+    cluster = Tutorial()
+    cluster.run(16 * SECOND)
+    yield "start", "home", cluster.scene()
+
+    notice = cluster.put(KEY, "hello")
+    cluster.run(2 * SECOND)
+    yield "write", "home", replace(cluster.scene(), notice=notice)
+    yield "ring", "ring", cluster.scene()
+    yield "messages", "flow", cluster.scene()
+
+    cluster.inject("kill", VICTIM)
+    cluster.run(3 * SECOND)
+    yield "kill", "home", cluster.scene(VICTIM)
+    yield "members", "matrix", cluster.scene()
+    yield "rooms", "rooms", cluster.scene()
+
+    cluster.run(9 * SECOND)
+    yield "recovery", "recovery", cluster.scene(VICTIM)
+
+    cluster.inject("start", VICTIM)
+    cluster.run(8 * SECOND)
+    yield "restart", "recovery", cluster.scene(VICTIM)
+    yield "events", "events", cluster.scene()
+    yield "keys", "key", replace(cluster.scene(), inspection=cluster.inspect(KEY))
+    yield "metrics", "plots", cluster.scene()
+    yield "node", "node", cluster.scene(VICTIM)
+    yield "compare", "compare", replace(cluster.scene(), compare=comparison())
+
+
+def screenshots() -> dict[str, Frame]:
+    return {name: paint_screen(screen, scene, WIDTH, HEIGHT) for name, screen, scene in scenes()}
+
+
+def main() -> None:
+    for name, frame in screenshots().items():
+        path = IMAGES / f"{name}.svg"
+        path.write_text(moving_svg([(0.0, frame)], "dark"), "utf-8")
+        print(f"Wrote {path.name}")
+
+
+if __name__ == "__main__":
+    main()
