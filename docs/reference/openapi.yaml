@@ -555,6 +555,12 @@ paths:
             application/json:
               schema:
                 $ref: '#/components/schemas/RoomList'
+        '409':
+          description: 'The request failed. Error codes: `no rooms`.'
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Error'
         default:
           description: The request failed for a general reason, such as a missing token or a malformed header.
           content:

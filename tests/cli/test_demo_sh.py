@@ -345,6 +345,11 @@ def test_the_pages_call_the_command_by_the_name_it_has_here() -> None:
     assert len(pages) > 10
     text = "\n".join(page.read_text() for page in pages if page.name != "deploy.md")
     assert re.findall(r"(?m)^.*(?:`|\$ |exec )masterless [a-zW].*$", text) == []
+    blocks = re.findall(r"(?ms)^ *```(\w*)\n(.*?)^ *```", text)
+    code = "".join(body for language, body in blocks if language != "text")
+    code = code.replace("masterless completion fish", "")  # install.md has installed the command.
+    assert "./demo.sh" in code
+    assert re.findall(r"(?m)^ *masterless [a-z-].*$", code) == []
     called = set(re.findall(r"demo\.sh ([a-z]+)", text)) - {"test"}
     told = subprocess.run(
         [sys.executable, str(ROOT / "masterless.py"), "--help"],

@@ -90,6 +90,7 @@ operations:
     text: The node collects the list from all live members. A room appears twice if it runs on two nodes.
     responses:
       200: {text: "The body lists the rooms, sorted by name.", schema: RoomList}
+    errors: [no rooms]
   POST /rooms/NAME:
     id: sendToRoom
     summary: Open, call or close a room.

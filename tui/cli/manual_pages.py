@@ -51,9 +51,7 @@ def page_files() -> dict[str, Path]:
     """Return the file of each page by its full name, with the top-level pages first."""
     docs = INSTALLED_DOCS if INSTALLED_DOCS.is_dir() else ROOT / "docs"
     paths = sorted(docs.rglob("*.md"), key=lambda path: (path.parent, path.name))
-    files = {page_name(path.relative_to(docs).as_posix()): path for path in paths}
-    beside_code = (path for package in PACKAGES for path in (ROOT / package).rglob("[A-Z]*.md"))
-    return {path.stem.lower(): path for path in sorted(beside_code) if path.stem.isupper()} | files
+    return {page_name(path.relative_to(docs).as_posix()): path for path in paths}
 
 
 def pages() -> dict[str, Path]:

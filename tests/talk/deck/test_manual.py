@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.experiments.pair_record import PAIRS
-from talk.deck import parser, vocabulary
+from talk.deck import vocabulary
 from talk.deck.comments import COMMANDS, TALK
 from talk.deck.grammar import OTHERS
 from talk.deck.lint import lint, refused
@@ -17,7 +17,7 @@ from talk.deck.vocabulary import LIVES, VERBS, manual
 from talk.stage.measures import MEASURES
 from talk.stage.painting import overflowing
 
-GUIDE = str(Path(parser.__file__).with_name("WRITING.md"))
+GUIDE = str(Path(__file__).parents[3] / "docs" / "writing-decks.md")
 EXAMPLES = re.findall(r"^````markdown\n(.*?)^````$", from_disk(GUIDE), re.MULTILINE | re.DOTALL)
 
 

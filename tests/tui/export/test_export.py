@@ -23,7 +23,7 @@ from tui.recording.reader import Recording
 
 ROOT = Path(__file__).parents[3]
 RECORDING = Path(__file__).parents[1] / "recording" / "killed-n3.rec"
-PICTURE = ROOT / "tui" / "home.svg"
+PICTURE = ROOT / "docs" / "images" / "overview.svg"
 README_RECORDING = Path(__file__).with_name("recovered-n3.rec")
 """Thirteen seconds of the real demo, in which n3 is killed, is restarted and catches up."""
 
