@@ -40,6 +40,7 @@ from tui.screens.stages import (
     wait_text,
 )
 from tui.status.alarms import unattended
+from tui.status.incident_text import outage_and_recovery
 from tui.status.statements import capitalized
 from tui.view.format import duration
 
@@ -135,7 +136,12 @@ def _outcome(scene: Scene, incident: Incident) -> list[str]:
     elif incident.interrupted:
         result = f"failed again after {took}"
     elif incident.returned:
-        result = f"{mark} recovered in {took}"
+        away, recovery = outage_and_recovery([incident])
+        result = f"{mark} returned after {duration(away)}"
+        if recovery:
+            both = f"{result}, recovered {duration(recovery)} later"
+            brief = f"{mark} recovered {duration(recovery)} after its return"
+            return [f"{fault_label(incident)} · {both}", both, brief, f"{mark} recovered"]
     else:
         result = f"replaced after {took}" if incident.removed else f"ended after {took}"
     return [f"{fault_label(incident)} · {result}", result]
