@@ -40,23 +40,24 @@ _IN_PROGRESS: Final = {
 
 
 class FaultInjector(Protocol):
-    """Injects faults into a cluster, and takes them back."""
+    """Injects faults into a cluster, and reverts them."""
 
     async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
-        """Do it, and say in one past-tense sentence what was done. Raises LabError.
+        """Inject a fault, and return a message in the past tense that describes it. Raises
+        LabError.
 
-        `lose` has no node but how many of a hundred packets, `slow` after its node by how many milliseconds.
-        `pause` and `isolate` done twice take themselves back, as their keys do.
+        For `lose`, the only argument is the percentage of packets. For `slow`, the node is followed
+        by the delay in milliseconds. Repeating `pause` or `isolate` reverts that fault.
         """
         ...
 
     async def stop(self) -> None:
-        """The dashboard is left: end what was started for it, take back what was cut."""
+        """Stop the processes that the dashboard started, and heal the links that it cut."""
         ...
 
 
 class FaultQueue:
-    """Injects one fault after another, and reports each."""
+    """Injects faults one at a time, and reports the result of each."""
 
     def __init__(
         self,
@@ -66,180 +67,187 @@ class FaultQueue:
         ask: bool = False,
         past: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`past`: whether what is on the screen is not the present."""
+        """Create the queue. `past` returns whether the display shows an earlier time."""
         self.injector: FaultInjector | None = None
         self.refusal = LOOKING
-        """Said when there is no injector."""
-        self._ask = ask
-        self._past = past
-        self._asked: tuple[str, Callable[[], Awaitable[str]]] | None = None
-        """What waits for a yes: what is said when it is done, and the act."""
-        self._say = say
-        self._did = did
-        self._turn = asyncio.Lock()
+        """The notice that is shown if there is no injector."""
+        self._needs_confirmation = ask
+        self._shows_past = past
+        self._unconfirmed: tuple[str, Callable[[], Awaitable[str]]] | None = None
+        """The notice and the action of the fault that awaits confirmation."""
+        self._show_notice = say
+        self._report_result = did
+        self._lock = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
-        self._acted = False
-        self._guests = 0
-        """Faults under way that viewers of the page asked for."""
+        self._has_injected = False
+        self._viewer_faults = 0
+        """Number of faults in progress that browser viewers requested."""
 
     @property
     def busy(self) -> bool:
-        """Whether an act is under way, so that its line should stay."""
+        """Whether a fault is being injected. Its notice stays visible until then."""
         return bool(self._tasks)
 
     @property
     def asking(self) -> bool:
-        """Whether a confirmation is waited for: the next key gives or refuses it."""
-        return self._asked is not None
+        """Whether the next key press confirms or cancels a fault."""
+        return self._unconfirmed is not None
 
     def answered(self, key: str) -> bool:
-        """Takes a key; whether it answered a question. Only y is yes."""
-        asked, self._asked = self._asked, None
-        if asked is None:
+        """Handle a key press, and return whether it answered a confirmation. Only `y` confirms."""
+        unconfirmed, self._unconfirmed = self._unconfirmed, None
+        if unconfirmed is None:
             return False
         if key in ("y", "Y"):
-            self._start(*asked)
+            self._start(*unconfirmed)
         else:
-            self._say(CANCELLED)
+            self._show_notice(CANCELLED)
         return True
 
-    def _ready(self) -> FaultInjector | None:
-        """The fault injector, if it can act now; else it was said why it cannot."""
+    def _ready_injector(self) -> FaultInjector | None:
+        """Return the injector if it can inject a fault now. Otherwise, show the reason."""
         if self.injector is None:
-            self._say(self.refusal)
-        elif self._past():
-            self._say(PAST)
+            self._show_notice(self.refusal)
+        elif self._shows_past():
+            self._show_notice(PAST)
         elif len(self._tasks) >= WAITING_MAX:
-            self._say(BUSY)
+            self._show_notice(BUSY)
         else:
             return self.injector
         return None
 
     def do(self, order: FaultOrder, view: ClusterView, *nodes: NodeId, amount: int = 0) -> None:
-        """A key was pressed or a command entered; `nodes` are those chosen or named, `amount` is what `lose`
-        and `slow` are told."""
-        injector = self._ready()
+        """Inject a fault into `nodes`. `amount` is the percentage for `lose` or the delay for
+        `slow`.
+        """
+        injector = self._ready_injector()
         if injector is None:
             return
         if order == "undo":
             self._start("Undoing the last fault…", lambda: injector.inject(order))
             return
         fault = BY_ORDER[order]
-        measured = fault.takes in ("share", "node and time")
-        if measured:
+        has_amount = fault.takes in ("share", "node and time")
+        if has_amount:
             nodes = (*nodes, NodeId(str(amount)))
-        if self._ask and not (fault.on_links or order == "heal"):
-            self._say(NO_PROCESS)
-        elif self._ask and measured:
-            self._say(ONLY_CUTS)
+        if self._needs_confirmation and not (fault.on_links or order == "heal"):
+            self._show_notice(NO_PROCESS)
+        elif self._needs_confirmation and has_amount:
+            self._show_notice(ONLY_CUTS)
         elif fault.takes != "nothing" and not nodes:
-            self._say(f"Select a node with ↑ ↓ or a click, and then press {order[0]}.")
+            self._show_notice(f"Select a node with ↑ ↓ or a click, and then press {order[0]}.")
         else:
-            named = nodes if fault.takes != "nothing" else ()
-            self._begin(_doing(fault, view, named), lambda: injector.inject(order, *named))
+            targets = nodes if fault.takes != "nothing" else ()
+            self._begin(
+                _progress_notice(fault, view, targets), lambda: injector.inject(order, *targets)
+            )
 
-    def _begin(self, saying: str, act: Callable[[], Awaitable[str]]) -> None:
-        """At once where the cluster is ours; else after a yes."""
-        if self._ask:
-            self._asked = (saying, act)
+    def _begin(self, notice: str, action: Callable[[], Awaitable[str]]) -> None:
+        """Start a fault at once in the demo, or after a confirmation in an inspected cluster."""
+        if self._needs_confirmation:
+            self._unconfirmed = (notice, action)
             # The keys come first, because a narrow terminal cuts off the end.
-            self._say(f"Press y to confirm, or any other key to cancel: {saying.rstrip('…')}")
+            self._show_notice(
+                f"Press y to confirm, or any other key to cancel: {notice.rstrip('…')}"
+            )
         else:
-            self._start(saying, act)
+            self._start(notice, action)
 
-    def _start(self, saying: str, act: Callable[[], Awaitable[str]]) -> None:
-        self._say(saying)
-        self._keep(asyncio.create_task(self._perform(saying, act)))
+    def _start(self, notice: str, action: Callable[[], Awaitable[str]]) -> None:
+        self._show_notice(notice)
+        self._track_task(asyncio.create_task(self._perform(notice, action)))
 
     @property
     def parting(self) -> str:
-        """The notice while the dashboard is closed."""
-        if not self._ask:
+        """The notice that is shown while the dashboard exits."""
+        if not self._needs_confirmation:
             return STOPPING
-        return "Healing the links that this dashboard cut…" if self._acted else DISCONNECTING
+        return "Healing the links that this dashboard cut…" if self._has_injected else DISCONNECTING
 
-    async def _perform(self, saying: str, act: Callable[[], Awaitable[str]]) -> None:
-        self._acted = True
-        async with self._turn:
-            self._say(saying)
+    async def _perform(self, notice: str, action: Callable[[], Awaitable[str]]) -> None:
+        self._has_injected = True
+        async with self._lock:
+            self._show_notice(notice)
             try:
-                self._did(await act())
-            except LabError as refused:
-                self._say(str(refused))
+                self._report_result(await action())
+            except LabError as error:
+                self._show_notice(str(error))
 
     async def obey(self, act: Callable[[FaultInjector], Awaitable[str]]) -> str:
-        """A fault that a viewer of the page asks for, in turn with our own. Raises LabError."""
+        """Inject a fault for a browser viewer, in the same queue as local faults. Raises LabError."""
         if self.injector is None:
             raise LabError(self.refusal)
-        if self._ask:
+        if self._needs_confirmation:
             raise LabError("Faults in an inspected cluster can be injected only from the terminal.")
-        if self._guests >= WAITING_MAX:
+        if self._viewer_faults >= WAITING_MAX:
             raise LabError(BUSY)
-        self._guests += 1
+        self._viewer_faults += 1
         try:
-            async with self._turn:
+            async with self._lock:
                 return await act(self.injector)
         finally:
-            self._guests -= 1
+            self._viewer_faults -= 1
 
     async def stop(self) -> None:
-        """Give up what waits, and stop the injector."""
+        """Cancel the pending faults, and stop the injector."""
         for task in self._tasks:
             task.cancel()
         if self.injector is not None:
             await self.injector.stop()
 
-    def _keep(self, task: asyncio.Task[None]) -> None:
+    def _track_task(self, task: asyncio.Task[None]) -> None:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
 
-def _doing(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...]) -> str:
-    """The notice that is shown at once; `pause` and `isolate` may be about to end."""
-    said = _IN_PROGRESS.get(fault.order or fault.kind, fault.doing)
+def _progress_notice(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...]) -> str:
+    """Return the progress notice for a fault. `pause` and `isolate` may be reverting a fault."""
+    notice = _IN_PROGRESS.get(fault.order or fault.kind, fault.doing)
     node = view.nodes.get(nodes[0]) if nodes else None
     if fault.takes == "node and time":
         nodes = nodes[:1]
     if fault.kind == "pause" and node is not None and node.process == "paused":
-        said = _IN_PROGRESS["resume"]
+        notice = _IN_PROGRESS["resume"]
     elif fault.kind == "isolate" and node is not None and is_isolated(view, node.name):
-        said = "healing the links of {}"
-    said = said[:1].upper() + said[1:]
-    return said.format((" and " if fault.takes == "pair" else ", ").join(nodes)) + "…"
+        notice = "healing the links of {}"
+    notice = notice[:1].upper() + notice[1:]
+    return notice.format((" and " if fault.takes == "pair" else ", ").join(nodes)) + "…"
 
 
-# --- link faults on a cluster that others run -----------------------------------------------------
+# --- Link faults in an inspected cluster ----------------------------------------------------------
 
-# A process that somebody else started is never killed or stopped from here. Links are cut at both ends, as far as
-# these were started with --allow-faults, and each cut can be taken back. `undo`, and leaving, take back only what
-# was cut here; `heal` mends every cut in force anywhere.
+# The dashboard never kills or pauses a process that it didn't start. It cuts a link at each end
+# that runs with --allow-faults. `undo` and exiting revert only the cuts of this dashboard, while
+# `heal` heals every cut in the cluster.
 
 UNDO_MAX: Final = 32
-"""Cuts that can be taken back; earlier ones only by `heal`."""
+"""Maximum number of cuts that can be undone. Only `heal` reverts older cuts."""
 ORDER_WITHIN_S: Final = 3.0
 NOT_OURS: Final = (
     "The dashboard can't control the process of {}. It can only cut links (i, :cut, :split)."
 )
 CutOrders = Mapping[NodeId, tuple[NodeId, ...]]
-"""For each node the peers whose links it is to cut, or to mend."""
+"""For each node, the peers whose links it must cut or heal."""
 
 
 class LinkFaults:
-    """The `FaultInjector` of `inspect --faults`. `view`: what is known of the cluster now."""
+    """The `FaultInjector` of `inspect --faults`. `view` returns the current view of the cluster."""
 
     def __init__(
         self, view: Callable[[], ClusterView], *, undo_hint: str = "press u to undo"
     ) -> None:
-        """`undo_hint` ends the result of a cut, and explains how to reverse the cut."""
+        """Create the injector. `undo_hint` is appended to the result of a cut, and explains how to
+        revert it.
+        """
         self._view = view
         self._undo_hint = undo_hint
-        self._done: list[tuple[str, CutOrders]] = []
-        """What was cut, in words, and by whom; the latest last."""
+        self._cuts: list[tuple[str, CutOrders]] = []
+        """The description and the orders of each cut, oldest first."""
         self.left: list[str] = []
-        """What could not be mended on leaving."""
+        """A message for each cut that could not be healed on exit."""
 
     async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
-        """Cut or mend links; whatever is done to a process is refused."""
+        """Cut or heal links. Raises LabError for any fault that affects a process."""
         match order, nodes:
             case "isolate", (name,):
                 return await self.isolate(name)
@@ -257,97 +265,106 @@ class LinkFaults:
                 raise LabError(NOT_OURS.format(nodes[0] if nodes else "a new node"))
 
     async def isolate(self, name: NodeId) -> str:
-        """Cut its links to all others, or mend them if they were cut from here."""
-        what = f"{name} off from all others"
-        for act in self._done:
-            if act[0] == what:
-                return await self._take_back(act)
-        return await self._sever(what, (name,), self._others((name,)))
+        """Cut all links of a node, or heal them if this dashboard has cut them."""
+        description = f"{name} off from all others"
+        for cut in self._cuts:
+            if cut[0] == description:
+                return await self._revert_cut(cut)
+        return await self._cut_between(description, (name,), self._others((name,)))
 
     async def cut(self, a: NodeId, b: NodeId) -> str:
-        """In both directions."""
-        return await self._sever(f"the link between {a} and {b}", (a,), (b,))
+        """Cut the link between two nodes in both directions."""
+        return await self._cut_between(f"the link between {a} and {b}", (a,), (b,))
 
     async def partition(self, side: tuple[NodeId, ...]) -> str:
-        """Cut every link between a side and the rest."""
+        """Cut every link between the nodes of `side` and the remaining nodes."""
         others = self._others(side)
         if not side or not others:
             raise LabError("A split needs nodes on both sides.")
-        return await self._sever(f"{', '.join(side)} off from {', '.join(others)}", side, others)
+        return await self._cut_between(
+            f"{', '.join(side)} off from {', '.join(others)}", side, others
+        )
 
     async def heal(self) -> str:
-        """Mend every link that any node was told to hurt, by whomever."""
-        able = self._able()
-        await self._order("heal", dict.fromkeys(able, ()))
-        self._done = []
-        return f"Healed all links of {', '.join(able)}."
+        """Heal all links, including those that another client cut."""
+        allowed = self._nodes_allowing_faults()
+        await self._send_orders("heal", dict.fromkeys(allowed, ()))
+        self._cuts = []
+        return f"Healed all links of {', '.join(allowed)}."
 
     async def undo(self) -> str:
-        if not self._done:
+        if not self._cuts:
             raise LabError(NOTHING_TO_UNDO)
-        return await self._take_back(self._done[-1])
+        return await self._revert_cut(self._cuts[-1])
 
     async def stop(self) -> None:
-        """Whoever leaves takes back what was cut from here: nobody else knows of it.
+        """Heal the links that this dashboard cut, because no other client knows about them.
 
-        What others cut stays as it is. A node that cannot be told keeps its cut (`left`)."""
-        done, self._done = self._done, []
-        for what, orders in reversed(done):
+        Cuts by other clients stay. If a node can't be reached, its cut stays and is listed in
+        `unhealed`.
+        """
+        cuts, self._cuts = self._cuts, []
+        for description, orders in reversed(cuts):
             try:
-                await self._order("heal", orders)
-            except LabError as refused:
-                self.left.append(f"{what} is still cut: {refused}")
+                await self._send_orders("heal", orders)
+            except LabError as error:
+                self.left.append(f"{description} is still cut: {error}")
 
     def _others(self, side: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
         return tuple(name for name in self._view().nodes if name not in side)
 
-    def _able(self) -> list[NodeId]:
-        """The nodes that allow faults. Raises LabError without any."""
+    def _nodes_allowing_faults(self) -> list[NodeId]:
+        """Return the connected nodes that allow faults. Raises LabError if there are none."""
         nodes = self._view().nodes.values()
-        able = [node.name for node in nodes if node.faults_allowed and node.connected]
-        if not able:
+        allowed = [node.name for node in nodes if node.faults_allowed and node.connected]
+        if not allowed:
             raise LabError("No reachable node was started with --allow-faults.")
-        return able
+        return allowed
 
-    async def _sever(self, what: str, side: tuple[NodeId, ...], others: tuple[NodeId, ...]) -> str:
-        able = self._able()
+    async def _cut_between(
+        self, description: str, side: tuple[NodeId, ...], others: tuple[NodeId, ...]
+    ) -> str:
+        allowed = self._nodes_allowing_faults()
         orders = dict.fromkeys(side, others) | dict.fromkeys(others, side)
-        orders = {name: peers for name, peers in orders.items() if name in able}
+        orders = {name: peers for name, peers in orders.items() if name in allowed}
         if not orders:
             raise LabError(
-                f"Neither end of the link allows faults. These nodes do: {', '.join(able)}"
+                f"Neither end of the link allows faults. These nodes do: {', '.join(allowed)}"
             )
         try:
-            await self._order("cut", orders)
+            await self._send_orders("cut", orders)
         except LabError:
-            await self._order("heal", orders, quietly=True)
+            await self._send_orders("heal", orders, quietly=True)
             raise
-        self._done = [*self._done, (what, orders)][-UNDO_MAX:]
-        return f"cut {what}; {self._undo_hint}"
+        self._cuts = [*self._cuts, (description, orders)][-UNDO_MAX:]
+        return f"cut {description}; {self._undo_hint}"
 
-    async def _take_back(self, act: tuple[str, CutOrders]) -> str:
-        what, orders = act
-        await self._order("heal", orders)
-        self._done = [other for other in self._done if other is not act]
-        # Another cut may lie over the same links, and healing one end healed both.
-        for _, still in self._done:
-            await self._order("cut", still)
-        return f"Undone: cut {what}"
+    async def _revert_cut(self, cut: tuple[str, CutOrders]) -> str:
+        description, orders = cut
+        await self._send_orders("heal", orders)
+        self._cuts = [other for other in self._cuts if other is not cut]
+        # Other cuts may include the links that were just healed, so they are applied again.
+        for _, remaining in self._cuts:
+            await self._send_orders("cut", remaining)
+        return f"Undone: cut {description}"
 
-    async def _order(self, kind: str, orders: CutOrders, *, quietly: bool = False) -> None:
-        """Each node its part, all at once. Raises LabError with the first that refused."""
+    async def _send_orders(self, kind: str, orders: CutOrders, *, quietly: bool = False) -> None:
+        """Send the orders to all nodes concurrently. Raises LabError for the first that fails."""
         nodes = self._view().nodes
-        answers = await asyncio.gather(
-            *(self._one(str(nodes[name].window), kind, peers) for name, peers in orders.items()),
+        results = await asyncio.gather(
+            *(
+                self._send_order(str(nodes[name].window), kind, peers)
+                for name, peers in orders.items()
+            ),
             return_exceptions=True,
         )
-        for name, answer in zip(orders, answers, strict=True):
-            if isinstance(answer, BaseException) and not quietly:
-                raise LabError(f"The request to {name} failed: {answer}") from None
+        for name, result in zip(orders, results, strict=True):
+            if isinstance(result, BaseException) and not quietly:
+                raise LabError(f"The request to {name} failed: {result}") from None
 
-    async def _one(self, window: str, kind: str, peers: tuple[NodeId, ...]) -> None:
+    async def _send_order(self, address: str, kind: str, peers: tuple[NodeId, ...]) -> None:
         from cluster.api.http_client import HttpApiClient
         from cluster.membership.members import Address
 
-        async with HttpApiClient(Address(window), timeout_s=ORDER_WITHIN_S) as client:
+        async with HttpApiClient(Address(address), timeout_s=ORDER_WITHIN_S) as client:
             await client.fault(kind, peers=peers)

@@ -1,8 +1,8 @@
-"""The characters the screens draw with, in three sets, each one column wide.
+"""The three sets of characters that screens draw with. Every character is one column wide.
 
-`braille` is the default; `block` is for fonts whose braille looks broken (no dots, only blocks);
-`ascii` for terminals and logs that have neither. State is told by shape and word first, colour
-second, so each set keeps its state glyphs distinct.
+`braille` is the default. `block` is for fonts that render braille badly, and `ascii` is for
+terminals and logs without Unicode. State is shown by shape and text first and by colour second, so
+the state glyphs of each set are distinct.
 """
 
 from __future__ import annotations
@@ -20,39 +20,39 @@ class Glyphs(Struct, frozen=True):
     suspect: str
     dead: str
     silent: str
-    """No answer, or a process that is gone while nobody has noticed yet."""
+    """A node that doesn't respond, or whose exit its peers haven't detected yet."""
     joining: str
     left: str
     here: str
-    """A thing in flight, a list's current row."""
+    """A message in flight, or the current row of a list."""
     differs: str
-    """Put before a cell that differs from its column's majority."""
+    """The prefix of a cell that differs from the majority of its column."""
     yes: str
     no: str
     spark: str
-    """Eight heights, lowest first."""
+    """Eight bar heights, lowest first."""
     bar: str
-    """A full cell of a horizontal bar, and of one that is only partly there."""
+    """A filled cell of a horizontal bar. `ghost` is an unfilled cell."""
     ghost: str
     line: str
     """A horizontal rule."""
     tick: str
-    """A mark on a rule."""
+    """A tick on a horizontal rule."""
     cut: str
-    """A rule's dashes, for what was lost."""
+    """A dashed line, for a lost message."""
     crown: str
-    """Believes to be master."""
+    """A node that considers itself the master."""
     shadow: str
-    """Did so when it was last heard."""
+    """A node that considered itself the master when it last reported."""
     room: str
-    """A room that runs, where there is no space for its name."""
+    """A running room whose name doesn't fit."""
     up: str
     down: str
-    """Where a thing went."""
+    """A downward arrow."""
     back: str
-    """Where it arrived, coming from the right."""
+    """An arrowhead that points left."""
     corner: tuple[str, str]
-    """A line from the left that turns down, and one that turns up."""
+    """The corners of a line from the left that turns down, and of one that turns up."""
     upright: str
 
 
@@ -110,15 +110,15 @@ _ASCII: Final = Glyphs(
 )
 
 
-class _Plainly(dict[int, str]):
-    """A table for `str.translate` that knows what to write for anything at all."""
+class _AsciiTable(dict[int, str]):
+    """A table for `str.translate` that maps unknown non-ASCII characters to a question mark."""
 
     def __missing__(self, code: int) -> str:
-        found = self[code] = chr(code) if code < 128 else "?"
-        return found
+        replacement = self[code] = chr(code) if code < 128 else "?"
+        return replacement
 
 
-_PLAINLY: Final = _Plainly(
+_TO_ASCII: Final = _AsciiTable(
     str.maketrans(
         {
             **dict.fromkeys("·–—─━╌", "-"),
@@ -157,12 +157,12 @@ _PLAINLY: Final = _Plainly(
 
 
 def ascii_only(text: str) -> str:
-    """The same text, as long, in ASCII: whatever a painter or a person wrote in other characters."""
-    return text if text.isascii() else text.translate(_PLAINLY)
+    """Convert text to ASCII without changing its length."""
+    return text if text.isascii() else text.translate(_TO_ASCII)
 
 
 def spelled(text: str, glyphs: GlyphSet) -> str:
-    """A text whose meaning would change if it had to stay as long: speeds, ⅛× is 1/8x."""
+    """Convert text for the ASCII glyph set, spelling out fractions. For example, ⅛× becomes 1/8x."""
     if glyphs != "ascii":
         return text
     for fraction, plain in (("⅛", "1/8"), ("¼", "1/4"), ("½", "1/2")):
@@ -172,13 +172,13 @@ def spelled(text: str, glyphs: GlyphSet) -> str:
 
 SETS: Final[dict[GlyphSet, Glyphs]] = {
     "braille": _BLOCK,
-    "block": replace(_BLOCK, crown="M", shadow="m"),  # a console's font has no chess pieces
+    "block": replace(_BLOCK, crown="M", shadow="m"),  # The console font has no chess pieces.
     "ascii": _ASCII,
 }
 
 
 def mark_shape(glyphs: Glyphs, kind: str) -> tuple[str, str]:
-    """The shape and role of a mark on a time line: of a fault, a suspicion, a return, or a user's own."""
+    """Return the glyph and the colour role of a timeline mark of this kind."""
     match kind:
         case "fault" | "dead":
             return glyphs.dead, "dead"

@@ -32,9 +32,9 @@ ROUND_S: Final = 1.0
 PATIENCE_S: Final = 1.5
 """Timeout of each request, in seconds."""
 NODES_MAX: Final = 64
-"""Nodes that one round asks. The key's replicas come first."""
+"""Maximum number of nodes that one round queries. The key's replicas come first."""
 OFFERED_MAX: Final = 40
-"""Keys in the list of the Keys tab."""
+"""Maximum number of keys in the list of the Keys tab."""
 
 UNTRACED: Final = {"X-Masterless-Trace": "0"}
 """Keeps the polling reads out of the trace, where they would look like the user's own."""
@@ -42,7 +42,7 @@ UNTRACED: Final = {"X-Masterless-Trace": "0"}
 ReadReplicas = Callable[[str, tuple[NodeId, ...]], Awaitable[tuple[KeyCopy, ...]]]
 """Returns what some nodes store under a key, in a cluster that has no HTTP API."""
 
-_copy = msgspec.json.Decoder(CopyShown)
+_replica_decoder = msgspec.json.Decoder(CopyShown)
 
 
 class KeyInspector:
@@ -57,7 +57,7 @@ class KeyInspector:
         self._task: asyncio.Task[None] | None = None
         self._view = ClusterView()
         self._quorum_reads = False
-        self._looking = False
+        self._tab_open = False
         self._followed: list[str] = []
         """The keys that the user has followed, latest first."""
 
@@ -91,13 +91,13 @@ class KeyInspector:
 
     def neighbour(self, step: int) -> str:
         """Return the key after or before the shown key in the list, or "" if the list is empty."""
-        return self._beside(self.seen.key, step)
+        return self._adjacent_key(self.seen.key, step)
 
     def typed(self, key: str, character: str | None) -> bool:
         """Handle a key press in the prompt. Return False if it was cancelled and no key is shown."""
         before = self.seen.typing or ""
         if key in ("up", "down"):
-            text = self._beside(before, 1 if key == "down" else -1) or before
+            text = self._adjacent_key(before, 1 if key == "down" else -1) or before
         else:
             text = self._edited(before, key, character)
         self.seen = replace(self.seen, typing=None if key in ENTERS else text)
@@ -110,7 +110,7 @@ class KeyInspector:
         if (line := self.line) is not None:
             self.seen = replace(self.seen, typing=typed(line, text).text)
 
-    def _beside(self, key: str, step: int) -> str:
+    def _adjacent_key(self, key: str, step: int) -> str:
         keys = self.seen.offered
         if not keys:
             return ""
@@ -134,9 +134,9 @@ class KeyInspector:
     def follow(self, scene: Scene, *, looking: bool) -> None:
         """Start or stop polling. Call this before each frame; `looking` is whether the tab is open."""
         self._view, self._quorum_reads = scene.view, scene.writable
-        if looking and (not self._looking or not self.seen.offered):
+        if looking and (not self._tab_open or not self.seen.offered):
             self._open_tab(scene)
-        self._looking = looking
+        self._tab_open = looking
         # An external system doesn't speak the HTTP API, so it must never receive these requests.
         why_not = without(scene.view, "copies") or why_nobody(
             scene.live, not scene.frozen, scene.simulated is not None and not self._read_replicas
@@ -146,7 +146,7 @@ class KeyInspector:
         if not looking or not self.seen.key or why_not:
             self._cancel()
         elif self._task is None or self._task.done():
-            self._task = asyncio.create_task(self._rounds(self.seen.key), name="inspect")
+            self._task = asyncio.create_task(self._poll_repeatedly(self.seen.key), name="inspect")
 
     def _open_tab(self, scene: Scene) -> None:
         """Show the followed key, and fill the list once so that it doesn't move under the cursor."""
@@ -171,7 +171,7 @@ class KeyInspector:
             self._task.cancel()
             await asyncio.wait([self._task])
 
-    async def _rounds(self, key: str) -> None:
+    async def _poll_repeatedly(self, key: str) -> None:
         while self.seen.key == key:
             view = self._view
             _, _, owners = home_of(key, common_ring(view.nodes, view.at))
@@ -188,7 +188,7 @@ class KeyInspector:
             await asyncio.sleep(ROUND_S)
 
     async def _poll(self, key: str, nodes: list[NodeView]) -> None:
-        copies = await asyncio.gather(*(_copy_of(n.name, n.window, key) for n in nodes))
+        copies = await asyncio.gather(*(_read_replica(n.name, n.window, key) for n in nodes))
         self.seen = replace(self.seen, copies=tuple(copies))
         self._changed()
         reachable = [
@@ -208,21 +208,21 @@ class KeyInspector:
         self.seen = replace(self.seen, readings=tuple(readings))
 
 
-async def _copy_of(name: NodeId, window: Address, key: str) -> KeyCopy:
+async def _read_replica(name: NodeId, address: Address, key: str) -> KeyCopy:
     try:
-        async with HttpApiClient(window, timeout_s=PATIENCE_S) as client:
+        async with HttpApiClient(address, timeout_s=PATIENCE_S) as client:
             reply = await client.send("GET", key_path(key) + "?here=1")
             if reply.status != 200:
                 return KeyCopy(name, 0, trouble=f"HTTP status {reply.status}")
-            return KeyCopy(name, clock.now(), _copy.decode(reply.body))
+            return KeyCopy(name, clock.now(), _replica_decoder.decode(reply.body))
     except (HttpApiError, *UNDECODABLE):
         return KeyCopy(name, 0, trouble="HTTP unreachable")
 
 
-async def _read(name: NodeId, window: Address, key: str, r: int) -> KeyReading:
+async def _read(name: NodeId, address: Address, key: str, r: int) -> KeyReading:
     began = clock.now()
     try:
-        async with HttpApiClient(window, timeout_s=PATIENCE_S) as client:
+        async with HttpApiClient(address, timeout_s=PATIENCE_S) as client:
             reply = await client.send(
                 "GET", key_path(key) + (f"?r={r}" if r else ""), headers=UNTRACED
             )

@@ -1,7 +1,7 @@
-"""Editor of one typed line: text, cursor, history and completion. Pure.
+"""A single-line editor with a cursor, history and completion. It does no I/O.
 
-`:` begins a command, `/` a filter. Escape gives a line up, and so does erasing past its beginning;
-up and down walk through what was entered before; tab walks through what the line may become.
+`:` starts a command and `/` starts a filter. Escape cancels the line, as does Backspace on an empty
+line. Up and Down browse the history, and Tab cycles through the completions.
 """
 
 from __future__ import annotations
@@ -14,26 +14,26 @@ from msgspec.structs import replace
 
 LineKind = Literal[":", "/"]
 LINE_MAX: Final = 200
-"""Characters. More than a terminal row shows nobody types by hand."""
+"""Maximum length of a line, in characters."""
 HISTORY_MAX: Final = 100
-"""Lines remembered of each kind."""
+"""Maximum number of history entries for each kind of line."""
 
 
 class TypedLine(Struct, frozen=True):
-    """The line on the last row while something is typed."""
+    """The state of the line that the user is typing."""
 
     kind: LineKind
     text: str = ""
     cursor: int = 0
-    """Characters before it."""
+    """Number of characters before the cursor."""
     offered: tuple[str, ...] = ()
-    """What the text may become."""
+    """The possible completions of the text."""
     place: int = -1
-    """Which of `offered` tab has chosen; -1: none."""
+    """Index of the completion that Tab has selected, or -1 for none."""
     back: int = 0
-    """How many entries back in the history."""
+    """Position in the history, counted back from the newest entry."""
     draft: str = ""
-    """What was typed before the history was walked into."""
+    """The text that was typed before the user started browsing the history."""
     prompt: str = ""
     """The label before the text, such as "Key to write: ". If it is empty, `kind` is shown."""
     hint: str = ""
@@ -41,14 +41,16 @@ class TypedLine(Struct, frozen=True):
 
 
 def typed(line: TypedLine, text: str) -> TypedLine:
-    """After more characters (or what was pasted; line ends are left out)."""
+    """Return the line with `text` inserted at the cursor. Unprintable characters are dropped."""
     text = "".join(c for c in text if c.isprintable())[: LINE_MAX - len(line.text)]
-    whole = line.text[: line.cursor] + text + line.text[line.cursor :]
-    return TypedLine(line.kind, whole, line.cursor + len(text))
+    new_text = line.text[: line.cursor] + text + line.text[line.cursor :]
+    return TypedLine(line.kind, new_text, line.cursor + len(text))
 
 
 def edited(line: TypedLine, key: str) -> TypedLine | None:
-    """After a key (as Textual names it) that edits or moves. None: the line is given up."""
+    """Return the line after an editing key, given by its Textual name, or None if the line is
+    cancelled.
+    """
     text, at = line.text, line.cursor
     match key:
         case "escape":
@@ -80,7 +82,7 @@ def _emptied(line: TypedLine) -> TypedLine | None:
 
 
 def walked(line: TypedLine, history: list[str], step: int) -> TypedLine:
-    """After up (1) or down (-1): an earlier or later entry, at last what was being typed."""
+    """Return the line after Up (1) or Down (-1). Moving past the newest entry restores the draft."""
     back = min(max(line.back + step, 0), len(history))
     if back == line.back:
         return line
@@ -90,29 +92,30 @@ def walked(line: TypedLine, history: list[str], step: int) -> TypedLine:
 
 
 def completed(line: TypedLine, offered: tuple[str, ...], step: int) -> TypedLine:
-    """After tab (1) or shift+tab (-1): the next thing it may become, the first after the last."""
+    """Return the line with the next (1) or previous (-1) completion, wrapping around at the ends."""
     if line.place >= 0:
         offered = line.offered
     if not offered:
         return line
-    place = (line.place + step) % len(offered) if line.place >= 0 else 0 if step > 0 else -1
-    place %= len(offered)
-    text = offered[place]
-    if len(offered) == 1:  # nothing else is possible: go on with what comes after it
+    index = (line.place + step) % len(offered) if line.place >= 0 else 0 if step > 0 else -1
+    index %= len(offered)
+    text = offered[index]
+    if len(offered) == 1:  # A unique completion is accepted, and the next argument can follow.
         return TypedLine(line.kind, f"{text} ", len(text) + 1)
-    return replace(line, text=text, cursor=len(text), offered=offered, place=place)
+    return replace(line, text=text, cursor=len(text), offered=offered, place=index)
 
 
 Offer = Callable[[str], tuple[str, ...]]
-"""What a line may become."""
+"""Returns the completions of a line."""
 
 ENTERS: Final = ("enter", "ctrl+j")
-"""The second is what an Enter becomes that was typed before the terminal was ours: until then the
-kernel makes a line feed of it."""
+"""The keys that submit a line. The kernel turns Enter into Ctrl-J if it is typed before the app has
+taken over the terminal.
+"""
 
 
 class LineEditor:
-    """At most one line at a time; a history for each kind."""
+    """Edits one line at a time, and keeps a history for each kind of line."""
 
     def __init__(self, offer: Offer) -> None:
         self.line: TypedLine | None = None
@@ -123,7 +126,7 @@ class LineEditor:
         self._show(TypedLine(kind, text, len(text)))
 
     def key(self, key: str, character: str | None) -> TypedLine | None:
-        """A key was pressed. Answers with the line if it was entered; then none is open."""
+        """Handle a key press. If it submits the line, close the editor and return the line."""
         line = self.line
         if line is None:
             return None
@@ -135,7 +138,7 @@ class LineEditor:
             self._show(walked(line, self.history[line.kind], 1 if key == "up" else -1))
         elif key in ("tab", "shift+tab"):
             step = 1 if key == "tab" else -1
-            self._show(completed(line, self._possible(line), step))
+            self._show(completed(line, self._completions(line), step))
         elif character is not None and character.isprintable():
             self._show(typed(line, character))
         else:
@@ -146,16 +149,16 @@ class LineEditor:
         if self.line is not None:
             self._show(typed(self.line, text))
 
-    def _possible(self, line: TypedLine) -> tuple[str, ...]:
+    def _completions(self, line: TypedLine) -> tuple[str, ...]:
         return self._offer(line.text) if line.kind == ":" else ()
 
     def _show(self, line: TypedLine | None) -> None:
         if line is not None and line.place < 0:
-            line = replace(line, offered=self._possible(line))
+            line = replace(line, offered=self._completions(line))
         self.line = line
 
     def _remember(self, line: TypedLine) -> None:
-        entered = self.history[line.kind]
-        if line.text.strip() and entered[-1:] != [line.text]:
-            entered.append(line.text)
-            del entered[:-HISTORY_MAX]
+        entries = self.history[line.kind]
+        if line.text.strip() and entries[-1:] != [line.text]:
+            entries.append(line.text)
+            del entries[:-HISTORY_MAX]

@@ -1,1 +1,1 @@
-"""Drawing: cells, rasters, roles and the shapes made of them. No Textual."""
+"""Drawing primitives: cells, rasters, colour roles and shapes. This package doesn't use Textual."""

@@ -1,7 +1,8 @@
-"""Axes: maps moments and values to cells.
+"""Axes that map times and values to cells.
 
-`TimeAxis` is even; `CutTimeAxis` leaves out where nothing happens, and says so; `StepAxis` gives each
-moment a row of its own, however long it took until the next; `ValueAxis` is the upright axis of a plot.
+`TimeAxis` is linear. `CutTimeAxis` omits idle periods and marks each omission. `StepAxis` gives
+each event its own row, regardless of the time between events. `ValueAxis` is the vertical axis of a
+chart.
 """
 
 from __future__ import annotations
@@ -17,11 +18,11 @@ from msgspec import Struct
 from tui.draw.frame import Frame
 
 APART: Final = 8
-"""Columns from one tick to the next."""
+"""Minimum number of columns between two ticks."""
 
 
 class TimeAxis(Struct, frozen=True):
-    """A stretch of time across columns x to x + width."""
+    """A time range that is mapped linearly to the columns from `x` to `x + width`."""
 
     x: int
     width: int
@@ -29,12 +30,12 @@ class TimeAxis(Struct, frozen=True):
     span_us: int
 
     def column(self, at: int) -> int:
-        """The column of a moment, from 0 to width - 1."""
+        """Return the column of a time, from 0 to `width - 1`."""
         return min(self.width - 1, max(0, (at - self.began) * self.width // self.span_us))
 
 
 def axis_step(span_us: int, marks: int) -> int:
-    """A round distance for about `marks` ticks on an axis of `span_us`."""
+    """Return a round tick interval in microseconds that gives about `marks` ticks over `span_us`."""
     for step in (100, 200, 500, 1_000, 2_000, 5_000, 10_000, 15_000, 30_000, 60_000, 120_000):
         if span_us / (step * 1_000) <= marks:
             return step * 1_000
@@ -42,12 +43,12 @@ def axis_step(span_us: int, marks: int) -> int:
 
 
 def axis_label(us: int) -> str:
-    """A tick: 0, 0.5, 4, 90 (seconds)."""
+    """Format a tick in seconds, such as 0, 0.5 or 90."""
     return f"{us / 1e6:g}"
 
 
 def paint_ticks(frame: Frame, y: int, axis: TimeAxis, apart: int = APART) -> None:
-    """The axis' times in a row, `apart` columns or more from each other."""
+    """Draw the tick labels of an axis in row `y`, at least `apart` columns from each other."""
     step = axis_step(axis.span_us, max(2, axis.width // apart))
     for at in range(0, axis.span_us, step):
         x = axis.x + axis.column(axis.began + at)
@@ -61,17 +62,17 @@ def tick_columns(axis: TimeAxis) -> list[int]:
 
 
 CUTS_MAX: Final = 4
-"""More cuts than these would make the picture a table of pieces."""
+"""Maximum number of omitted gaps. More would fragment the diagram."""
 GREEDY: Final = 0.6
-"""A gap with more than this share of what is still drawn is cut,"""
+"""A gap is omitted if it takes more than this share of the remaining time."""
 LONGER: Final = 20
-"""and one that is so many times the usual gap."""
+"""A gap is also omitted if it is this many times as long as the median gap."""
 CUT_LEAST_US: Final = 1_500
-"""Shorter gaps are never cut: they are how long messages take."""
+"""Shortest gap that can be omitted. Shorter gaps are ordinary message latencies."""
 
 
 class AxisPiece(NamedTuple):
-    """A stretch of time drawn evenly, over columns [left, right)."""
+    """A time range that is drawn linearly over the columns [left, right)."""
 
     since: int
     until: int
@@ -80,7 +81,7 @@ class AxisPiece(NamedTuple):
 
 
 class AxisCut(NamedTuple):
-    """Columns [left, right) that stand for time in which nothing happens."""
+    """The columns [left, right) that represent an omitted idle period."""
 
     left: int
     right: int
@@ -92,11 +93,11 @@ class CutTimeAxis(Struct, frozen=True):
     cuts: tuple[AxisCut, ...]
 
     def column(self, at: int) -> int:
-        """The column of a moment; the nearest one for moments outside, or in a cut."""
-        place = max(0, bisect_right([piece.since for piece in self.pieces], at) - 1)
-        piece = self.pieces[place]
+        """Return the column of a time, or the nearest column if the time isn't drawn."""
+        index = max(0, bisect_right([piece.since for piece in self.pieces], at) - 1)
+        piece = self.pieces[index]
         if piece.since == piece.until:
-            return piece.left  # what follows is room for words
+            return piece.left  # The rest of the piece is reserved for labels.
         if at >= piece.until:
             return piece.right - 1
         width = piece.right - piece.left - 1
@@ -104,7 +105,7 @@ class CutTimeAxis(Struct, frozen=True):
         return piece.left + max(0, at - piece.since) * width // span
 
     def covers(self, at: int) -> bool:
-        """Whether a moment is drawn: it is within the ends, and in no cut."""
+        """Return whether a time is within the axis and outside every omitted gap."""
         return any(piece.since <= at <= piece.until for piece in self.pieces)
 
     @property
@@ -115,67 +116,70 @@ class CutTimeAxis(Struct, frozen=True):
 def cut_time_axis(
     times: Sequence[int], left: int, right: int, cut: int, least: int = 3
 ) -> CutTimeAxis:
-    """An axis over columns [left, right) for these moments.
+    """Build an axis for `times` over the columns [left, right).
 
-    A cut takes `cut` columns, a piece between two cuts at least `least`, however short it is.
+    Each omitted gap takes `cut` columns, and each piece between gaps takes at least `least`
+    columns.
     """
     moments = sorted(set(times)) or [0]
-    gaps = [later - sooner for sooner, later in pairwise(moments)]
-    skipped = _cuts(gaps, max(0, right - left - least) // (cut + least))
+    gaps = [later - earlier for earlier, later in pairwise(moments)]
+    skipped = _gaps_to_omit(gaps, max(0, right - left - least) // (cut + least))
     bounds: list[tuple[int, int]] = []
     since = moments[0]
-    for place, later in enumerate(moments[1:]):
-        if place in skipped:
-            bounds.append((since, moments[place]))
+    for index, later in enumerate(moments[1:]):
+        if index in skipped:
+            bounds.append((since, moments[index]))
             since = later
     bounds.append((since, moments[-1]))
-    room = max(0, right - left - cut * len(skipped) - least * len(bounds))
+    free_columns = max(0, right - left - cut * len(skipped) - least * len(bounds))
     total = sum(until - since for since, until in bounds)
     pieces: list[AxisPiece] = []
     cuts: list[AxisCut] = []
     x, spent = left, 0
-    for place, (since, until) in enumerate(bounds):
+    for index, (since, until) in enumerate(bounds):
         spent += until - since
-        done = room * spent // total if total else room * (place + 1) // len(bounds)
-        end = max(x + 1, left + (place + 1) * least + done + place * cut)
+        done = free_columns * spent // total if total else free_columns * (index + 1) // len(bounds)
+        end = max(x + 1, left + (index + 1) * least + done + index * cut)
         pieces.append(AxisPiece(since, until, x, end))
-        if place + 1 < len(bounds):
-            cuts.append(AxisCut(end, end + cut, bounds[place + 1][0] - until))
+        if index + 1 < len(bounds):
+            cuts.append(AxisCut(end, end + cut, bounds[index + 1][0] - until))
         x = end + cut
     return CutTimeAxis(tuple(pieces), tuple(cuts))
 
 
-def _cuts(gaps: list[int], most: int) -> set[int]:
-    """The gaps that are left out: the longest, while one of them is most of what is drawn."""
+def _gaps_to_omit(gaps: list[int], count_max: int) -> set[int]:
+    """Return the indexes of the gaps to omit. The longest gap is omitted while it dominates the
+    rest.
+    """
     cut: set[int] = set()
-    while len(cut) < min(CUTS_MAX, most):
-        left = [place for place in range(len(gaps)) if place not in cut]
-        if len(left) < 2:
+    while len(cut) < min(CUTS_MAX, count_max):
+        remaining = [index for index in range(len(gaps)) if index not in cut]
+        if len(remaining) < 2:
             break
-        longest = max(left, key=lambda place: (gaps[place], -place))
-        total = sum(gaps[place] for place in left)
-        usual = sorted(gaps[place] for place in left)[(len(left) - 1) // 2]
-        most_of_it = gaps[longest] >= min(GREEDY * total, LONGER * usual)
-        if gaps[longest] < CUT_LEAST_US or not most_of_it:
+        longest = max(remaining, key=lambda index: (gaps[index], -index))
+        total = sum(gaps[index] for index in remaining)
+        median = sorted(gaps[index] for index in remaining)[(len(remaining) - 1) // 2]
+        dominates = gaps[longest] >= min(GREEDY * total, LONGER * median)
+        if gaps[longest] < CUT_LEAST_US or not dominates:
             break
         cut.add(longest)
     return cut
 
 
 class StepAxis(Struct, frozen=True):
-    """An axis of moments instead of time: each has a place, one after the other."""
+    """An axis that gives each event the same space, regardless of the time between events."""
 
     times: tuple[int, ...]
     first: int
     each: int
-    """Rows from one to the next."""
+    """Number of rows per event."""
 
     def column(self, at: int) -> int:
-        """The place of a moment, or of the last before it."""
+        """Return the position of the last event at or before `at`."""
         return self.first + self.each * max(0, bisect_right(self.times, at) - 1)
 
     def covers(self, at: int) -> bool:
-        """Whether a moment is among those drawn."""
+        """Return whether a time is between the first and the last event."""
         return self.times[0] <= at <= self.times[-1]
 
     @property
@@ -189,11 +193,11 @@ class StepAxis(Struct, frozen=True):
 
 _STEPS: Final = (1.0, 2.0, 5.0, 10.0)
 DECADES_MAX: Final = 7
-"""Fewer than this many are drawn; smaller values lie on the lowest line."""
+"""Maximum number of ticks on a logarithmic axis. Smaller values are drawn on the lowest line."""
 
 
 class ValueAxis(Struct, frozen=True):
-    """Values as heights from 0 to 1."""
+    """Maps values to heights from 0 to 1."""
 
     low: float
     high: float
@@ -201,14 +205,16 @@ class ValueAxis(Struct, frozen=True):
     decades: bool = False
 
     def height(self, value: float) -> float:
-        """The row of a value; one outside the axis is at the edge."""
+        """Return the height of a value, clamped to the axis."""
         if self.decades:
             value = log10(max(value, 10.0**self.low))
         return min(1.0, max(0.0, (value - self.low) / (self.high - self.low)))
 
 
 def from_zero(values: Iterable[float | None], least: float = 1.0) -> ValueAxis:
-    """A scale from zero to the next round value above all of them, with one tick in the middle."""
+    """Return a linear axis from zero to a round value above all values, with one tick in the
+    middle.
+    """
     top = max((value for value in values if value is not None), default=0.0)
     top = max(top, least)
     power = 10.0 ** floor(log10(top))
@@ -217,10 +223,10 @@ def from_zero(values: Iterable[float | None], least: float = 1.0) -> ValueAxis:
 
 
 def decades(values: Iterable[float | None]) -> ValueAxis:
-    """A scale on which every step up is ten times as much, for what differs by factors."""
-    known = [value for value in values if value is not None and value > 0]
-    low = floor(log10(min(known, default=1.0)) + 1e-9)
-    high = max(ceil(log10(max(known, default=10.0)) - 1e-9), low + 1)
+    """Return a logarithmic axis with one tick per power of ten."""
+    positive = [value for value in values if value is not None and value > 0]
+    low = floor(log10(min(positive, default=1.0)) + 1e-9)
+    high = max(ceil(log10(max(positive, default=10.0)) - 1e-9), low + 1)
     low = max(low, high - DECADES_MAX + 1)
     return ValueAxis(
         float(low), float(high), tuple(10.0**n for n in range(low, high + 1)), decades=True

@@ -1,7 +1,8 @@
-"""A frame as SVG. Pure.
+"""Converts a frame to SVG, without I/O.
 
-Cells are one unit wide and two high. A run of cells with the same look is one text, stretched over exactly its cells, so that a
-picture keeps its shape with any monospaced font, and text can be searched and selected. Blanks are left out.
+Cells are twice as high as they are wide. Each run of cells with the same style becomes one text
+element that is stretched over exactly those cells. The picture therefore keeps its shape with any
+monospaced font, and its text can be searched and selected. Blank cells are omitted.
 """
 
 from __future__ import annotations
@@ -21,13 +22,13 @@ from tui.draw.themes import Palette, Theme
 CELL_W: Final = 10
 CELL_H: Final = 20
 BASE: Final = 15
-"""Where letters stand in their cell."""
+"""Distance from the top of a cell to the text baseline."""
 FONT: Final = 16.6
-"""So large that a usual monospaced letter is as wide as a cell."""
+"""Font size at which a typical monospaced character is as wide as a cell."""
 
 
 class TextRun(Struct, frozen=True, array_like=True):
-    """Neighbouring cells of one row that look alike: a text, or without one a patch of background."""
+    """Adjacent cells of one row with the same style. A run without text is a background rectangle."""
 
     x: int
     cells: int
@@ -55,22 +56,22 @@ def background(palette: Palette) -> str:
 
 
 def runs(frame: Frame, y: int, theme: Theme) -> Iterator[TextRun]:
-    """The runs of one row, from left to right; what lies behind before what is written on it."""
+    """Yield the runs of one row from left to right, each background before its text."""
     x, plain = 0, theme.colours(Ink())[1]
     for index, run in groupby(frame.inks[y]):
         count = len(list(run))
         text = "".join(frame.chars[y][x : x + count])
         ink = ink_at(index)
-        front, behind = theme.colours(ink)
-        if behind != plain:
-            yield TextRun(x, count, "", _hex(behind))
+        foreground, background_colour = theme.colours(ink)
+        if background_colour != plain:
+            yield TextRun(x, count, "", _hex(background_colour))
         for left, words in _words(text):
-            yield TextRun(x + left, len(words), words, _hex(front), ink.bold)
+            yield TextRun(x + left, len(words), words, _hex(foreground), ink.bold)
         x += count
 
 
 def element(run: TextRun, y: int) -> str:
-    """A run of row `y`."""
+    """Return the SVG element for a run in row `y`."""
     x, width = run.x * CELL_W, run.cells * CELL_W
     if not run.text:
         return (
@@ -87,16 +88,17 @@ def element(run: TextRun, y: int) -> str:
     )
 
 
-QUARTERS: Final = {sign: place for place, sign in enumerate(" ▘▝▀▖▌▞▛▗▚▐▜▄▙▟█")}
-"""Blocks by the quarters of their cell that they fill, one bit each. Large letters are made of them: as text they would
-have gaps, or another width, with some fonts."""
+QUARTERS: Final = {character: mask for mask, character in enumerate(" ▘▝▀▖▌▞▛▗▚▐▜▄▙▟█")}
+"""The filled quarters of each block character, as a bit mask. Large letters are drawn as shapes,
+because some fonts leave gaps between these characters or give them another width.
+"""
 
 
 def _shape(run: TextRun, y: int) -> str:
-    """Two rows of rectangles, each as long as its quarters touch."""
+    """Return the path for a run of block characters, merging adjacent quarters into rectangles."""
     parts: list[str] = []
     for half in range(2):
-        bits = [QUARTERS[sign] >> 2 * half for sign in run.text]
+        bits = [QUARTERS[character] >> 2 * half for character in run.text]
         dots = "".join("#" if bit >> side & 1 else " " for bit in bits for side in range(2))
         for filled in re.finditer("#+", dots):
             x, width = run.x * CELL_W + filled.start() * CELL_W // 2, len(filled[0]) * CELL_W // 2
@@ -105,7 +107,7 @@ def _shape(run: TextRun, y: int) -> str:
 
 
 def _words(text: str) -> Iterator[tuple[int, str]]:
-    """Pieces between wide gaps, each with where it begins; single blanks stay within."""
+    """Split text at two or more spaces, and yield each piece with its offset."""
     start = 0
     while start < len(text):
         if text[start] == " ":

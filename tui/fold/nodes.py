@@ -1,7 +1,8 @@
-"""Folds a node's own facts into its row: beliefs, ring, transfers, hints, faults.
+"""Folds a node's own facts into its row: membership, ring, transfers, hints and faults.
 
-Each function takes the row as it was and returns it as it is after the fact. Facts of one node come in their order, so the
-latest word wins; what an earlier life said never gets here. Also: signs of life, written into the rows in batches.
+Each function takes the row before a fact and returns the row after it. A node's facts arrive in
+order, so the latest one wins. Facts from an earlier epoch are filtered out before they get here.
+This module also counts membership opinions, and records when each node was last seen.
 """
 
 from __future__ import annotations
@@ -43,16 +44,14 @@ from tui.status.agreement import RECENT_US, cut_by, is_live, judge, together
 from tui.view.model import SAMPLES_US, Belief, NodeView, Sample
 from tui.view.trace import weigh
 
-# What live observers hold of each member, counted: who dissents, who is accused, whether all are split.
-#
-# The same that `tui.status.agreement` finds by going through the whole matrix, which after each fact of a cluster
-# of hundreds took seconds. A fact changes a cell or a row, so the counts are brought up to date by what changed:
-# `NodeRows` notes which rows were written. Only a column that somebody lacks is judged itself. With this, and with
-# incidents at rest left alone (`cluster.analysis.incidents`), a poll of 200 observers of 300 members, 12 of which
-# come or go each second, is folded in 0.2 s instead of 1.5 s.
+# `OpinionCounts` computes the same results as `tui.status.agreement`, but incrementally. Scanning
+# the whole membership matrix after each fact takes seconds with hundreds of nodes. A fact changes
+# one cell or one row, and `NodeRows` records which rows were written. Only a column that some
+# observers lack is evaluated in full. A poll of 200 observers and 300 members, of which 12 join or
+# leave each second, is then folded in 0.2 s instead of 1.5 s.
 
 Value = tuple[int, MemberState]
-"""The life and state that an observer holds, as far as it is compared."""
+"""The epoch and the state of a member, as one observer sees them."""
 SUSPECT: Final = MemberState.SUSPECT
 DEAD: Final = MemberState.DEAD
 REMOVED: Final = MemberState.REMOVED
@@ -61,7 +60,7 @@ OTHER_SECRETS_MAX: Final = 64
 
 
 class NodeRows(dict[NodeId, NodeView]):
-    """The rows of a batch, which notes which of them were written."""
+    """The node rows during one batch. The dictionary records which rows were written."""
 
     def __init__(self, rows: Mapping[NodeId, NodeView]) -> None:
         super().__init__(rows)
@@ -73,82 +72,83 @@ class NodeRows(dict[NodeId, NodeView]):
 
 
 class OpinionCounts:
-    """Counts the opinions of one batch, when it is first asked. Lives inside one call of `fold`."""
+    """Counts the live observers' opinions of each member, on demand, during one call of `fold`."""
 
     def __init__(self, rows: NodeRows) -> None:
         self._rows = rows
         self._live: dict[NodeId, Mapping[NodeId, Belief]] = {}
-        """The row of each live observer, as it is counted."""
+        """The membership row of each live observer, as it was last counted."""
         self._epochs: dict[NodeId, int] = {}
-        """Of the live observers."""
+        """The epoch of each live observer."""
         self._columns: dict[NodeId, Counter[Value]] = {}
         self._dissenting: set[NodeId] = set()
         self._accused: set[NodeId] = set()
-        """Whom most who hold anything of it accuse."""
+        """Members that most of the observers who know them consider suspect, dead or removed."""
         self._partial: set[NodeId] = set()
-        """Members of whom some live observers hold nothing, but not all."""
-        self._judged: tuple[frozenset[NodeId], dict[NodeId, bool]] = frozenset(), {}
-        """Who was an outcast, and then whether each of those few columns dissents."""
+        """Members that some live observers know and others don't."""
+        self._partial_dissent: tuple[frozenset[NodeId], dict[NodeId, bool]] = frozenset(), {}
+        """The outcasts for which the cache is valid, and whether each partial column has dissent.
+        """
         self._dead: dict[NodeId, set[NodeId]] = {}
-        """Whom each live observer holds dead, whether it is live or not."""
+        """The members that each live observer considers dead."""
         self._mutual: set[tuple[NodeId, NodeId]] = set()
-        """Live observers that hold each other so."""
+        """Pairs of live observers that consider each other dead."""
         self._split: bool | None = False
-        """None: not known any more."""
+        """Whether the cluster is split, or None if that must be recomputed."""
         self._silent_at = 0
-        """From when on somebody may have been silent for too long."""
+        """The earliest time at which a live observer can have been silent for too long."""
 
     def count(self, at: int) -> None:
-        """Bring all up to date with the rows."""
+        """Update all counts from the rows that have changed."""
         rows, stale = self._rows, self._rows.written
         if at > self._silent_at:
-            everybody = set(rows)
-            stale = everybody if not self._columns else stale | set(self._live)
+            all_names = set(rows)
+            stale = all_names if not self._columns else stale | set(self._live)
         changed: set[NodeId] = set()
         for name in stale & rows.keys():
             row = rows[name]
             if is_live(row, at):
-                self._come(name, row, changed)
+                self._add_observer(name, row, changed)
             elif name in self._live:
-                self._go(name, changed)
+                self._remove_observer(name, changed)
             if name not in self._columns:
-                self._columns[name] = self._counted(name)
+                self._columns[name] = self._count_column(name)
                 changed.add(name)
         self._rows.written = set()
         if at > self._silent_at:
             last = min((rows[name].reported_at for name in self._live), default=at)
             self._silent_at = last + RECENT_US
         for name in changed:
-            self._weigh(name)
+            self._classify_column(name)
 
     @property
     def outcasts(self) -> frozenset[NodeId]:
-        """As `agreement.outcasts`."""
+        """The live nodes that most observers accuse, as in `agreement.outcasts`."""
         accused = self._accused & self._live.keys()
         return frozenset(accused) if len(accused) < len(self._live) else frozenset()
 
     @property
     def dissent(self) -> bool:
-        """Whether any live observer differs from the majority about anybody."""
+        """Whether any live observer disagrees with the majority about any member."""
         if self._dissenting:
             return True
         if not self._partial:
             return False
-        out = self.outcasts
-        if self._judged[0] != out:
-            self._judged = out, {}
-        known = self._judged[1]
+        outcasts = self.outcasts
+        if self._partial_dissent[0] != outcasts:
+            self._partial_dissent = outcasts, {}
+        known = self._partial_dissent[1]
         observers = tuple(name for name in self._rows if name in self._live)
         for name in self._partial:
             if name not in known:
-                known[name] = judge(name, self._rows, observers, out).dissent > 0
+                known[name] = judge(name, self._rows, observers, outcasts).dissent > 0
             if known[name]:
                 return True
         return False
 
     @property
     def split(self) -> bool:
-        """As `agreement.divided`, whether there is more than one side."""
+        """Whether the cluster has more than one side, as in `agreement.divided`."""
         if self._split is None:
             self._split = self._divided()
         return self._split
@@ -163,15 +163,15 @@ class OpinionCounts:
         cut = {name: cut_by(rows, name, self._dead[name] & self._live.keys()) for name in live}
         return len(together(cut)) > 1
 
-    # --- rows ------------------------------------------------------------------------------------
+    # --- Rows ------------------------------------------------------------------------------------
 
-    def _come(self, name: NodeId, row: NodeView, changed: set[NodeId]) -> None:
-        """A live observer's row, new or not."""
+    def _add_observer(self, name: NodeId, row: NodeView, changed: set[NodeId]) -> None:
+        """Count the current row of a live observer."""
         before = self._live.get(name)
         if before is row.beliefs and self._epochs[name] == row.epoch:
             return
         if before is None:
-            changed.update(self._columns)  # there is one more who might know of each
+            changed.update(self._columns)  # A new observer affects every column.
             before = self._live[name] = NOTHING
             self._dead[name] = set()
             self._split = None
@@ -179,37 +179,37 @@ class OpinionCounts:
             self._epochs[name] = row.epoch
             self._split = None
         self._live[name] = row.beliefs
-        self._cells(name, before, row.beliefs, changed)
+        self._count_changes(name, before, row.beliefs, changed)
 
-    def _go(self, name: NodeId, changed: set[NodeId]) -> None:
-        self._cells(name, self._live[name], NOTHING, changed)
+    def _remove_observer(self, name: NodeId, changed: set[NodeId]) -> None:
+        self._count_changes(name, self._live[name], NOTHING, changed)
         del self._live[name], self._dead[name], self._epochs[name]
         changed.update(self._columns)
         self._split = None
 
-    def _cells(
+    def _count_changes(
         self,
         observer: NodeId,
         before: Mapping[NodeId, Belief],
         after: Mapping[NodeId, Belief],
         changed: set[NodeId],
     ) -> None:
-        """Counts the cells that differ between two states of a row."""
+        """Update the counts for the cells that differ between two versions of a row."""
         for name in changed_names(before, after):
             old, new = before.get(name), after.get(name)
             column = self._columns.get(name)
             if column is not None:
                 if old is not None:
-                    _take(column, (old.epoch, old.state))
+                    _decrement(column, (old.epoch, old.state))
                 if new is not None:
                     column[new.epoch, new.state] += 1
                 changed.add(name)
             dead = new is not None and DEAD <= new.state <= REMOVED
             if dead or (old is not None and DEAD <= old.state <= REMOVED):
-                self._cut(observer, name, dead=dead)
+                self._set_dead(observer, name, dead=dead)
 
-    def _cut(self, observer: NodeId, subject: NodeId, *, dead: bool) -> None:
-        """An observer holds somebody dead, or does so no more, or of another life."""
+    def _set_dead(self, observer: NodeId, subject: NodeId, *, dead: bool) -> None:
+        """Record whether an observer considers a member dead."""
         pair = (observer, subject) if observer < subject else (subject, observer)
         if not dead:
             self._dead[observer].discard(subject)
@@ -222,32 +222,32 @@ class OpinionCounts:
         if self._mutual and not self._split:
             self._split = None
 
-    # --- columns ---------------------------------------------------------------------------------
+    # --- Columns ---------------------------------------------------------------------------------
 
-    def _counted(self, name: NodeId) -> Counter[Value]:
-        """A column from nothing."""
-        held = (row.get(name) for row in self._live.values())
-        return Counter([(b.epoch, b.state) for b in held if b is not None])
+    def _count_column(self, name: NodeId) -> Counter[Value]:
+        """Count the opinions of one member from scratch."""
+        beliefs = (row.get(name) for row in self._live.values())
+        return Counter([(b.epoch, b.state) for b in beliefs if b is not None])
 
-    def _weigh(self, name: NodeId) -> None:
-        """Sums up a column anew."""
+    def _classify_column(self, name: NodeId) -> None:
+        """Recompute whether a member is disputed, accused or only partly known."""
         column = self._columns[name]
         others = len(self._live) - (name in self._live)
         known = column.total()
-        asked = known and others
+        voters = known and others
         if known and known < others:
             self._partial.add(name)
-            self._judged[1].pop(name, None)
-            asked = known if max(column)[1] >= REMOVED else others
+            self._partial_dissent[1].pop(name, None)
+            voters = known if max(column)[1] >= REMOVED else others
         else:
             self._partial.discard(name)
         dissents = known == others and len(column) > 1
         (self._dissenting.add if dissents else self._dissenting.discard)(name)
         accusers = sum(n for (_, state), n in column.items() if SUSPECT <= state <= REMOVED)
-        (self._accused.add if 2 * accusers > asked else self._accused.discard)(name)
+        (self._accused.add if 2 * accusers > voters else self._accused.discard)(name)
 
 
-def _take(column: Counter[Value], value: Value) -> None:
+def _decrement(column: Counter[Value], value: Value) -> None:
     left = column[value] - 1
     if left:
         column[value] = left
@@ -259,7 +259,7 @@ NEW_BELIEF = Belief(MemberState.ALIVE, 0, 0, 0, NodeId(""), "boot", NodeId(""))
 
 
 def new_life(node: NodeView, epoch: int) -> NodeView:
-    """A node that was born again: what it believed and held must be told anew."""
+    """Return the row of a restarted node, without the state of its previous epoch."""
     return NodeView(
         name=node.name,
         epoch=epoch,
@@ -291,14 +291,14 @@ def snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
     heard: dict[NodeId, int] = {}
     departed = False
     ringless = not payload.ring.partitions or payload.ring.undivided
-    for fate in payload.members:
-        claim = fate.claim
+    for member in payload.members:
+        claim = member.claim
         if claim.name == node.name:
             departed = claim.state is MemberState.LEFT
             continue
         if claim.forgotten:
             continue
-        heard[claim.name] = fate.heard
+        heard[claim.name] = member.heard
         old = node.beliefs.get(claim.name)
         if old is not None and (old.state, old.epoch) == (claim.state, claim.epoch):
             beliefs[claim.name] = replace(old, incarnation=claim.incarnation)
@@ -307,7 +307,7 @@ def snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
             claim.state,
             claim.epoch,
             claim.incarnation,
-            fate.since or fact.at,
+            member.since or fact.at,
             claim.accuser,
             "boot",
             NodeId(""),
@@ -328,7 +328,7 @@ def snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
         filling=len(payload.filling),
         filling_partitions=payload.filling,
         waiting_on=node.waiting_on if payload.filling else "",
-        transfers={each.partition: each for each in payload.transfers},
+        transfers={item.partition: item for item in payload.transfers},
         drain=payload.drain,
         stock=payload.stock,
         hints=payload.hints,
@@ -358,7 +358,7 @@ def snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
 def message_dropped(node: NodeView, fact: Fact, payload: MessageDropped) -> NodeView:
     if not payload.other_secret:
         return node
-    latest = [each for each in node.other_secrets.items() if each[0] != payload.peer]
+    latest = [item for item in node.other_secrets.items() if item[0] != payload.peer]
     latest = [*latest[1 - OTHER_SECRETS_MAX :], (payload.peer, fact.at)]
     return replace(node, other_secrets=dict(latest))
 
@@ -422,11 +422,11 @@ def member_changed(node: NodeView, fact: Fact, payload: MemberChanged) -> NodeVi
     if claim.name == node.name:
         return replace(node, departed=claim.state is MemberState.LEFT)
     if claim.forgotten:
-        beliefs = {name: held for name, held in node.beliefs.items() if name != claim.name}
+        beliefs = {name: belief for name, belief in node.beliefs.items() if name != claim.name}
         return replace(node, beliefs=beliefs)
     old = node.beliefs.get(claim.name, NEW_BELIEF)
     same = (old.state, old.epoch) == (claim.state, claim.epoch)
-    running = same and old.incarnation == claim.incarnation
+    same_suspicion = same and old.incarnation == claim.incarnation
     new = Belief(
         state=claim.state,
         epoch=claim.epoch,
@@ -435,8 +435,8 @@ def member_changed(node: NodeView, fact: Fact, payload: MemberChanged) -> NodeVi
         accuser=claim.accuser,
         via=payload.via,
         teller=payload.teller,
-        deadline=old.deadline if running else 0,
-        confirmations=old.confirmations if running else 0,
+        deadline=old.deadline if same_suspicion else 0,
+        confirmations=old.confirmations if same_suspicion else 0,
     )
     return replace(node, beliefs={**node.beliefs, claim.name: new})
 
@@ -458,10 +458,10 @@ def suspicion_raised(node: NodeView, fact: Fact, payload: SuspicionRaised) -> No
 
 
 def suspicion_confirmed(node: NodeView, _: Fact, payload: SuspicionConfirmed) -> NodeView:
-    held = node.beliefs.get(payload.subject)
-    if held is None or held.state is not MemberState.SUSPECT:
+    belief = node.beliefs.get(payload.subject)
+    if belief is None or belief.state is not MemberState.SUSPECT:
         return node
-    new = replace(held, deadline=payload.deadline, confirmations=payload.confirmations)
+    new = replace(belief, deadline=payload.deadline, confirmations=payload.confirmations)
     return replace(node, beliefs={**node.beliefs, payload.subject: new})
 
 
@@ -477,7 +477,7 @@ def ring_changed(node: NodeView, _: Fact, payload: RingChanged) -> NodeView:
         ring=payload.ring,
         filling_partitions=tuple(sorted(waiting)),
         filling=len(waiting),
-        transfers={p: each for p, each in node.transfers.items() if p in waiting},
+        transfers={p: item for p, item in node.transfers.items() if p in waiting},
     )
 
 
@@ -488,7 +488,7 @@ def partition_filled(node: NodeView, _: Fact, payload: PartitionFilled) -> NodeV
         node,
         filling=payload.remaining,
         filling_partitions=tuple(p for p in node.filling_partitions if p != payload.partition),
-        transfers={p: each for p, each in node.transfers.items() if p != payload.partition},
+        transfers={p: item for p, item in node.transfers.items() if p != payload.partition},
     )
 
 
@@ -507,10 +507,10 @@ def transfer_changed(node: NodeView, _: Fact, payload: Transferring) -> NodeView
     old = node.transfers.get(partition)
     if old is None:
         old = TransferRow(partition, "queued", NodeId(""), (), 0, 0, 0, 0, None, "")
-    still = replace(old, source=NodeId(""), rate=0, eta_us=None)
+    idle = replace(old, source=NodeId(""), rate=0, eta_us=None)
     match payload:
         case TransferStarted():
-            new = replace(still, state="running", source=payload.source, waiting_on="")
+            new = replace(idle, state="running", source=payload.source, waiting_on="")
         case TransferProgressed():
             new = replace(
                 old,
@@ -524,13 +524,13 @@ def transfer_changed(node: NodeView, _: Fact, payload: Transferring) -> NodeView
             )
         case TransferWaited():
             node = replace(node, waiting_on=payload.waiting_on)
-            new = replace(still, state="waiting", waiting_on=payload.waiting_on)
+            new = replace(idle, state="waiting", waiting_on=payload.waiting_on)
         case TransferStalled():
-            new = replace(still, state="queued", waiting_on="")
+            new = replace(idle, state="queued", waiting_on="")
         case TransferCancelled():
-            new = replace(still, state="cancelled", waiting_on="cancelled by the operator")
+            new = replace(idle, state="cancelled", waiting_on="cancelled by the operator")
         case TransferResumed():
-            new = replace(still, state="queued", waiting_on="")
+            new = replace(idle, state="queued", waiting_on="")
     return replace(node, transfers={**node.transfers, partition: new})
 
 
@@ -553,67 +553,69 @@ def hints_changed(
 
 
 def tree_compared(node: NodeView, fact: Fact, payload: TreeCompared) -> NodeView:
-    others = [like for like in node.trees if like.peer != payload.peer]
-    old = next((like for like in node.trees if like.peer == payload.peer), None)
+    others = [comparison for comparison in node.trees if comparison.peer != payload.peer]
+    old = next((comparison for comparison in node.trees if comparison.peer == payload.peer), None)
     shared = old.shared if old is not None else payload.partitions
     others.append(TreeComparison(payload.peer, fact.at, shared, payload.left))
-    return replace(node, trees=tuple(sorted(others, key=lambda like: like.peer)))
+    return replace(node, trees=tuple(sorted(others, key=lambda comparison: comparison.peer)))
 
 
 def fault_injected(node: NodeView, _: Fact, payload: FaultInjected) -> NodeView:
-    """A fault in its own transport, in words."""
-    word = f"{payload.kind} {' '.join(payload.peers) or payload.detail}".strip()
-    return node if word in node.faults else replace(node, faults=(*node.faults, word))
+    """Add the description of a fault in the node's transport to its row."""
+    description = f"{payload.kind} {' '.join(payload.peers) or payload.detail}".strip()
+    return node if description in node.faults else replace(node, faults=(*node.faults, description))
 
 
 def fault_healed(node: NodeView, _: Fact, payload: FaultHealed) -> NodeView:
-    every = payload.kind == "heal"
-    kept = () if every else tuple(f for f in node.faults if not f.startswith(payload.kind))
+    heals_all = payload.kind == "heal"
+    kept = () if heals_all else tuple(f for f in node.faults if not f.startswith(payload.kind))
     return replace(node, faults=kept)
 
 
 class LastSeen:
-    """The signs of life that rows gain from facts that are not about them, and whom the node heard.
+    """Collects the times at which nodes last reported and last heard from their peers.
 
-    Most facts are messages. To make a row anew for each of them was a third of what a fold cost, so they
-    are gathered here and written into the rows before anybody reads one (`settle`). Lives inside one call
-    of `fold`.
+    Most facts are messages, and rebuilding a row for each would take a third of the fold's time.
+    The times are therefore collected here, and `flush` writes them before any row is read. An
+    instance exists only during one call of `fold`.
     """
 
     def __init__(self, nodes: dict[NodeId, NodeView]) -> None:
         self._nodes = nodes
-        self._spoke: dict[NodeId, int] = {}
+        self._reported_at: dict[NodeId, int] = {}
         self._heard: dict[NodeId, dict[NodeId, int]] = {}
 
     def spoke(self, fact: Fact) -> bool:
-        """A node made a fact. False: of one unknown, unheard or born again, so look at its row."""
+        """Record the time of a fact. Return False if its node is unknown, disconnected or
+        restarted.
+        """
         name = fact.node
         node = self._nodes.get(name)
         if node is None or fact.epoch > node.epoch or not node.connected:
             return False
-        if fact.at > self._spoke.get(name, 0):
-            self._spoke[name] = fact.at
+        if fact.at > self._reported_at.get(name, 0):
+            self._reported_at[name] = fact.at
         return True
 
     def heard(self, node: NodeId, sender: NodeId, at: int) -> None:
-        """A node that is known had a message. What it heard later than that stands."""
+        """Record that a known node received a message, unless a later one is already recorded."""
         heard = self._heard.get(node)
         if heard is None:
             heard = self._heard[node] = {}
-            self._spoke.setdefault(node, 0)
+            self._reported_at.setdefault(node, 0)
         if at > heard.get(sender, 0):
             heard[sender] = at
 
     def settle(self) -> None:
-        """Write it all into the rows."""
-        for name, at in self._spoke.items():
+        """Write the collected times into the rows."""
+        for name, at in self._reported_at.items():
             node = self._nodes[name]
             heard = node.heard
             if name in self._heard:
-                news = {s: t for s, t in self._heard[name].items() if t > heard.get(s, 0)}
-                heard = {**heard, **news} if news else heard
+                newer = {s: t for s, t in self._heard[name].items() if t > heard.get(s, 0)}
+                heard = {**heard, **newer} if newer else heard
             if at > node.reported_at or heard is not node.heard:
                 reported = max(at, node.reported_at)
                 self._nodes[name] = replace(node, reported_at=reported, heard=heard)
-        self._spoke.clear()
+        self._reported_at.clear()
         self._heard.clear()

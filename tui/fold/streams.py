@@ -31,15 +31,15 @@ from tui.view.model import (
 def flows_after(
     flows: dict[str, FlowView], fact: Fact, payload: FlowStarted | FlowStopped | FlowMeasured
 ) -> dict[str, FlowView]:
-    """Each stage's row as its node last measured it.
+    """Return the pipelines, with each stage as its node last measured it.
 
-    A pipeline whose stages have all ended keeps its last figures until one of that name begins anew.
+    A finished pipeline keeps its last figures until a pipeline with the same name starts.
     """
     old = flows.get(payload.flow)
     match payload:
         case FlowStarted(flow, way):
-            begun = FlowView(flow, way)
-            new = replace(old, way=way) if old is not None and old.running else begun
+            fresh = FlowView(flow, way)
+            new = replace(old, way=way) if old is not None and old.running else fresh
         case FlowStopped(flow, rows):
             new = old or FlowView(flow)
             stages = {row.index: _stage(new, fact, row, ended=True) for row in rows}
@@ -60,15 +60,15 @@ def _in_order(stages: dict[int, FlowStage]) -> dict[int, FlowStage]:
 
 
 def _stage(flow: FlowView, fact: Fact, row: StageRow, *, ended: bool) -> FlowStage:
-    before = flow.stages.get(row.index)
+    previous = flow.stages.get(row.index)
     depth = FlowDepth(fact.at, row.queue, row.waiting)
-    if before is None or (before.node, before.epoch) != (fact.node, fact.epoch):
+    if previous is None or (previous.node, previous.epoch) != (fact.node, fact.epoch):
         return FlowStage(fact.node, fact.epoch, row, fact.at, ended, history=(depth,))
-    span = fact.at - before.at
-    entered, left = row.entered - before.row.entered, row.left - before.row.left
-    refused = row.refused - before.row.refused
+    span = fact.at - previous.at
+    entered, left = row.entered - previous.row.entered, row.left - previous.row.left
+    refused = row.refused - previous.row.refused
     if span <= 0 or min(entered, left, refused) < 0:
-        return replace(before, row=row, at=fact.at, ended=ended)
+        return replace(previous, row=row, at=fact.at, ended=ended)
     return FlowStage(
         node=fact.node,
         epoch=fact.epoch,
@@ -78,40 +78,42 @@ def _stage(flow: FlowView, fact: Fact, row: StageRow, *, ended: bool) -> FlowSta
         entered_per_s=entered * 1e6 / span,
         left_per_s=left * 1e6 / span,
         refused_per_s=refused * 1e6 / span,
-        history=(*before.history, depth)[-FLOW_HISTORY_MAX:],
+        history=(*previous.history, depth)[-FLOW_HISTORY_MAX:],
     )
 
 
-# --- topics ----------------------------------------------------------------------------------------
+# --- Topics ----------------------------------------------------------------------------------------
 
 
 def broadcasts_after(
     known: Broadcasts, fact: Fact, payload: TopicPublished | TopicDelivered
 ) -> Broadcasts:
-    """The ways of broadcasts, put together from what their origin and every other node told of them.
+    """Update the paths of broadcasts from the reports of their origin and their receivers.
 
-    The facts of one broadcast come in any order, because they come from different nodes. What a digest
-    mended is added to a broadcast still kept, and never makes one: a newcomer that is told of old
-    messages would push out those of now.
+    The facts of one broadcast arrive in any order, because different nodes report them. A delivery
+    by digest repair is added only to a broadcast that is already known. Otherwise, the old messages
+    that a new node receives would displace the current ones.
     """
     if isinstance(payload, TopicPublished):
-        return _with(known, _published(known, fact, payload))
-    broadcast = _arrived(known, fact, payload)
-    return known if broadcast is None else _with(known, broadcast)
+        return _with_broadcast(known, _published(known, fact, payload))
+    broadcast = _delivered(known, fact, payload)
+    return known if broadcast is None else _with_broadcast(known, broadcast)
 
 
-def _name(broadcast: Broadcast) -> tuple[str, int, int, int]:
-    """The name that tells one broadcast of a topic from another: those sent apart have no number."""
-    apart = broadcast.at if not broadcast.number else 0
-    return broadcast.origin, broadcast.epoch, broadcast.number, apart
+def _identity(broadcast: Broadcast) -> tuple[str, int, int, int]:
+    """Return the identity of a broadcast within its topic. Messages that are sent separately have
+    no number.
+    """
+    sent_at = broadcast.at if not broadcast.number else 0
+    return broadcast.origin, broadcast.epoch, broadcast.number, sent_at
 
 
-def _find(known: Broadcasts, wanted: Broadcast) -> Broadcast | None:
-    name = _name(wanted)
-    return next((b for b in known.get(wanted.topic, ()) if _name(b) == name), None)
+def _find(broadcasts: Broadcasts, wanted: Broadcast) -> Broadcast | None:
+    name = _identity(wanted)
+    return next((b for b in broadcasts.get(wanted.topic, ()) if _identity(b) == name), None)
 
 
-def _published(known: Broadcasts, fact: Fact, payload: TopicPublished) -> Broadcast:
+def _published(broadcasts: Broadcasts, fact: Fact, payload: TopicPublished) -> Broadcast:
     new = Broadcast(
         topic=payload.topic,
         origin=fact.node,
@@ -123,14 +125,14 @@ def _published(known: Broadcasts, fact: Fact, payload: TopicPublished) -> Broadc
         told=True,
         apart=payload.apart,
     )
-    old = _find(known, new)
+    old = _find(broadcasts, new)
     return new if old is None else replace(new, legs=old.legs)
 
 
-def _arrived(known: Broadcasts, fact: Fact, payload: TopicDelivered) -> Broadcast | None:
+def _delivered(broadcasts: Broadcasts, fact: Fact, payload: TopicDelivered) -> Broadcast | None:
     at = fact.at - payload.took_us
     new = Broadcast(payload.topic, payload.origin, payload.epoch, payload.number, at)
-    old = _find(known, new)
+    old = _find(broadcasts, new)
     if old is None and payload.mended:
         return None
     broadcast = old or new
@@ -143,18 +145,18 @@ def _arrived(known: Broadcasts, fact: Fact, payload: TopicDelivered) -> Broadcas
         subscribers=payload.subscribers,
         mended=payload.mended,
     )
-    # A node that has lost its memory is told again: its latest word counts.
-    legs = [each for each in broadcast.legs if each.node != fact.node]
-    legs = sorted([*legs, leg], key=lambda each: (each.hops, each.at, each.node))
+    # A restarted node can receive a message again, and only its latest report counts.
+    legs = [item for item in broadcast.legs if item.node != fact.node]
+    legs = sorted([*legs, leg], key=lambda item: (item.hops, item.at, item.node))
     began = broadcast.at if broadcast.told else min(broadcast.at, at)
     return replace(broadcast, at=began, legs=tuple(legs[:LEGS_MAX]))
 
 
-def _with(known: Broadcasts, broadcast: Broadcast) -> Broadcasts:
-    changed = dict(known)
-    name = _name(broadcast)
-    kept = [each for each in changed.pop(broadcast.topic, ()) if _name(each) != name]
-    kept = sorted([*kept, broadcast], key=lambda each: (each.at, _name(each)))
+def _with_broadcast(broadcasts: Broadcasts, broadcast: Broadcast) -> Broadcasts:
+    changed = dict(broadcasts)
+    name = _identity(broadcast)
+    kept = [item for item in changed.pop(broadcast.topic, ()) if _identity(item) != name]
+    kept = sorted([*kept, broadcast], key=lambda item: (item.at, _identity(item)))
     changed[broadcast.topic] = tuple(kept[-BROADCASTS_MAX:])
     while len(changed) > TOPICS_SEEN_MAX:
         del changed[next(iter(changed))]

@@ -42,12 +42,14 @@ class FamilyRate(Struct, frozen=True):
 
 
 def family_of(kind: str) -> MessageFamily:
-    """The family a message kind is drawn as. What is neither gossip, probe nor copy is data."""
+    """Return the family of a message kind. Unlisted kinds count as data."""
     return _FAMILY.get(kind, "data")
 
 
 def rates(view: ClusterView, span_us: int = 1_000_000) -> list[FamilyRate]:
-    """Messages sent per second by family, from the last pulses of every node still heard."""
+    """Return the messages per second of each family, from the latest reports of the connected
+    nodes.
+    """
     totals = dict.fromkeys(FAMILIES, 0.0)
     for node in view.nodes.values():
         if not node.samples or not node.connected:

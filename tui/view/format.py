@@ -1,4 +1,4 @@
-"""Formats durations, numbers and names, the same on every screen, page and slide."""
+"""Formats durations, numbers and names consistently for screens, web pages and slides."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ Tone = Literal["plain", "good", "warn", "bad", "muted"]
 
 
 class Phrase(NamedTuple):
-    """A sentence and how serious it is."""
+    """A message and its severity."""
 
     text: str
     tone: Tone = "plain"
@@ -32,14 +32,14 @@ class Span(NamedTuple):
 
 
 class StatusLine(Struct, frozen=True):
-    """A sentence in two lengths, and its tone."""
+    """A status message in a long and a short form, with its severity."""
 
     text: str
     tone: Tone
     short: str = ""
-    """The same for 80 columns."""
+    """The variant for 80 columns."""
     rest: str = ""
-    """Sentences that found no room in `text`, for output without a width."""
+    """Further sentences that don't fit in `text`, for output without a width limit."""
     spans: tuple[Span, ...] = ()
     """The findings in `whole`. Empty if the line is not made of findings."""
     short_spans: tuple[Span, ...] = ()
@@ -52,25 +52,29 @@ class StatusLine(Struct, frozen=True):
         return f"{self.text} {self.rest}" if self.rest else self.text
 
     def within(self, width: int) -> str:
-        """The longest variant that fits, cut with an ellipsis if none does."""
-        for said in (self.text, self.short):
-            if said and len(said) <= width:
-                return said
-        said = self.short or self.text
-        return said[: max(0, width - 1)].rstrip() + "…"
+        """Return the longest variant that fits, or the shortest one cut with an ellipsis."""
+        for variant in (self.text, self.short):
+            if variant and len(variant) <= width:
+                return variant
+        variant = self.short or self.text
+        return variant[: max(0, width - 1)].rstrip() + "…"
 
     def spans_within(self, width: int) -> tuple[Span, ...]:
-        """The findings in the variant that `within` chooses. The last ones can lie past its end."""
+        """Return the findings in the variant that `within` chooses. The last ones can lie past its
+        end.
+        """
         return self.spans if len(self.text) <= width or not self.short else self.short_spans
 
 
-# --- durations: from microseconds, but `elapsed` --------------------------------------------------------------
+# --- Durations ------------------------------------------------------------------------------------------------
 
 
 def duration(us: int, *, minutes: bool = True) -> str:
-    """3 ms, 0.34 s, 3.2 s, 3 min 20 s, 5 h, 30 days; without `minutes` in seconds however long (200 s)."""
+    """Format microseconds as 3 ms, 0.34 s, 3 min 20 s, 5 h or 30 days. Without `minutes`, use
+    seconds for long durations too.
+    """
     us = max(0, us)
-    if us < 9_500:  # "0.00 s" would say that there was nothing
+    if us < 9_500:  # "0.00 s" would suggest that no time passed.
         return f"{(us + 500) // 1_000} ms" if us >= 500 or not us else "<1 ms"
     if us < 995_000:
         return f"{us / 1e6:.2f} s"
@@ -78,21 +82,25 @@ def duration(us: int, *, minutes: bool = True) -> str:
         return f"{us / 1e6:.1f} s"
     if not minutes:
         return f"{us / 1e6:.0f} s"
-    whole, rest = divmod(us // 1_000_000, 60)
-    if whole < 120:
-        return f"{whole} min {rest} s" if rest else f"{whole} min"
-    return f"{whole / 60:.0f} h" if whole < 48 * 60 else f"{whole / 1_440:.0f} days"
+    total_minutes, rest = divmod(us // 1_000_000, 60)
+    if total_minutes < 120:
+        return f"{total_minutes} min {rest} s" if rest else f"{total_minutes} min"
+    return (
+        f"{total_minutes / 60:.0f} h"
+        if total_minutes < 48 * 60
+        else f"{total_minutes / 1_440:.0f} days"
+    )
 
 
 def latency(us: int) -> str:
-    """A duration of milliseconds, more exactly: 0.4 ms, 12 ms, 500 ms, then as `duration`."""
+    """Format microseconds with more precision below one second, such as 0.4 ms or 500 ms."""
     if us >= 1_000_000:
         return duration(us)
     return f"{us / 1000:.1f} ms" if us < 9_950 else f"{us / 1000:.0f} ms"
 
 
 def age(us: int) -> str:
-    """For narrow columns, at most five characters: 0.4s, 42s, 12m, 3h."""
+    """Format microseconds in at most five characters, such as 0.4s, 42s, 12m or 3h."""
     us = max(0, us)
     if us < 9_950_000:
         return f"{us / 1e6:.1f}s"
@@ -104,29 +112,29 @@ def age(us: int) -> str:
 
 
 def elapsed(seconds: int) -> str:
-    """A duration in minutes and seconds: 0:42, 3:07, 1:02:33."""
+    """Format seconds like a stopwatch, such as 0:42, 3:07 or 1:02:33."""
     minutes, seconds = divmod(seconds, 60)
     hours, minutes = divmod(minutes, 60)
     return f"{hours}:{minutes:02}:{seconds:02}" if hours else f"{minutes}:{seconds:02}"
 
 
 def steady(us: int) -> str:
-    """A duration that counts up before one's eyes, without digits that race: 0.4 s, 42 s, 3:07."""
+    """Format a running duration without rapidly changing digits, such as 0.4 s, 42 s or 3:07."""
     if us >= 60_000_000:
         return elapsed(us // 1_000_000)
     return f"{max(0, us) / 1e6:.1f} s" if us < 10_000_000 else f"{us // 1_000_000} s"
 
 
-# --- numbers ---------------------------------------------------------------------------------------
+# --- Numbers ---------------------------------------------------------------------------------------
 
 
 def number(value: float) -> str:
-    """Thousands apart, at most two decimals, no zeros at the end: 1,204.5."""
+    """Format a number with thousands separators and at most two decimals, such as 1,204.5."""
     return f"{value:,.2f}".rstrip("0").rstrip(".")
 
 
 def short_number(value: float) -> str:
-    """At most five characters: 0, 3.6, 242, 1,204, 38k."""
+    """Format a number in about five characters, such as 3.6, 242, 1,204 or 38k."""
     if value <= 0:
         return "0"
     if value < 9.95:
@@ -137,7 +145,7 @@ def short_number(value: float) -> str:
 
 
 def size(count: float) -> str:
-    """Bytes: 412 B, 4.1 kB, 38 kB, 1.2 MB."""
+    """Format a number of bytes, such as 412 B, 4.1 kB or 1.2 MB."""
     if count < 999.5:
         return f"{count:.0f} B"
     if count < 999_500:
@@ -146,12 +154,14 @@ def size(count: float) -> str:
 
 
 def counted(count: int, one: str, many: str = "") -> str:
-    """A number and its noun: "1 hint", "1,204 hints", "2 copies"."""
+    """Return a count with the singular or plural noun, such as "1 hint" or "1,204 hints"."""
     return f"{count:,} {one if count == 1 else many or one + 's'}"
 
 
 def share_of_keys(ring: RingTable, partitions: int) -> str:
-    """So many of its partitions, in places that its users know: "12 of 64 partitions", "67% of the slots"."""
+    """Describe a number of partitions in the system's terms, such as "12 of 64 partitions" or "67%
+    of the slots".
+    """
     if not ring.slots:
         return f"{partitions} of {ring.partitions} partitions"
     if partitions == ring.partitions:
@@ -160,19 +170,19 @@ def share_of_keys(ring: RingTable, partitions: int) -> str:
     return f"{max(percent, 1) if partitions else 0}% of the slots"
 
 
-# --- names -----------------------------------------------------------------------------------------
+# --- Names -----------------------------------------------------------------------------------------
 
 NAME: Final = re.compile(r"[\w.@-]*\w")
-"""A word of a sentence that may be a node's name."""
+"""Matches a word that could be a node name."""
 
 
 def listed(names: tuple[NodeId, ...] | list[NodeId], most: int = 5) -> str:
-    """Names in a sentence; more than `most` are counted."""
+    """Join names with spaces, or return their count if there are more than `most`."""
     return " ".join(names) if len(names) <= most else f"{len(names)} nodes"
 
 
 def joined(names: tuple[NodeId, ...] | list[NodeId], most: int = 5) -> str:
-    """Names as a sentence's subject: "n3 and n4"; more than `most` are counted."""
+    """Join names as in "n3 and n4", or return their count if there are more than `most`."""
     if len(names) < 2 or len(names) > most:
         return listed(names, most)
     return f"{', '.join(names[:-1])} and {names[-1]}"
@@ -184,17 +194,20 @@ def speaker(name: NodeId) -> str:
 
 
 def short_names(names: Iterable[str], room: int) -> dict[str, str]:
-    """Names of the form NAME@HOST, HOST:PORT or HOST.DOMAIN cut to what tells them apart; empty if none does."""
-    known = list(names)
-    cuts = (
-        known,
-        [name.partition("@")[0] for name in known],
-        [name if name[:1].isdigit() else name.partition(".")[0] for name in known],
-        [name.rpartition("@")[2] for name in known],
-        [name.rpartition(":")[2] for name in known],
-        [name.partition("@")[0][-room:] for name in known],
+    """Shorten names such as NAME@HOST, HOST:PORT or HOST.DOMAIN to at most `room` characters.
+
+    The result is empty if no shortening keeps the names distinct.
+    """
+    full_names = list(names)
+    candidates = (
+        full_names,
+        [name.partition("@")[0] for name in full_names],
+        [name if name[:1].isdigit() else name.partition(".")[0] for name in full_names],
+        [name.rpartition("@")[2] for name in full_names],
+        [name.rpartition(":")[2] for name in full_names],
+        [name.partition("@")[0][-room:] for name in full_names],
     )
-    for shorter in cuts:
-        if max(map(len, shorter), default=0) <= room and len({*shorter}) == len(known):
-            return dict(zip(known, shorter, strict=True))
+    for shorter in candidates:
+        if max(map(len, shorter), default=0) <= room and len({*shorter}) == len(full_names):
+            return dict(zip(full_names, shorter, strict=True))
     return {}

@@ -1,11 +1,12 @@
-"""Packs facts into the bytes of one chunk, and unpacks them: a column for each envelope field, rows for payloads.
+"""Packs facts into a compressed chunk and unpacks them. Envelope fields are stored in columns, and
+payloads in rows.
 
-What repeats in every envelope is written once a chunk or as a difference from the fact before (lives,
-numbers, clocks), which leaves zlib little to do: measured on `tests.bench.timeline.tape`, 14 bytes a
-fact where the facts' own msgpack is 101. Each fact keeps both clocks: its node's (`at`) and the
-collector's (`seen`), which never runs backwards and is what the time line is made of.
+Node names and epochs are stored once per chunk, and sequence numbers and clocks as differences from
+the previous fact. On `tests.bench.timeline.tape`, a fact then takes 14 bytes instead of 101 in
+plain msgpack. Each fact keeps two times: its node's clock (`at`) and the collector's clock
+(`seen`). The timeline uses `seen`, which never decreases.
 
-A kind of fact that this version does not know is kept in its place as a `KindUnknown`, and counted.
+A fact of a kind that this version doesn't support becomes a `KindUnknown`, and is counted.
 """
 
 from __future__ import annotations
@@ -25,45 +26,47 @@ from cluster.membership.members import NodeId
 from cluster.undecodable import UNDECODABLE
 
 LEVEL: Final = 1
-"""zlib's. 6 would save 15 % of the bytes and cost three times the time."""
+"""The zlib compression level. Level 6 would save 15% of the bytes and take three times as long."""
 CODEC: Final = 1
-"""The version of this packing: columns, then zlib. Another way takes another number."""
+"""The version of this encoding. A different encoding needs a different number."""
 CHUNK_BYTES_MAX: Final = 64 * 1_048_576
-"""The largest unpacked chunk: a limit for what a damaged or hostile file can make us hold."""
+"""Maximum size of an unpacked chunk, which limits the memory that a damaged or hostile file can
+use.
+"""
 
 
 class DamagedError(Exception):
-    """Bytes that this program did not write. One sentence."""
+    """The bytes are not a valid chunk."""
 
 
 class ChunkColumns(Struct, frozen=True, array_like=True):
-    """The envelopes of a chunk. Lists have one entry a fact."""
+    """The envelope fields of a chunk. Except for `lives`, each list has one entry per fact."""
 
     lives: list[tuple[NodeId, int]]
-    """(node, epoch) of each life that speaks here."""
+    """The distinct (node, epoch) pairs of the chunk's facts."""
     who: list[int]
-    """Place in `lives`."""
+    """The index of each fact's source in `lives`."""
     seq: list[int]
-    """Number, from the number before of the same life."""
+    """The sequence number, as a difference from the previous fact of the same source."""
     at: list[int]
-    """The node's clock, from the fact before."""
+    """The node's clock, as a difference from the previous fact."""
     hlc: list[int]
-    """Hybrid clock, from `at`."""
+    """The hybrid logical clock, as a difference from `at`."""
     seen: list[int]
-    """The collector's clock, from the fact before."""
+    """The collector's clock, as a difference from the previous fact."""
     causes: dict[int, tuple[FactId, ...]]
-    """By index, for the few facts that have causes."""
+    """The causes of the facts that have any, by index."""
     basis: dict[int, Basis]
-    """By index, for facts whose basis is not "reported"."""
+    """The basis of each fact whose basis is not "reported", by index."""
     payloads: list[msgspec.Raw]
 
 
 class ChunkFacts(Struct, frozen=True):
     facts: list[Fact]
     seen: list[int]
-    """By the collector's clock, microseconds since 1970, never falling."""
+    """The collector's time for each fact, in microseconds since 1970. It never decreases."""
     strange: int = 0
-    """Facts among them of kinds that this version does not know."""
+    """Number of facts of kinds that this version doesn't support."""
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -72,93 +75,93 @@ _columns = msgspec.msgpack.Decoder(ChunkColumns)
 
 @cache
 def _payloads() -> msgspec.msgpack.Decoder[list[Payload]]:
-    """Takes 10 ms to make: not before the first picture."""
+    """Return the payload decoder. It is created on first use, because that takes 10 ms."""
     return msgspec.msgpack.Decoder(list[Payload])
 
 
 def pack(facts: Sequence[Fact], seen: Sequence[int]) -> bytes:
-    """`seen` has one time a fact."""
-    lives: dict[tuple[NodeId, int], int] = {}
+    """Pack facts into a chunk. `seen` has the collector's time for each fact."""
+    sources: dict[tuple[NodeId, int], int] = {}
     latest: list[int] = []
-    who: list[int] = []
+    source_indexes: list[int] = []
     seq: list[int] = []
     for fact in facts:
         name = (fact.node, fact.epoch)
-        life = lives.get(name)
-        if life is None:
-            life = lives[name] = len(lives)
+        source_index = sources.get(name)
+        if source_index is None:
+            source_index = sources[name] = len(sources)
             latest.append(0)
-        who.append(life)
-        seq.append(fact.seq - latest[life])
-        latest[life] = fact.seq
+        source_indexes.append(source_index)
+        seq.append(fact.seq - latest[source_index])
+        latest[source_index] = fact.seq
     clocks = [fact.at for fact in facts]
     at = list(map(sub, clocks, [0, *clocks]))
     hlc = [fact.hlc - fact.at for fact in facts]
-    causes = {place: fact.causes for place, fact in enumerate(facts) if fact.causes}
-    basis = {place: fact.basis for place, fact in enumerate(facts) if fact.basis != "reported"}
+    causes = {index: fact.causes for index, fact in enumerate(facts) if fact.causes}
+    basis = {index: fact.basis for index, fact in enumerate(facts) if fact.basis != "reported"}
     steps = list(map(sub, seen, [0, *seen]))
     payloads = [fact.payload for fact in facts]
-    columns = (list(lives), who, seq, at, hlc, steps, causes, basis, payloads)
+    columns = (list(sources), source_indexes, seq, at, hlc, steps, causes, basis, payloads)
     return zlib.compress(_encoder.encode(columns), LEVEL)
 
 
 def inflate(blob: bytes, bytes_max: int) -> bytes:
-    """Raises DamagedError when this is not compressed, or larger than the bound."""
-    engine = zlib.decompressobj()
+    """Decompress a blob. Raises DamagedError if it is invalid or expands beyond `bytes_max`."""
+    decompressor = zlib.decompressobj()
     try:
-        data = engine.decompress(blob, bytes_max)
+        data = decompressor.decompress(blob, bytes_max)
     except zlib.error as error:
         raise DamagedError(f"it does not unpack ({error})") from None
-    if not engine.eof:
+    if not decompressor.eof:
         raise DamagedError("it is cut short, or unpacks to more than any chunk")
     return data
 
 
 def unpack(blob: bytes) -> ChunkFacts:
-    """Raises DamagedError, nothing else."""
+    """Unpack a chunk. Invalid data always raises DamagedError."""
     try:
         columns = _columns.decode(inflate(blob, CHUNK_BYTES_MAX))
-        payloads, strange = _read(columns.payloads)
-        return _whole(columns, payloads, strange)
+        payloads, unknown_count = _decode_payloads(columns.payloads)
+        return _build_facts(columns, payloads, unknown_count)
     except (IndexError, ValueError, *UNDECODABLE) as error:
         raise DamagedError(f"it does not read as facts ({error})") from None
 
 
-def _whole(columns: ChunkColumns, payloads: list[Payload], strange: int) -> ChunkFacts:
+def _build_facts(columns: ChunkColumns, payloads: list[Payload], unknown_count: int) -> ChunkFacts:
     count = len(payloads)
     sizes = {
-        len(each) for each in (columns.who, columns.seq, columns.at, columns.hlc, columns.seen)
+        len(column) for column in (columns.who, columns.seq, columns.at, columns.hlc, columns.seen)
     }
     if sizes != {count}:
         raise ValueError("its columns are not equally long")
     latest = [0] * len(columns.lives)
     numbers: list[int] = []
-    for who, step in zip(columns.who, columns.seq, strict=True):
-        number = latest[who] = latest[who] + step
+    for source_index, step in zip(columns.who, columns.seq, strict=True):
+        number = latest[source_index] = latest[source_index] + step
         numbers.append(number)
-    nodes = [columns.lives[who][0] for who in columns.who]
-    epochs = [columns.lives[who][1] for who in columns.who]
+    nodes = [columns.lives[source_index][0] for source_index in columns.who]
+    epochs = [columns.lives[source_index][1] for source_index in columns.who]
     clocks = list(accumulate(columns.at))
     hybrid = map(add, clocks, columns.hlc)
     no_causes: tuple[FactId, ...] = ()
     causes = map(columns.causes.get, range(count), repeat(no_causes))
     basis: Iterable[Basis] = repeat("reported")
     if columns.basis:
-        basis = [columns.basis.get(place, "reported") for place in range(count)]
+        basis = [columns.basis.get(index, "reported") for index in range(count)]
     facts = list(map(Fact, nodes, epochs, numbers, clocks, hybrid, payloads, causes, basis))
-    return ChunkFacts(facts, list(accumulate(columns.seen)), strange)
+    return ChunkFacts(facts, list(accumulate(columns.seen)), unknown_count)
 
 
-def _read(rows: list[msgspec.Raw]) -> tuple[list[Payload], int]:
-    """The payloads, and how many of them are of kinds that we do not know."""
+def _decode_payloads(rows: list[msgspec.Raw]) -> tuple[list[Payload], int]:
+    """Decode the payloads, and return them with the number of unsupported ones."""
     try:
         return _payloads().decode(_encoder.encode(rows)), 0
     except msgspec.ValidationError:
         pass
     payloads: list[Payload] = []
-    strange = 0
+    unknown_count = 0
     for row in rows:
         payload = read_payload(row)
-        strange += isinstance(payload, KindUnknown)
+        unknown_count += isinstance(payload, KindUnknown)
         payloads.append(payload)
-    return payloads, strange
+    return payloads, unknown_count
