@@ -111,9 +111,9 @@ def inflate(blob: bytes, bytes_max: int) -> bytes:
     try:
         data = decompressor.decompress(blob, bytes_max)
     except zlib.error as error:
-        raise DamagedError(f"it does not unpack ({error})") from None
+        raise DamagedError(f"the data cannot be decompressed ({error})") from None
     if not decompressor.eof:
-        raise DamagedError("it is cut short, or unpacks to more than any chunk")
+        raise DamagedError("the data is truncated or exceeds the maximum chunk size")
     return data
 
 
@@ -124,7 +124,7 @@ def unpack(blob: bytes) -> ChunkFacts:
         payloads, unknown_count = _decode_payloads(columns.payloads)
         return _build_facts(columns, payloads, unknown_count)
     except (IndexError, ValueError, *UNDECODABLE) as error:
-        raise DamagedError(f"it does not read as facts ({error})") from None
+        raise DamagedError(f"the facts cannot be decoded ({error})") from None
 
 
 def _build_facts(columns: ChunkColumns, payloads: list[Payload], unknown_count: int) -> ChunkFacts:
@@ -133,7 +133,7 @@ def _build_facts(columns: ChunkColumns, payloads: list[Payload], unknown_count: 
         len(column) for column in (columns.who, columns.seq, columns.at, columns.hlc, columns.seen)
     }
     if sizes != {count}:
-        raise ValueError("its columns are not equally long")
+        raise ValueError("the columns have different lengths")
     latest = [0] * len(columns.lives)
     numbers: list[int] = []
     for source_index, step in zip(columns.who, columns.seq, strict=True):
