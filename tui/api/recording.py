@@ -14,7 +14,9 @@ from tui.recording import reader
 
 
 class Recording:
-    """A file that the `record` command or the dashboard wrote. Times are seconds from its start."""
+    """A `.rec` file written by the `record` command or the dashboard. Times are in seconds from the
+    start of the recording.
+    """
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
         """Open the file. Raises OSError, or ValueError if the file is not a recording."""
@@ -50,7 +52,7 @@ class Recording:
 
     @property
     def damage(self) -> str:
-        """A description of the parts found unreadable so far. Empty if there are none."""
+        """A description of the unreadable parts found so far, or an empty string if there are none."""
         return self._file.trouble
 
     def facts(self) -> Iterator[Fact]:

@@ -26,10 +26,12 @@ ROUTES: Final = tuple(
 )
 
 SIMULATION_LOCK: Final = RLock()
-"""Admits one thread to simulated nodes. It covers all simulations, which share the table of room classes."""
+"""Lock that lets only one thread at a time run simulated nodes. All simulations use the same lock,
+because they share the table of room classes.
+"""
 
 RunUntil = Callable[[Callable[[], bool], float], bool]
-"""Advances virtual time until a condition holds, for at most so many seconds."""
+"""Function that advances virtual time until a condition is true or a timeout in seconds expires."""
 
 
 class SimulatedTransport(Transport):
@@ -60,12 +62,12 @@ class SimulatedTransport(Transport):
         node = _SimulatedNode(self._world, name, self._run_until, self._timeout_s)
         path, _, query = request.path.partition("?")
         headers = {key.lower(): value for key, value in (request.headers or {}).items()}
-        handling = _handle(
+        coroutine = _handle(
             cast("ServedNode", node),
             HttpRequest(request.method, path, query, headers, request.body),
         )
         try:
-            handling.send(None)
+            coroutine.send(None)
         except StopIteration as end:
             return end.value
         raise AssertionError("a handler awaited something other than its node")
@@ -100,9 +102,9 @@ async def _handle(node: ServedNode, request: HttpRequest) -> HttpResponse:
             limit = f"a body has at most {node.config.data.value_bytes_max} bytes"
             raise HttpError(413, "body too long", limit)
         for route in ROUTES:
-            around = route.around()
-            if request.path.startswith(around[0]) if around else request.path == route.path:
-                argument = route.argument(node, request.path[len(around[0]) :] if around else "")
+            affixes = route.around()
+            if request.path.startswith(affixes[0]) if affixes else request.path == route.path:
+                argument = route.argument(node, request.path[len(affixes[0]) :] if affixes else "")
                 return await route.handler(request.method)(ApiContext(node), argument, request)
         raise HttpError(501, "no such path", "a simulated node serves only keys and rooms")
     except HttpError as error:

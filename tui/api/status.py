@@ -23,12 +23,16 @@ class Status:
 
     @property
     def healthy(self) -> bool:
-        """Whether no finding is an alarm. The `status` command exits with 0 in this case."""
+        """Whether the cluster is healthy, meaning that no finding is an alarm and the `status`
+        command would exit with 0.
+        """
         return self._report.fine
 
     @property
     def verdict(self) -> str:
-        """A summary for people. Programs should read `findings` instead."""
+        """A human-readable summary of the cluster's health. Programs should read `findings`
+        instead.
+        """
         return self._report.verdict
 
     @property

@@ -1,1 +1,1 @@
-"""The `.rec` format, and moving in recorded time."""
+"""The `.rec` file format, and seeking and playback in recorded time."""

@@ -10,13 +10,15 @@ from tui.view.model import ClusterView
 
 
 class HttpKeyStore:
-    """The `KeyStore` of the demo. A request goes to one node, without failover or retries."""
+    """The `KeyStore` implementation for the demo. Each request goes to one node, without failover
+    or retries.
+    """
 
     def __init__(self, timeout_s: float = 6.0) -> None:
         self._timeout_s = timeout_s
 
     async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
-        # The store is created before the first frame, which must not wait for the client's imports.
+        # Import the client here, so that loading it doesn't delay the dashboard's first frame.
         from cluster.api.http_client import own_token, speaks_tls
         from cluster.client.errors import ClientError, OutcomeUnknownError
         from cluster.client.tracing import TracingClient
@@ -41,7 +43,7 @@ class HttpKeyStore:
                     )
         except ClientError as error:
             outcome = "unknown" if isinstance(error, OutcomeUnknownError) else "failed"
-            silent = error.kind == "unreachable"
-            detail = error.detail or (f"{node.name} did not respond" if silent else str(error))
+            unreachable = error.kind == "unreachable"
+            detail = error.detail or (f"{node.name} did not respond" if unreachable else str(error))
             return replace(operation, outcome=outcome, detail=detail)
         return replace(finished, replicas=tuple(map(NodeId, result.replicas)))

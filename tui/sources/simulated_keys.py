@@ -1,4 +1,4 @@
-"""Converts a simulation's answers about keys to the values that the dashboard shows."""
+"""Converts a simulation's responses about keys to the values that the dashboard shows."""
 
 from __future__ import annotations
 

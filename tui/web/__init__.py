@@ -1,1 +1,1 @@
-"""The dashboard in a browser: a page for viewers of a cluster that somebody else may hurt."""
+"""The web version of the dashboard, which lets viewers watch a cluster in a browser."""

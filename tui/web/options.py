@@ -1,4 +1,4 @@
-"""Options of the page server's process and of a viewer's process."""
+"""Options for the web server process and the viewer processes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from msgspec import Struct
 from tui.draw.themes import AppearanceOptions
 
 LOOPBACK: Final = ("127.0.0.1", "localhost", "[::1]", "::1")
-"""Hosts that only this machine reaches."""
+"""Host names and addresses that are reachable only from this machine."""
 LOOKS: Final = b"L"
 ACTS: Final = b"A"
 NO_CHOICES: Final = AppearanceOptions()
@@ -24,35 +24,38 @@ class SiteOptions(Struct, frozen=True):
     host: str = "127.0.0.1"
     title: str = "demo"
     token: str = ""
-    """A page whose address has it may act; empty: none may."""
+    """Token that lets a viewer control the cluster. If it is empty, all viewers are read-only."""
     simulated: bool = False
     appearance: AppearanceOptions = NO_CHOICES
-    """The dashboard's, which its viewers begin with."""
+    """The dashboard's appearance settings, which each viewer starts with."""
     recording: str = ""
-    """A file that each viewer's process reads, quoted as in an address, as its name need not be text. Empty: the
-    dashboard sends the facts."""
+    """Path of the recording that each viewer reads, or an empty string if the dashboard sends the
+    facts. The path is URL-quoted, because a file name might not be valid UTF-8.
+    """
 
 
 class ViewerOptions(Struct, frozen=True):
     title: str
     feed: int = -1
-    """The dashboard's socket; -1: there is none, it is a recording."""
+    """File descriptor of the socket to the dashboard, or -1 when viewing a recording."""
     acts: bool = False
     simulated: bool = False
     recording: str = ""
     appearance: AppearanceOptions = NO_CHOICES
     refusal: str = ""
-    """The notice when a viewer may not act."""
+    """Notice to show when a read-only viewer attempts an action."""
 
 
 def reachable(host: str) -> str:
-    """The host as others write it: of one that means every address, the one that leads elsewhere."""
+    """Return the host to put in a URL. A wildcard address becomes this machine's outward-facing
+    address.
+    """
     if host not in ("0.0.0.0", "::", "[::]", ""):
         return f"[{host}]" if ":" in host and not host.startswith("[") else host
-    # Nothing is sent: the kernel only says which of its addresses it would send from.
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asking:
+    # Connecting a UDP socket sends no packet. It only makes the kernel choose a source address.
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp_socket:
         try:
-            asking.connect(("192.0.2.1", 9))
-            return str(asking.getsockname()[0])
+            udp_socket.connect(("192.0.2.1", 9))
+            return str(udp_socket.getsockname()[0])
         except OSError:
             return "127.0.0.1"

@@ -1,11 +1,12 @@
-"""Serves the dashboard as a web page: Textual's terminal in the browser, a viewer's process behind it.
+"""Serves the dashboard as a web page, with a browser terminal and one process per viewer.
 
-The page's script and the protocol with a viewer's process are textual-serve's. Page and routes are our
-own, because its server asks nobody where he comes from, loads a font from elsewhere and prints on
-the terminal that shows the demo.
+The page's script and the protocol for viewer processes come from textual-serve. This module
+supplies its own page and routes, because the textual-serve server doesn't check request origins,
+loads a font from a third party, and prints to the terminal that shows the demo.
 
-A viewer may act when the address of his page has the token. It is compared here and goes no further:
-his process gets a socket to the dashboard, on which the dashboard either hears him or does not.
+A viewer can control the cluster if its URL contains the token. Only this server checks the token.
+The viewer's process gets a socket to the dashboard, which accepts or ignores requests according to
+the result.
 """
 
 from __future__ import annotations
@@ -42,18 +43,18 @@ from tui.web.options import (
 from tui.web.site import OWN, OpenPage, Site, run, sent
 
 VIEWERS_MAX: Final = 8
-"""Pages open at once: each costs a process of about 47 MB."""
+"""Maximum number of concurrent viewers. Each viewer runs in a process of about 47 MB."""
 ACTING_MAX: Final = 2
-"""More of them for who has the token: strangers cannot take his place."""
+"""Additional slots for viewers with the token, so that read-only viewers cannot lock them out."""
 INPUT_MAX: Final = 4_096
-"""Bytes of one message of a page: keys and sizes."""
+"""Maximum size in bytes of a message from the browser, such as a key press or a resize."""
 CELLS: Final = ((20, 400), (5, 200))
-"""The sizes of a page's terminal, least and most: columns, rows."""
+"""The (minimum, maximum) number of columns and of rows of a browser terminal."""
 ENDS_WITHIN_S: Final = 3.0
 STATIC: Final = Path((find_spec("textual_serve") or sys.exit(2)).origin or "").parent / "static"
 
-_SCREENS: Final = tuple((SCREEN_TITLES[tab], digit) for tab, digit in TAB_DIGITS.items())
-_LOOKING: Final = (
+_SCREEN_BUTTONS: Final = tuple((SCREEN_TITLES[tab], digit) for tab, digit in TAB_DIGITS.items())
+_VIEW_BUTTONS: Final = (
     *(("▲", "\x1b[A"), ("▼", "\x1b[B"), ("◀", "\x1b[D"), ("▶", "\x1b[C"), ("enter", "\r")),
     *(
         ("esc", "\x1b"),
@@ -67,17 +68,18 @@ _LOOKING: Final = (
     ),
     ("⌨", ""),
 )
-"""What fingers press in place of keys: a word, and what a terminal is told. The last one calls a phone's keyboard."""
-_ACTING: Final = tuple(
+"""Touch buttons for all viewers, as (label, terminal input). The last one opens a phone's keyboard.
+"""
+_CONTROL_BUTTONS: Final = tuple(
     (action, BY_ACTION[action].cap)
     for action in ("kill", "start", "pause", "isolate", "add", "undo", "write")
 )
 STYLES: Final = f"{OWN} 'unsafe-inline'"
-"""xterm puts its own into the page."""
+"""Allowed style sources for the Content Security Policy. xterm.js needs inline styles."""
 
 
 class ViewerProcess(AppService):
-    """Runs `tui.web.viewer` for one page. It never outlives its page."""
+    """The `tui.web.viewer` process for one browser connection. It stops when the connection closes."""
 
     watch = ViewerOptions("")
     feed: socket.socket | None = None
@@ -85,16 +87,16 @@ class ViewerProcess(AppService):
     async def _open_app_process(
         self, width: int = 80, height: int = 24
     ) -> asyncio.subprocess.Process:
-        """Without a shell, and with the one socket that it may have."""
-        ends = () if self.feed is None else (self.feed.fileno(),)
-        order = msgspec.json.encode(self.watch).decode()
+        """Start the viewer process without a shell, and pass it only the socket to the dashboard."""
+        descriptors = () if self.feed is None else (self.feed.fileno(),)
+        options_json = msgspec.json.encode(self.watch).decode()
         process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-P", "-m", "tui.web.viewer", order),
+            *(sys.executable, "-P", "-m", "tui.web.viewer", options_json),
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
             env={**self._build_environment(width, height), "TEXTUAL_FPS": "30"},
-            pass_fds=ends,
+            pass_fds=descriptors,
         )
         if self.feed is not None:
             self.feed.close()
@@ -102,7 +104,7 @@ class ViewerProcess(AppService):
         return process
 
     async def end(self) -> None:
-        """Ask it to end, then end it."""
+        """Ask the viewer process to exit, and terminate it if it doesn't."""
         with suppress(TimeoutError, Exception):
             async with asyncio.timeout(ENDS_WITHIN_S):
                 await self.stop()
@@ -112,7 +114,9 @@ class ViewerProcess(AppService):
 
 
 class DashboardSite(Site):
-    """The page and its terminals. Who looks at one costs a process, which ends before his place is free."""
+    """The web server for the dashboard. A viewer's slot is released only after its process has
+    exited.
+    """
 
     folder = "tui.web"
     names = ("page.html", "page.css", "page.js")
@@ -138,7 +142,11 @@ class DashboardSite(Site):
         return app
 
     def given_token(self, request: web.Request) -> str:
-        """A terminal's is part of its path: textual's script adds a query of its own to the address."""
+        """Return the request's token.
+
+        A WebSocket request has the token in its path, because Textual's script appends its own
+        query string.
+        """
         if request.path.startswith("/ws"):
             return request.match_info.get("token", "")
         return super().given_token(request)
@@ -154,39 +162,44 @@ class DashboardSite(Site):
             title=escape(self._options.title),
             socket=escape(f"ws://{request.host}{path}"),
             size=size if size.isascii() and size.isdigit() and 4 <= int(size) <= 64 else "",
-            keys=_buttons(_SCREENS) + _buttons((*_ACTING, *_LOOKING) if acts else _LOOKING),
+            keys=_button_row(_SCREEN_BUTTONS)
+            + _button_row((*_CONTROL_BUTTONS, *_VIEW_BUTTONS) if acts else _VIEW_BUTTONS),
         )
         return sent(request, text, "text/html", styles=STYLES)
 
     async def attend(self, page: OpenPage, request: web.Request) -> None:
-        """A terminal: what the page says goes to the viewer's process, and what that draws comes back."""
-        line = page.line
+        """Start a viewer process, and relay browser input to it and its output to the browser."""
+        websocket = page.line
 
         async def close() -> None:
-            await line.close()
+            await websocket.close()
 
         viewer = ViewerProcess(
-            "",  # textual would run this command; `_open_app_process` starts ours
-            write_bytes=line.send_bytes,
-            write_str=line.send_str,
+            "",  # The command is unused, because `_open_app_process` is overridden.
+            write_bytes=websocket.send_bytes,
+            write_str=websocket.send_str,
             close=close,
             download_manager=self._downloads,
         )
         self._viewers.add(viewer)
         try:
             self._connect(viewer, acts=page.acts)
-            await viewer.start(*_size(request.query.get("width"), request.query.get("height")))
-            async for message in line:
+            await viewer.start(
+                *_parse_size(request.query.get("width"), request.query.get("height"))
+            )
+            async for message in websocket:
                 if message.type is not WSMsgType.TEXT:
                     break
-                if not await _pass_on(viewer, line, message.data):
+                if not await _handle_message(viewer, websocket, message.data):
                     break
         finally:
             await viewer.end()
             self._viewers.discard(viewer)
 
     def _connect(self, viewer: ViewerProcess, *, acts: bool) -> None:
-        """Give a viewer what he looks at: the recording's name, or a socket to the dashboard."""
+        """Configure a viewer's data source: either the recording's path or a socket to the
+        dashboard.
+        """
         options = self._options
         if options.recording:
             viewer.watch = ViewerOptions(
@@ -196,9 +209,9 @@ class DashboardSite(Site):
                 refusal=A_RECORDING,
             )
             return
-        ours, viewer.feed = socket.socketpair()
-        with ours:
-            socket.send_fds(self._handover, [ACTS if acts else LOOKS], [ours.fileno()])
+        dashboard_socket, viewer.feed = socket.socketpair()
+        with dashboard_socket:
+            socket.send_fds(self._handover, [ACTS if acts else LOOKS], [dashboard_socket.fileno()])
         viewer.watch = ViewerOptions(
             options.title,
             viewer.feed.fileno(),
@@ -209,32 +222,35 @@ class DashboardSite(Site):
         )
 
 
-def _buttons(keys: Iterable[tuple[str, str]]) -> str:
-    """A row of them."""
+def _button_row(keys: Iterable[tuple[str, str]]) -> str:
+    """Return the HTML for a row of touch buttons."""
     row = (
-        f'<button type="button" data-keys="{escape(json.dumps(sent)) if sent else ""}">{word}</button>'
-        for word, sent in keys
+        f'<button type="button" data-keys="{escape(json.dumps(terminal_input)) if terminal_input else ""}">{label}</button>'
+        for label, terminal_input in keys
     )
     return f"<div>{''.join(row)}</div>"
 
 
-def _size(width: object, height: object) -> tuple[int, int]:
+def _parse_size(width: object, height: object) -> tuple[int, int]:
+    """Parse a terminal size from the browser, and clamp it to the supported range."""
     sizes: list[int] = []
-    for asked, (least, most), usual in zip((width, height), CELLS, (80, 24), strict=True):
-        text = str(asked)
-        found = int(text) if text.isascii() and text.isdigit() and len(text) < 6 else usual
-        sizes.append(min(most, max(least, found)))
+    for requested, (minimum, maximum), default in zip(
+        (width, height), CELLS, (80, 24), strict=True
+    ):
+        text = str(requested)
+        size = int(text) if text.isascii() and text.isdigit() and len(text) < 6 else default
+        sizes.append(min(maximum, max(minimum, size)))
     return sizes[0], sizes[1]
 
 
-async def _pass_on(viewer: ViewerProcess, page: web.WebSocketResponse, text: str) -> bool:
-    """Pass a page's message on: keys, its size, a sign of life. False: it makes no sense."""
+async def _handle_message(viewer: ViewerProcess, page: web.WebSocketResponse, text: str) -> bool:
+    """Handle a browser message, such as a key press, resize or ping. Return False if it is invalid."""
     try:
         match parse_json(text):
             case ["stdin", str(keys)]:
                 await viewer.send_bytes(keys.encode())
             case ["resize", {"width": int(width), "height": int(height)}]:
-                await viewer.set_terminal_size(*_size(width, height))
+                await viewer.set_terminal_size(*_parse_size(width, height))
             case ["ping", data]:
                 await page.send_json(["pong", data])
             case ["focus", *_]:

@@ -1,18 +1,19 @@
-"""Base of all our web page servers: admission, a limit of viewers, and the latest picture for each page.
+"""Base class for the web servers, with access control, a viewer limit and content updates.
 
-`Site` is what the dashboard's page, the presenter's view and the hall's page have in common:
+The dashboard page, the presenter view and the audience page all use `Site`, which provides the
+following:
 
-- Only a request by this server's own name, from no page or from its own, is answered. A browser runs
-  pages of anybody on the same machine as us; such a page reaches us under a name that was bound to our
-  address (the request's Host says which) or from its own origin (Origin says which).
-- A wrong token is refused, and where the page is for its owner only, so is none at all.
-- Only so many look at once.
-- A viewer is told the latest picture when it can take it, never each one: one that is slow misses some
-  and delays nobody.
+- The Host header must name this server, and the Origin header must be absent or match. This blocks
+  DNS rebinding and cross-origin requests from other pages in the user's browser.
+- A wrong token is rejected. An owner-only site also rejects requests without a token.
+- The number of concurrent viewers is limited.
+- Each viewer gets the latest content when it is ready to receive. A slow viewer skips updates and
+  doesn't delay other viewers.
 
-A site that must not cost a dashboard or a stage its time runs in a process of its own, `python -m MODULE
-FD`: its input is one JSON line with `SiteOptions`, and it ends when its input does. Its output is one
-line: the port, or why there is none. FD is where viewers are handed on (`tui.web.dashboard_page`).
+A site that must not slow down a dashboard or a talk runs in its own process, as `python -m MODULE
+FD`. The process reads `SiteOptions` as one line of JSON, and exits when its input closes. It prints
+one line with its port or an error. FD is the socket over which it passes viewer connections to the
+parent (see `tui.web.dashboard_page`).
 """
 
 from __future__ import annotations
@@ -41,28 +42,30 @@ POLICY: Final = (  # verbatim
     "img-src 'self' data:; connect-src 'self' ws://{host} wss://{host}; base-uri 'none'; "
     "form-action 'none'; frame-ancestors 'none'"
 )
-"""Nothing of a page may come from elsewhere, and no page of elsewhere may show it."""
+"""Content Security Policy that blocks third-party resources and embedding in other pages."""
 MEDIA_TYPES: Final = {"html": "text/html", "css": "text/css", "js": "text/javascript"}
 HEARTBEAT_S: Final = 15.0
-"""A page that does not answer a ping within this time has gone."""
+"""Seconds between WebSocket pings. A browser that doesn't respond is disconnected."""
 CLOSES_WITHIN_S: Final = 1.0
 SAID_BYTES_MAX: Final = 256
-"""The largest message of a page that only looks."""
+"""Maximum size of a message from a read-only page, in bytes."""
 
 
 class Picture(Protocol):
-    """The content that pages are kept up to date with."""
+    """Versioned content that a site pushes to its viewers."""
 
     version: int
-    """0: there is nothing to show yet."""
+    """Current version number, or 0 if there is no content yet."""
 
     def since(self, version: int) -> str:
-        """The state that a page must be told that was told this version last; 0: nothing yet."""
+        """Return the update for a viewer that has `version`. Version 0 means that it has nothing
+        yet.
+        """
         ...
 
 
 class LatestText:
-    """A text that is sent whole after each change."""
+    """Text content that is sent to viewers in full after every change."""
 
     def __init__(self) -> None:
         self.version = 0
@@ -78,33 +81,36 @@ class LatestText:
 
 
 class OpenPage:
-    """One viewer's page, by its WebSocket."""
+    """The WebSocket connection and update state of one viewer."""
 
     def __init__(self, line: web.WebSocketResponse, *, acts: bool) -> None:
         self.line = line
         self.acts = acts
-        """It was opened with the token."""
+        """Whether the viewer supplied the token."""
         self.seen = 0
-        """The version of the picture that it was told last."""
+        """Version of the content that was last sent to the viewer."""
         self.fresh = asyncio.Event()
-        """Set when there is a later one."""
+        """Event that is set when newer content is available."""
 
 
 class Site:
-    """One page, its files and the socket `/ws`. A subclass says what is shown and what may be said back."""
+    """A web server for one page, its static files and a WebSocket at `/ws`.
+
+    Subclasses define the content and handle messages from the browser.
+    """
 
     path: ClassVar[str] = "/"
-    """The page's path; its HTML is the first of `names`."""
+    """URL path of the page. Its HTML file is the first entry of `names`."""
     folder: ClassVar[str] = ""
-    """The package that the page's files lie in."""
+    """Name of the package that contains the page's files."""
     names: ClassVar[tuple[str, ...]] = ()
     viewers_max: ClassVar[int] = 8
     message_bytes_max: ClassVar[int] = SAID_BYTES_MAX
     compress: ClassVar[bool] = True
     owner_only: ClassVar[bool] = False
-    """Nothing is shown without the token."""
+    """Whether the token is required even to view the page."""
     page_only: ClassVar[bool] = True
-    """`/ws` is for pages: a program, which sends no Origin, is refused."""
+    """Whether `/ws` rejects clients that send no Origin header, which means non-browser clients."""
     wrong_token: ClassVar[str] = "this token is not good here; without one, you can look\n"
     no_page: ClassVar[str] = "the picture is shown by this server's page\n"
     full: ClassVar[str] = "{} are looking already\n"
@@ -121,39 +127,42 @@ class Site:
         app.router.add_get(self.path, self.page)
         app.router.add_get("/ws", self.socket)
         for name in self.names[1:]:
-            app.router.add_get(f"/{name}", self._file)
+            app.router.add_get(f"/{name}", self._serve_file)
         return app
 
-    # --- who is let in -----------------------------------------------------------------------------
+    # --- access control ----------------------------------------------------------------------------
 
     def given_token(self, request: web.Request) -> str:
         return request.query.get("token", "")
 
     def admit(self, request: web.Request) -> bool:
-        """Whether the token was given. Raises HTTPForbidden where it is wrong, or missing and needed."""
-        given = self.given_token(request)
-        if not given and not self.owner_only:
+        """Return whether the request has a valid token.
+
+        Raises HTTPForbidden if the token is wrong, or if it is required and missing.
+        """
+        token = self.given_token(request)
+        if not token and not self.owner_only:
             return False
-        wanted = self.token.encode()
-        if not wanted or not compare_digest(given.encode("utf-8", "replace"), wanted):
+        expected = self.token.encode()
+        if not expected or not compare_digest(token.encode("utf-8", "replace"), expected):
             raise web.HTTPForbidden(text=self.wrong_token)
         return True
 
     def room_for(self, *, acts: bool) -> bool:
-        """Whether one more may look."""
+        """Return whether the server can accept another viewer."""
         del acts
         return len(self.pages) < self.viewers_max
 
-    # --- what is answered --------------------------------------------------------------------------
+    # --- request handlers --------------------------------------------------------------------------
 
     async def page(self, request: web.Request) -> web.Response:
         self.admit(request)
-        return self._sent(self.names[0], request)
+        return self._file_response(self.names[0], request)
 
-    async def _file(self, request: web.Request) -> web.Response:
-        return self._sent(request.path.removeprefix("/"), request)
+    async def _serve_file(self, request: web.Request) -> web.Response:
+        return self._file_response(request.path.removeprefix("/"), request)
 
-    def _sent(self, name: str, request: web.Request) -> web.Response:
+    def _file_response(self, name: str, request: web.Request) -> web.Response:
         return sent(request, self._files[name], MEDIA_TYPES[name.rpartition(".")[2]])
 
     async def socket(self, request: web.Request) -> web.StreamResponse:
@@ -162,47 +171,49 @@ class Site:
             raise web.HTTPForbidden(text=self.no_page)
         if not self.room_for(acts=acts):
             raise web.HTTPServiceUnavailable(text=self.full.format(self.viewers_max))
-        line = web.WebSocketResponse(
+        websocket = web.WebSocketResponse(
             heartbeat=HEARTBEAT_S, max_msg_size=self.message_bytes_max, compress=self.compress
         )
-        page = OpenPage(line, acts=acts)
+        page = OpenPage(websocket, acts=acts)
         self.pages.add(page)
         try:
-            await line.prepare(request)
+            await websocket.prepare(request)
             await self.attend(page, request)
         except ConnectionError:
-            pass  # it is gone
+            pass  # The viewer has disconnected.
         finally:
             self.pages.discard(page)
             self.left()
-        return line
+        return websocket
 
     async def attend(self, page: OpenPage, request: web.Request) -> None:
-        """Tell the page and hear it, until it goes."""
+        """Send updates to a viewer and handle its messages until it disconnects."""
         del request
-        sending = asyncio.create_task(self._send_pictures(page), name="page")
+        sender = asyncio.create_task(self._send_updates(page), name="page")
         try:
             await self.receive(page)
         finally:
-            sending.cancel()
-            await asyncio.wait([sending])
+            sender.cancel()
+            await asyncio.wait([sender])
 
     async def receive(self, page: OpenPage) -> None:
-        """Until the page goes. A page has nothing to say here: its first word ends its view."""
+        """Wait until the viewer disconnects. By default, any message from the viewer closes the
+        connection.
+        """
         await page.line.receive()
         await page.line.close()
 
     def left(self) -> None:
-        """Called after each page that has gone."""
+        """Handle a viewer's disconnection. The default implementation does nothing."""
 
-    # --- the latest picture ------------------------------------------------------------------------
+    # --- content updates ---------------------------------------------------------------------------
 
     def changed(self) -> None:
-        """There is a later picture."""
+        """Notify all viewers that newer content is available."""
         for page in self.pages:
             page.fresh.set()
 
-    async def _send_pictures(self, page: OpenPage) -> None:
+    async def _send_updates(self, page: OpenPage) -> None:
         if self.picture.version:
             page.fresh.set()
         try:
@@ -212,10 +223,10 @@ class Site:
                 text, page.seen = self.picture.since(page.seen), self.picture.version
                 await page.line.send_str(text)
         except ConnectionError:
-            pass  # who hears the page sees the end
+            pass  # The task that receives from this viewer handles the disconnection.
 
     async def end(self, why: str = "") -> None:
-        """Hang up on every page."""
+        """Close all viewer connections, with `why` as the close reason."""
         for page in list(self.pages):
             with suppress(TimeoutError, ConnectionError):
                 async with asyncio.timeout(CLOSES_WITHIN_S):
@@ -225,7 +236,10 @@ class Site:
 
 
 def is_our_name(asked: str, host: str) -> bool:
-    """Whether a request's Host can only mean this machine: a name can be bound to us by anybody."""
+    """Return whether a Host header can only refer to this machine.
+
+    Other names are rejected, because anyone can point a DNS name at this machine's address.
+    """
     name = asked.rsplit(":", 1)[0] if not asked.endswith("]") else asked
     if host in LOOPBACK:
         return name in LOOPBACK
@@ -239,12 +253,12 @@ def is_our_name(asked: str, host: str) -> bool:
 
 
 def is_other_origin(origin: str | None, asked: str) -> bool:
-    """Whether a request comes from a page that the asked server did not serve; None: from no page."""
+    """Return whether a request is cross-origin. A request without an Origin header is not."""
     return origin is not None and origin not in (f"http://{asked}", f"https://{asked}")
 
 
 def guarded(host: str) -> Middleware:
-    """Answers only requests by this server's own name, from no page or from its own."""
+    """Return middleware that rejects requests with an unknown Host or a cross-origin Origin header."""
 
     @web.middleware
     async def guard(
@@ -261,7 +275,7 @@ def guarded(host: str) -> Middleware:
 
 
 def sent(request: web.Request, text: str, kind: str, *, styles: str = OWN) -> web.Response:
-    """A page or a part of it. `styles`: where its styles may come from."""
+    """Return a response with security headers. `styles` lists the allowed sources of style sheets."""
     headers = {
         "X-Frame-Options": "DENY",
         "Cache-Control": "no-store",
@@ -273,7 +287,7 @@ def sent(request: web.Request, text: str, kind: str, *, styles: str = OWN) -> we
 
 
 async def run(make: Callable[[SiteOptions, socket.socket], Site]) -> int:
-    """Be the process of a site: serve until the input ends."""
+    """Run a site in this process until standard input closes, and return the exit status."""
     raise_open_file_limit()
     reader = asyncio.StreamReader()
     loop = asyncio.get_running_loop()
@@ -288,12 +302,14 @@ async def run(make: Callable[[SiteOptions, socket.socket], Site]) -> int:
     except OSError as error:
         print(f"error {error.strerror or error}", flush=True)  # noqa: T201  # verbatim
         return 1
-    except (UnicodeError, ValueError):  # asyncio turns names into what resolvers know
+    # These errors occur when the host name cannot be encoded for the resolver.
+    except (UnicodeError, ValueError):
         print(f"error {options.host!r} is no name of a host", flush=True)  # noqa: T201  # verbatim
         return 1
     port: int = runner.addresses[0][1]
     print(f"port {port}", flush=True)  # noqa: T201  # verbatim
-    # Nobody reads on: what a viewer's end says there would fill the pipe, and then stop us.
+    # The parent reads only one line. Discard further output, which would fill the pipe and block
+    # the server.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     await reader.read()
     await site.end()
