@@ -1,7 +1,8 @@
-"""Architectures compared in simulated worlds, and the talk's do/don't pairs.
+"""Experiments: the comparison of architectures, and the talk's do/don't pairs.
 
-A pair is a `Pair` in capitals ("own-link" is `OWN_LINK`), mostly in the `pairs_*.py` of its topic. To add one,
-write it there and name it in `PAIR_MODULES`.
+Each pair is a `Pair` constant whose name is the pair's name in upper case ("own-link" is
+`OWN_LINK`). Most are in the `pairs_*.py` module for their topic. To add a pair, define it there and
+list it in `PAIR_MODULES`.
 """
 
 PAIR_MODULES = {
@@ -24,5 +25,7 @@ PAIR_MODULES = {
     "three-ways": "three_ways",
     "asking-all": "pairs_detection",
 }
-"""In the order in which they are listed. Here, because `--help` has no time to import the pairs."""
+"""Module that defines each pair, in display order. This table lets `--help` list the pairs without
+importing them.
+"""
 PAIR_NAMES = tuple(PAIR_MODULES)

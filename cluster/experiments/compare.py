@@ -1,10 +1,11 @@
-"""Compares the five architectures: the same faults at the same moments, the same clients, one
-judge.
+"""Compares five architectures under the same faults, workload and checks.
 
-`play` is one architecture under one schedule in a simulated world: founded, hurt by a plan, healed,
-read whole, judged. A result is a function of the schedule, the seed and the load (and of the code).
-`compare` and `compare_all` gather the results of a schedule; `EXPECTATIONS` says what must be seen
-in how many of many seeds. On real processes the same is done by `compare_real`.
+`play` runs one architecture under one schedule in a simulation. It starts the cluster, injects the
+planned faults, heals them, reads every key back and evaluates the history. The result depends only
+on the schedule, the seed and the load.
+
+`compare` and `compare_all` collect the results for a schedule. `EXPECTATIONS` lists the results
+that a given fraction of seeds must show. `compare_real` runs the same comparison on real processes.
 """
 
 from __future__ import annotations
@@ -62,50 +63,59 @@ from cluster.snapshot import RingTable
 from cluster.store.ring import fixed_master
 
 Owners = dict[str, tuple[NodeId, ...]]
-"""Who holds each partition, by its number. Keys are spread evenly over them, so a share of places
-is counted exactly here, where a sample of keys would only guess it."""
+"""Owners of each partition, by partition number.
+
+Keys are spread evenly over the partitions, so counting partitions gives the exact fraction of data
+that moves. A sample of keys would give only an estimate.
+"""
 
 
 def master_history(architecture: ArchitectureConfig) -> MasterHistory:
-    """The master in a cluster of this architecture: nobody yet, or the one it was founded with."""
+    """Return an empty master history, which starts with the architecture's fixed master if it has
+    one.
+    """
     fixed = architecture.kind in ("single", "primary")
     return MasterHistory(fixed_master(architecture) if fixed else NOBODY)
 
 
 def discards_since(masters: MasterHistory, since: int) -> tuple[DiscardedWrites, ...]:
-    """The writes that masters threw away; times count from 1 at `since`."""
-    return tuple(replace(each, at=each.at - since + 1) for each in masters.discards)
+    """Return the writes that masters discarded, with times shifted so that `since` becomes 1."""
+    return tuple(replace(discard, at=discard.at - since + 1) for discard in masters.discards)
 
 
 class OwnerMoves:
-    """Folds the tables that one node follows into what had to move, partition by partition."""
+    """A counter of the partition replicas that move, based on the ring changes that one node
+    reports.
+    """
 
     def __init__(self, witness: str, table: RingTable) -> None:
         self._witness = NodeId(witness)
-        self.first = self.last = _owners(table)
+        self.first = self.last = _partition_owners(table)
         self._steps: list[KeyMoves] = []
 
     def hear(self, fact: Fact) -> None:
         match fact.payload:
             case RingChanged(table) if fact.node == self._witness:
-                before, self.last = self.last, _owners(table)
+                before, self.last = self.last, _partition_owners(table)
                 self._steps.append(count_moves(before, self.last))
             case _:
                 pass
 
     def total(self) -> KeyMoves:
-        """All steps together; places are those of the last table."""
-        now = count_moves(self.last, self.last)
+        """Return the sum of the moves over all ring changes, with the replica count of the last
+        ring.
+        """
+        current = count_moves(self.last, self.last)
         return KeyMoves(
-            keys=now.keys,
-            places=now.places,
+            keys=current.keys,
+            places=current.places,
             keys_moved=sum(step.keys_moved for step in self._steps),
             places_moved=sum(step.places_moved for step in self._steps),
             needlessly=sum(step.needlessly for step in self._steps),
         )
 
 
-def _owners(table: RingTable) -> Owners:
+def _partition_owners(table: RingTable) -> Owners:
     members = table.members
     return {
         str(partition): tuple(members[index] for index in row)
@@ -116,21 +126,24 @@ def _owners(table: RingTable) -> Owners:
 FORMED_WITHIN_US: Final = 20 * SECOND
 SETTLED_WITHIN_US: Final = 25 * SECOND
 LOOK_US: Final = 100 * MS
-"""Between two looks whether it has settled."""
+"""Interval between checks for convergence, in microseconds."""
 AT_ONCE: Final = 16
-"""Keys read at the same time in the end; a `primary` takes one after the other."""
+"""Number of concurrent reads in the final check. The `primary` architecture serves them serially.
+"""
 TRIES: Final = 4
-"""For each key, each at another node."""
+"""Number of attempts to read each key in the final check. Each attempt uses a different node."""
 SLOWEST_US: Final = (1_000, 1_500, 3_000, 6_000)
-"""The slowest usual latency of a world's network is one of these."""
+"""Candidate upper bounds of the network latency, in microseconds. The seed selects one per run."""
 
 
 class NotFormedError(Exception):
-    """The founders did not find each other. A defect of the cluster, not a figure of it."""
+    """The initial nodes failed to form a cluster. This indicates a bug, not a result of the
+    experiment.
+    """
 
 
 class ComparedCluster:
-    """One architecture under one plan."""
+    """A simulated cluster of one architecture, with the fault schedule to run against it."""
 
     def __init__(self, architecture: ArchitectureName, plan: SchedulePlan) -> None:
         self.architecture = ArchitectureConfig(kind=architecture, founders=FOUNDERS)
@@ -143,7 +156,7 @@ class ComparedCluster:
         self.cluster = SimulatedCluster(self.world, self.faults.expected)
 
     def found(self) -> None:
-        """Start the founders, and wait until they serve. Raises NotFormedError."""
+        """Start the initial nodes and wait until they are ready. Raises NotFormedError on timeout."""
         self.faults.found(list(FOUNDERS))
         if not self.world.until(self.agreed, FORMED_WITHIN_US):
             kind = self.architecture.kind
@@ -153,11 +166,13 @@ class ComparedCluster:
 
     @property
     def master(self) -> NodeId:
-        """Whom the first node takes for the master."""
+        """The current master, according to the first running node."""
         return self.cluster.running()[0].policy.rule().master
 
     def agreed(self) -> bool:
-        """All run, with one view, one ring and one master; nobody waits for anything."""
+        """Return whether all nodes agree on the membership, ring and master, and have no pending
+        hints.
+        """
         cluster = self.cluster
         return (
             cluster.settled()
@@ -166,12 +181,14 @@ class ComparedCluster:
         )
 
     def settle(self, keys: list[str]) -> int | None:
-        """Wait until it has settled, with equal copies at all owners; returns how long that took.
-        None: not within the bound."""
-        raw = [key.encode() for key in keys]
+        """Wait until the nodes agree and all replicas of `keys` are equal.
+
+        Return the elapsed time in microseconds, or None on timeout.
+        """
+        encoded_keys = [key.encode() for key in keys]
 
         def settled() -> bool:
-            return self.agreed() and not self.cluster.differing(raw)
+            return self.agreed() and not self.cluster.differing(encoded_keys)
 
         try:
             return self.cluster.wait(settled, SETTLED_WITHIN_US, "all copies are equal", LOOK_US)
@@ -179,43 +196,45 @@ class ComparedCluster:
             return None
 
     def read(self, keys: list[str]) -> dict[str, tuple[str, ...]]:
-        """Every key, each from one node or another. What nobody answers is missing."""
+        """Read every key, retrying on other nodes. Keys that no node returns are omitted from the
+        result.
+        """
         final: dict[str, tuple[str, ...]] = {}
         names = [node.name for node in self.cluster.running()]
-        for turn in range(TRIES):
+        for attempt in range(TRIES):
             missing = [key for key in keys if key not in final]
-            asks = [
-                (names[(place + turn) % len(names)], GetRequest(key.encode()))
-                for place, key in enumerate(missing)
+            requests = [
+                (names[(index + attempt) % len(names)], GetRequest(key.encode()))
+                for index, key in enumerate(missing)
             ]
             try:
-                answers = self.cluster.ask_all(asks, AT_ONCE)
+                responses = self.cluster.ask_all(requests, AT_ONCE)
             except NotReachedError:
                 continue
-            for key, answer in zip(missing, answers, strict=True):
-                if answer.values is not None:
-                    final[key] = answer.values
+            for key, response in zip(missing, responses, strict=True):
+                if response.values is not None:
+                    final[key] = response.values
         return final
 
 
 SIBLINGS: frozenset[ArchitectureName] = frozenset({"single", "primary", "masterless"})
-"""Who keeps what two clients wrote at once; the others' last write wins."""
+"""Architectures that keep concurrent writes as siblings. In the others, the last write wins."""
 USUAL = Load()
 
 
 class ComparisonOrder(Struct, frozen=True):
-    """One world to play."""
+    """The parameters of one simulation in a comparison."""
 
     schedule: ScheduleName
     seed: int
     architecture: ArchitectureName
     lasting_us: int = 0
-    """0: as long as the schedule needs."""
+    """Duration of the workload in microseconds, or 0 for the schedule's default."""
     load: Load = USUAL
 
 
 class ComparedRun(Struct, frozen=True):
-    """Everything that happened in one world, before anybody judged it."""
+    """The raw observations from one run, before they are evaluated."""
 
     plan: SchedulePlan
     master: NodeId
@@ -228,38 +247,45 @@ class ComparedRun(Struct, frozen=True):
 
 
 def play(order: ComparisonOrder) -> ArchitectureResult:
+    """Run one simulation and return its evaluated result."""
     return judge(order.architecture, run(order))
 
 
 def run(order: ComparisonOrder) -> ComparedRun:
-    """Play one world. Raises NotFormedError if there was never a cluster to hurt."""
-    stage = ComparedCluster(order.architecture, plan(order.schedule, order.seed, order.lasting_us))
-    world = stage.world
-    masters = master_history(stage.architecture)
+    """Run one simulation and return its observations. Raises NotFormedError if the cluster doesn't
+    form.
+    """
+    compared = ComparedCluster(
+        order.architecture, plan(order.schedule, order.seed, order.lasting_us)
+    )
+    world = compared.world
+    masters = master_history(compared.architecture)
     world.watchers.append(masters.hear)
-    stage.found()
-    what, master, before = stage.plan, stage.master, world.delivered
+    compared.found()
+    schedule_plan, master, delivered_before = compared.plan, compared.master, world.delivered
 
     rng = RandomStreams(order.seed).stream("wishes")
-    wanted = planned_requests(rng, order.load, what.lasting_us)
-    keys = sorted({planned.key for planned in wanted})
-    clients = ScheduledClients(world, stage.faults.expected, wanted, order.load)
-    moves = OwnerMoves(what.witness, stage.cluster.node(what.witness).placement.table())
+    requests = planned_requests(rng, order.load, schedule_plan.lasting_us)
+    keys = sorted({planned.key for planned in requests})
+    clients = ScheduledClients(world, compared.faults.expected, requests, order.load)
+    moves = OwnerMoves(
+        schedule_plan.witness, compared.cluster.node(schedule_plan.witness).placement.table()
+    )
     world.watchers.append(moves.hear)
     began = world.now
     clients.start()
-    stage.faults.play()
-    world.run(began + what.lasting_us + PATIENCE_US)
-    messages = world.delivered - before
+    compared.faults.play()
+    world.run(began + schedule_plan.lasting_us + PATIENCE_US)
+    messages = world.delivered - delivered_before
     until = world.now
-    stage.faults.heal()
-    settled = stage.settle(keys)
-    final = stage.read(keys)
+    compared.faults.heal()
+    settled = compared.settle(keys)
+    final = compared.read(keys)
     spans = spans_within(masters.spans, began, until)
-    evidence = run_history(order, what, clients, spans, moves, final)
-    gone = discards_since(masters, began)
+    evidence = run_history(order, schedule_plan, clients, spans, moves, final)
+    discards = discards_since(masters, began)
     commits = tuple(clients.commits)
-    return ComparedRun(what, master, evidence, commits, settled, messages, moves, gone)
+    return ComparedRun(schedule_plan, master, evidence, commits, settled, messages, moves, discards)
 
 
 def run_history(
@@ -270,7 +296,9 @@ def run_history(
     moves: OwnerMoves,
     final: dict[str, tuple[str, ...]],
 ) -> RunHistory:
-    """For the judge. `final`: what each key showed when all was over."""
+    """Build the history that the checkers evaluate. `final` has each key's values at the end of the
+    run.
+    """
     return RunHistory(
         operations=clients.ended(),
         reigns=reigns,
@@ -284,26 +312,27 @@ def run_history(
 
 
 def judge(architecture: ArchitectureName, run: ComparedRun) -> ArchitectureResult:
-    evidence, hurt = run.evidence, run.plan.hurt_us
+    """Compute the availability, data loss and consistency results of one run."""
+    evidence, fault_span = run.evidence, run.plan.hurt_us
     measures = measure(evidence, BUCKET_US)
-    during = [op for op in evidence.operations if hurt[0] <= op.invoked < hurt[1]]
-    asked = tuple(
+    during = [op for op in evidence.operations if fault_span[0] <= op.invoked < fault_span[1]]
+    per_node = tuple(
         NodeAnswers(
             node=node,
-            tried=len(theirs),
-            ok=sum(op.outcome == "ok" for op in theirs),
-            written=sum(op.outcome == "ok" and op.changes for op in theirs),
+            tried=len(node_operations),
+            ok=sum(op.outcome == "ok" for op in node_operations),
+            written=sum(op.outcome == "ok" and op.changes for op in node_operations),
         )
         for node in sorted({op.node for op in during if op.node})
-        if (theirs := [op for op in during if op.node == node])
+        if (node_operations := [op for op in during if op.node == node])
     )
     terms = masters_of_terms(run.commits) if architecture not in SIBLINGS else {}
     row = ArchitectureResult(
         architecture=architecture,
         master=run.master,
         measures=measures,
-        during=_bucket(hurt[0], during),
-        asked=asked,
+        during=_count_outcomes(fault_span[0], during),
+        asked=per_node,
         moved=run.moves.total(),
         reigns=evidence.reigns,
         discards=run.discards,
@@ -318,135 +347,148 @@ def judge(architecture: ArchitectureName, run: ComparedRun) -> ArchitectureResul
 
 
 def masters_of_terms(commits: Iterable[Commit]) -> dict[int, set[str]]:
-    """The masters whose dots acknowledged writes carry, in each term (`masters.replication.WriteStamp`)."""
-    found: dict[int, set[str]] = {}
+    """Return the masters that committed writes in each term, based on the writes' `WriteStamp`
+    actors.
+    """
+    masters: dict[int, set[str]] = {}
     for commit in commits:
         master, term, _ = commit.actor.rsplit(".", 2)
-        found.setdefault(int(term, 16), set()).add(master)
-    return found
+        masters.setdefault(int(term, 16), set()).add(master)
+    return masters
 
 
 def one_register(evidence: RunHistory) -> RegisterVerdict:
-    """Judge the hot keys, with what was read of them in the end."""
+    """Check the operations on the hot keys for linearizability, including the final reads."""
     hot = [op for op in evidence.operations if op.key.startswith("h")]
-    final = {key: told for key, told in evidence.final.items() if key.startswith("h")}
+    final = {key: values for key, values in evidence.final.items() if key.startswith("h")}
     after = max((max(op.ended, op.invoked) for op in evidence.operations), default=0) + 1
-    found = check_linearizable(with_final_reads(hot, final, after))
-    first = found.anomalies[0] if found.anomalies else None
+    result = check_linearizable(with_final_reads(hot, final, after))
+    first = result.anomalies[0] if result.anomalies else None
     return RegisterVerdict(
-        answer=found.answer,
-        keys=len(found.verdicts),
-        operations=sum(verdict.operations for verdict in found.verdicts),
+        answer=result.answer,
+        keys=len(result.verdicts),
+        operations=sum(verdict.operations for verdict in result.verdicts),
         anomaly=first.name if first is not None else "",
         sentence=first.sentence if first is not None else "",
     )
 
 
-def _bucket(began: int, operations: list[ClientOperation]) -> OutcomeCounts:
-    ends = [op.outcome for op in operations]
-    return OutcomeCounts(began, ends.count("ok"), ends.count("failed"), ends.count("maybe"))
+def _count_outcomes(began: int, operations: list[ClientOperation]) -> OutcomeCounts:
+    outcomes = [op.outcome for op in operations]
+    return OutcomeCounts(
+        began, outcomes.count("ok"), outcomes.count("failed"), outcomes.count("maybe")
+    )
 
 
 def verdict(row: ArchitectureResult, plan: SchedulePlan) -> str:
-    """The verdict on this architecture under this plan: the worst that happened, with numbers and its reason.
+    """Return a one-sentence summary of an architecture's result, with the worst problems first.
 
-    Lost writes come first, then what was not answered; where nothing was lost that is said, for it is
-    what the price was paid for.
+    Lost writes come before failed requests. If no writes were lost, the summary says so, because
+    that is the benefit for which an architecture gives up availability.
     """
-    said = [*_lost(row), _served(row, plan), *_odd(row), *_moved(row)]
+    parts = [
+        *_describe_losses(row),
+        _describe_availability(row, plan),
+        *_describe_anomalies(row),
+        *_describe_moves(row),
+    ]
     if not row.measures.lost_count and not row.measures.unread:
-        said.append("lost no writes")
+        parts.append("lost no writes")
     if row.settled_us is None:
-        said.append("and had not converged by the final read")
-    text = ", ".join(said)
+        parts.append("and had not converged by the final read")
+    text = ", ".join(parts)
     return text[:1].upper() + text[1:] + "."
 
 
-def _lost(row: ArchitectureResult) -> list[str]:
+def _describe_losses(row: ArchitectureResult) -> list[str]:
     measures = row.measures
-    said: list[str] = []
+    parts: list[str] = []
     if measures.lost_count:
-        lost = f"lost {measures.lost_count:,} of {_many(measures.acknowledged)}"
-        why = _why(row)
-        said.append(f"{lost}: {why}" if why else lost)
+        lost = f"lost {measures.lost_count:,} of {_format_write_count(measures.acknowledged)}"
+        reason = _describe_loss_cause(row)
+        parts.append(f"{lost}: {reason}" if reason else lost)
     elif measures.dual_master_us:
-        said.append(f"had two masters for {seconds(measures.dual_master_us)}")
+        parts.append(f"had two masters for {seconds(measures.dual_master_us)}")
     if measures.unread:
-        said.append(f"could not read back {measures.unread:,} of {_many(measures.acknowledged)}")
-    return said
+        parts.append(
+            f"could not read back {measures.unread:,} of {_format_write_count(measures.acknowledged)}"
+        )
+    return parts
 
 
-def _why(row: ArchitectureResult) -> str:
-    """The reason, as the masters themselves tell it."""
-    said: list[str] = []
+def _describe_loss_cause(row: ArchitectureResult) -> str:
+    """Describe the cause of lost writes, based on the masters' own reports."""
+    parts: list[str] = []
     if row.measures.dual_master_us >= SHORT_US:
-        said.append(f"two masters for {seconds(row.measures.dual_master_us)}")
-    for node, master in sorted({(each.node, each.master) for each in row.discards if each.count}):
+        parts.append(f"two masters for {seconds(row.measures.dual_master_us)}")
+    for node, master in sorted(
+        {(discard.node, discard.master) for discard in row.discards if discard.count}
+    ):
         count = sum(d.count for d in row.discards if (d.node, d.master) == (node, master))
-        said.append(f"{node} discarded {count:,} records to copy {master}")
-    return " and ".join(said)
+        parts.append(f"{node} discarded {count:,} records to copy {master}")
+    return " and ".join(parts)
 
 
-def _many(acknowledged: int) -> str:
+def _format_write_count(acknowledged: int) -> str:
     return f"{acknowledged:,} acknowledged writes"
 
 
-def _served(row: ArchitectureResult, plan: SchedulePlan) -> str:
+def _describe_availability(row: ArchitectureResult, plan: SchedulePlan) -> str:
     """Describe the share of requests that were served during the fault, and the nodes that served none."""
-    begun, ended = plan.hurt_us
-    span = seconds(ended - begun)
+    started_at, ended = plan.hurt_us
+    span = seconds(ended - started_at)
     share = row.during.share
     if share is None:
         return "received no requests"
     if row.during.ok == 0:
-        alive = sum(1 for each in row.asked if each.tried)
+        alive = sum(1 for counts in row.asked if counts.tried)
         return f"served no requests for {span} with {alive} nodes alive"
-    mute = [each.node for each in row.asked if each.tried and not each.ok]
-    answered = f"served {percent(share)} during the {span} fault"
-    if mute:
-        answered += f", none on {' '.join(mute)}"
+    unserved = [counts.node for counts in row.asked if counts.tried and not counts.ok]
+    description = f"served {percent(share)} during the {span} fault"
+    if unserved:
+        description += f", none on {' '.join(unserved)}"
     elif plan.name == "split-2-3" and writes_on_both_sides(row.asked, plan):
-        answered += ", wrote on both sides"
-    return answered
+        description += ", wrote on both sides"
+    return description
 
 
 def writes_on_both_sides(asked: tuple[NodeAnswers, ...], plan: SchedulePlan) -> bool:
     """Whether nodes of either side of a split acknowledged writes while it lasted."""
     split = next(episode for episode in plan.episodes if episode.kind == "partition")
-    small = {split.subject, *split.peers}
-    written = {each.node for each in asked if each.written}
-    return bool(written & small) and bool(written - small)
+    minority = {split.subject, *split.peers}
+    written = {counts.node for counts in asked if counts.written}
+    return bool(written & minority) and bool(written - minority)
 
 
-def _odd(row: ArchitectureResult) -> list[str]:
-    said: list[str] = []
+def _describe_anomalies(row: ArchitectureResult) -> list[str]:
+    parts: list[str] = []
     if row.single.answer == "no":
-        said.append(f"was not linearizable ({row.single.anomaly})")
+        parts.append(f"was not linearizable ({row.single.anomaly})")
     if row.measures.stale_count:
-        said.append(f"{_reads(row.measures.stale_count)} missed an acknowledged write")
+        parts.append(f"{_format_read_count(row.measures.stale_count)} missed an acknowledged write")
     if row.measures.nowhere_count:
-        said.append(f"returned {row.measures.nowhere_count:,} values that no client wrote")
+        parts.append(f"returned {row.measures.nowhere_count:,} values that no client wrote")
     if row.split_terms:
-        said.append(f"had two masters in {len(row.split_terms)} terms")
-    return said
+        parts.append(f"had two masters in {len(row.split_terms)} terms")
+    return parts
 
 
-def _reads(count: int) -> str:
+def _format_read_count(count: int) -> str:
     return "1 read" if count == 1 else f"{count:,} reads"
 
 
-def _moved(row: ArchitectureResult) -> list[str]:
+def _describe_moves(row: ArchitectureResult) -> list[str]:
     return [f"moved {percent(row.moved_share)} of all replicas"] if row.moved.places_moved else []
 
 
 FUNCTION: Final = "cluster.experiments.compare:play"
-"""Plays one `ComparisonOrder` in a worker."""
+"""Import path of the function that a worker process calls for each `ComparisonOrder`."""
 JOBS: Final = 2
-"""Worlds played at once when nobody said."""
+"""Default number of simulations that run in parallel."""
 
 
 def ignore_progress(_done: int, _total: int, _what: str) -> None:
-    """Hears progress and keeps it."""
+    """Discard a progress report. This is the default progress callback."""
 
 
 def compare(
@@ -456,7 +498,7 @@ def compare(
     on_progress: Progress = ignore_progress,
     lasting_us: int = 0,
 ) -> Comparison:
-    """Play one schedule here, one architecture after the other."""
+    """Run one schedule against each architecture in turn, in the current process."""
     rows: list[ArchitectureResult] = []
     for name in architectures:
         on_progress(len(rows), len(architectures), f"{schedule}: {name}")
@@ -472,10 +514,13 @@ def compare_all(
     lasting_us: int = 0,
     jobs: int = JOBS,
 ) -> Iterator[Comparison]:
-    """Play several schedules, in the order given. Raises WorkerDiedError."""
+    """Run several schedules in worker processes, and yield their comparisons in the given order.
+
+    Raises WorkerDiedError if a worker crashes.
+    """
     orders = [ComparisonOrder(s, seed, a, lasting_us) for s in schedules for a in architectures]
     rows: dict[ComparisonOrder, ArchitectureResult] = {}
-    told = 0
+    yielded = 0
     on_progress(0, len(orders), "")
     envs = [{}] * max(1, min(jobs, len(orders)))
     with WorkerPool[ComparisonOrder, ArchitectureResult](
@@ -484,13 +529,13 @@ def compare_all(
         for order, row in pool.play(orders):
             rows[order] = row
             on_progress(len(rows), len(orders), f"{order.schedule}: {order.architecture}")
-            while told < len(schedules):
-                mine = [o for o in orders if o.schedule == schedules[told]]
-                if not all(o in rows for o in mine):
+            while yielded < len(schedules):
+                schedule_orders = [o for o in orders if o.schedule == schedules[yielded]]
+                if not all(o in rows for o in schedule_orders):
                     break
-                told += 1
-                found = [rows[o] for o in mine]
-                yield gathered(mine[0].schedule, seed, lasting_us, found)
+                yielded += 1
+                results = [rows[o] for o in schedule_orders]
+                yield gathered(schedule_orders[0].schedule, seed, lasting_us, results)
 
 
 def gathered(
@@ -500,37 +545,43 @@ def gathered(
     rows: Sequence[ArchitectureResult],
     load: Load = USUAL,
 ) -> Comparison:
-    """Rows of one schedule and seed, under what was done to all of them."""
-    what = plan(schedule, seed, lasting_us)
-    wanted = planned_requests(RandomStreams(seed).stream("wishes"), load, what.lasting_us)
-    operations = sum(1 if planned.reads_only else 2 for planned in wanted)
+    """Combine the results for one schedule and seed into a `Comparison` that also describes the
+    schedule.
+    """
+    schedule_plan = plan(schedule, seed, lasting_us)
+    requests = planned_requests(
+        RandomStreams(seed).stream("wishes"), load, schedule_plan.lasting_us
+    )
+    operations = sum(1 if planned.reads_only else 2 for planned in requests)
     return Comparison(
         schedule=schedule,
         about=ABOUT[schedule],
         seed=seed,
-        lasting_us=what.lasting_us,
-        rate_per_s=round(operations * SECOND / what.lasting_us, 1),
-        marks=what.marks,
-        hurt_us=what.hurt_us,
+        lasting_us=schedule_plan.lasting_us,
+        rate_per_s=round(operations * SECOND / schedule_plan.lasting_us, 1),
+        marks=schedule_plan.marks,
+        hurt_us=schedule_plan.hurt_us,
         rows=tuple(rows),
     )
 
 
 class Expectation(Struct, frozen=True):
-    """A result that one architecture must show under one schedule, in so many of many seeds.
+    """A result that an architecture must show under a schedule, for a minimum fraction of seeds.
 
-    One that says "loses" is as strict as one that says "loses nothing": an architecture that is
-    shown to be dangerous must really be so, and not by a trick of one seed. Worlds vary with the
-    seed in everything that a schedule leaves open: latencies, moments, clients.
+    Expected data loss is checked as strictly as expected safety, so that an architecture isn't
+    presented as unsafe because of one unlucky seed. The seed varies everything that a schedule
+    leaves open, including latencies, fault times and client requests.
     """
 
     schedule: ScheduleName
     architecture: ArchitectureName
     text: str
     least: float
-    """Of all seeds, those that must show it."""
+    """Minimum fraction of seeds that must show the result."""
     short: Callable[[ArchitectureResult], list[str]]
-    """What a row lacks of it; nothing when it shows it."""
+    """Function that lists the ways in which a result misses the expectation. An empty list means
+    success.
+    """
 
     @property
     def name(self) -> str:
@@ -538,73 +589,94 @@ class Expectation(Struct, frozen=True):
 
 
 def expectation_order(bar: Expectation, seed: int) -> ComparisonOrder:
-    """The world of a seed. Small, so that a thousand can be played."""
+    """Return the simulation parameters for checking an expectation with one seed.
+
+    The workload is small, so that a thousand seeds can be run.
+    """
     rng = RandomStreams(seed).stream("bars")
     load = Load(
         requests_per_s=rng.randint(14, 30),
         keys=rng.randint(40, 200),
         hot_keys=rng.randint(2, 4),
-        # Where the last write wins, writers of one key need not wait for each other: the harder
-        # test of a register.
+        # With last-write-wins, writers of a key needn't take turns. Concurrent writes are a harder
+        # test of linearizability.
         turns=bar.architecture != "majority",
     )
-    usual = CHURN_LASTING_US if bar.schedule == "churn" else LASTING_LEAST_US
-    lasting_us = usual + rng.randrange(3 * SECOND)
+    base_us = CHURN_LASTING_US if bar.schedule == "churn" else LASTING_LEAST_US
+    lasting_us = base_us + rng.randrange(3 * SECOND)
     return ComparisonOrder(bar.schedule, seed, bar.architecture, lasting_us, load)
 
 
-def _loses(row: ArchitectureResult) -> list[str]:
-    found: list[str] = []
+def _check_loses_writes(row: ArchitectureResult) -> list[str]:
+    problems: list[str] = []
     if not row.measures.lost_count:
-        found.append("lost no acknowledged write")
+        problems.append("lost no acknowledged write")
     if not row.measures.dual_master_us:
-        found.append("never had two masters")
-    return found
+        problems.append("never had two masters")
+    return problems
 
 
-def _one_master_a_term(row: ArchitectureResult) -> list[str]:
-    found = broken_by(row)
+def _check_one_master_per_term(row: ArchitectureResult) -> list[str]:
+    problems = broken_by(row)
     if row.commit_terms < 2:
-        found.append(f"acknowledged writes in {row.commit_terms} terms: the master never changed")
-    return found
+        problems.append(
+            f"acknowledged writes in {row.commit_terms} terms: the master never changed"
+        )
+    return problems
 
 
-def _writes_everywhere(row: ArchitectureResult) -> list[str]:
-    silent = [each.node for each in row.asked if not each.written]
-    found = broken_by(row)
-    if len(row.asked) < 5 or silent:
-        found.append(f"acknowledged no write during the split at {' '.join(silent) or 'some'}")
-    return found
+def _check_writes_on_all_nodes(row: ArchitectureResult) -> list[str]:
+    nodes_without_writes = [counts.node for counts in row.asked if not counts.written]
+    problems = broken_by(row)
+    if len(row.asked) < 5 or nodes_without_writes:
+        problems.append(
+            f"acknowledged no write during the split at {' '.join(nodes_without_writes) or 'some'}"
+        )
+    return problems
 
 
-def _dead_with_its_master(row: ArchitectureResult) -> list[str]:
-    found: list[str] = []
+def _check_unavailable_without_master(row: ArchitectureResult) -> list[str]:
+    problems: list[str] = []
     if row.during.ok:
-        found.append(f"answered {row.during.ok} times after its master's death")
-    alive = {each.node for each in row.asked if each.tried}
+        problems.append(f"answered {row.during.ok} times after its master's death")
+    alive = {counts.node for counts in row.asked if counts.tried}
     if alive != {"n2", "n3", "n4", "n5"}:
-        found.append(f"was asked at {' '.join(sorted(alive))}, not at the four others")
-    return found
+        problems.append(f"was asked at {' '.join(sorted(alive))}, not at the four others")
+    return problems
 
 
 EXPECTATIONS: Final = (
-    Expectation("split-2-3", "failover", "loses acknowledged writes to two masters", 0.95, _loses),
+    Expectation(
+        "split-2-3",
+        "failover",
+        "loses acknowledged writes to two masters",
+        0.95,
+        _check_loses_writes,
+    ),
     Expectation(
         "split-2-3",
         "majority",
         "loses nothing, one master a term, every key one register",
         1.0,
-        _one_master_a_term,
+        _check_one_master_per_term,
     ),
     Expectation(
         "split-2-3",
         "masterless",
         "loses nothing, takes writes at every node, converges",
         1.0,
-        _writes_everywhere,
+        _check_writes_on_all_nodes,
     ),
-    Expectation("kill-master", "single", "0 % with four nodes alive", 1.0, _dead_with_its_master),
-    Expectation("kill-master", "primary", "0 % with four nodes alive", 1.0, _dead_with_its_master),
+    Expectation(
+        "kill-master", "single", "0 % with four nodes alive", 1.0, _check_unavailable_without_master
+    ),
+    Expectation(
+        "kill-master",
+        "primary",
+        "0 % with four nodes alive",
+        1.0,
+        _check_unavailable_without_master,
+    ),
 )
 
 KEPT_PROMISES: Final = tuple(
@@ -613,4 +685,4 @@ KEPT_PROMISES: Final = tuple(
     for schedule in SCHEDULES
     if schedule != "split-2-3"
 )
-"""The same promises under everything else that is done to clusters here."""
+"""Expectations that the safe architectures keep their guarantees under all the other schedules."""

@@ -1,8 +1,9 @@
-"""One architecture under one schedule on real processes: the plan, clients and judge of `compare`.
+"""Runs the architecture comparison on real processes.
 
-Such a cluster has settled when its nodes say that they serve, keep no hints and follow one master.
-That all copies are equal cannot be seen from outside; every key is read. What is started is gone at
-the end, however that comes.
+It uses the same schedules, clients and checks as `compare`. A real cluster counts as converged when
+all nodes are ready, have no pending hints and follow the same master. The equality of replicas
+cannot be checked from outside, but every key is read back. All processes are stopped at the end,
+even after an error.
 """
 
 from __future__ import annotations
@@ -66,36 +67,39 @@ from cluster.sim.world import RandomStreams
 KEPT: Final = (ProcessObserved, TermBegan, TermEnded, RingChanged, SnapshotTaken, WritesDiscarded)
 AGAIN_S: Final = 0.05
 FACTS_MAX: Final = 20_000
-"""Far more than the faults of one schedule cause; past it the oldest are not forgotten, the newest
-are not kept."""
+"""Maximum number of facts to keep, which is far more than one schedule produces. Later facts are
+dropped.
+"""
 
 
 class FactSubscriptions:
-    """The few facts that a comparison's figures need, from every node.
+    """Subscriptions to all nodes that collect the facts which a comparison needs.
 
-    A lost connection is tried again and resumes after the last fact known. What a process said to
-    nobody before it was killed stays unknown; that it is gone the lab has seen itself.
+    A lost connection is retried, and resumes after the last received fact. Facts that a node hadn't
+    sent before it was killed are lost, but the local cluster reports the process's exit.
     """
 
     def __init__(self) -> None:
         self._facts: list[Fact] = []
         self._tasks: dict[NodeId, asyncio.Task[None]] = {}
         self.messages = 0
-        """That nodes have said they sent."""
+        """Total number of messages that the nodes have reported sending."""
 
     def hear(self, fact: Fact) -> None:
-        """One more fact, the lab's or a node's."""
+        """Process a fact from a node or from the local cluster, and keep it if the comparison needs
+        it.
+        """
         if isinstance(fact.payload, PulseReported):
             self.messages += sum(fact.payload.sent.values())
         elif isinstance(fact.payload, KEPT) and len(self._facts) < FACTS_MAX:
             self._facts.append(fact)
 
     def facts(self) -> list[Fact]:
-        """All that was kept, in the order of their stamps."""
+        """Return the collected facts, sorted by time."""
         return sorted(self._facts, key=lambda fact: (fact.at, fact.node, fact.seq))
 
     def follow(self, lab: Lab, name: NodeId) -> None:
-        """Listen to a node from now on, through all its lives."""
+        """Subscribe to a node's facts. The subscription continues across restarts of the node."""
         if name not in self._tasks:
             loop = asyncio.get_running_loop()
             self._tasks[name] = loop.create_task(self._listen(lab, name))
@@ -104,13 +108,13 @@ class FactSubscriptions:
         since: tuple[int, int] | None = None
         while True:
             try:
-                async with HttpApiClient(lab.nodes.get(name).window) as window:
-                    async for facts in window.facts(since):
+                async with HttpApiClient(lab.nodes.get(name).window) as client:
+                    async for facts in client.facts(since):
                         for fact in facts:
                             since = (fact.epoch, fact.seq)
                             self.hear(fact)
             except HttpApiError:
-                pass  # it is dead, or starts just now
+                pass  # The node is down or still starting.
             await asyncio.sleep(AGAIN_S)
 
     async def close(self) -> None:
@@ -120,11 +124,15 @@ class FactSubscriptions:
 
 
 SLACK_S = 0.5
-"""A connection waits this much longer than the clients, so that it is they who give up."""
+"""Seconds by which the connection timeout exceeds the client timeout, so that clients time out
+first.
+"""
 
 
 class ProcessNodes:
-    """Real nodes and this machine's clock, as clients know them (`cluster.sim.clients.Nodes`)."""
+    """Base class that implements `cluster.sim.clients.Nodes` with real processes and the system
+    clock.
+    """
 
     def __init__(self, cluster: str) -> None:
         self._connections = NodeConnections(cluster, PATIENCE_US / SECOND + SLACK_S)
@@ -133,15 +141,15 @@ class ProcessNodes:
 
     @property
     def now(self) -> int:
-        """Microseconds since 1970."""
+        """The current time in microseconds since 1970."""
         return clock.now()
 
     def takes(self, name: str) -> bool:
-        """Whether there is a process, be it a stopped one."""
+        """Return whether the node's process exists, even if it is paused."""
         raise NotImplementedError
 
     def address(self, name: str) -> Address:
-        """The address where it takes calls now."""
+        """Return the address at which the node currently accepts client requests."""
         raise NotImplementedError
 
     def at(self, due: int, action: Callable[[], None]) -> None:
@@ -159,10 +167,10 @@ class ProcessNodes:
 
     def ask(self, name: str, request: Call, then: Callable[[Response | None], None]) -> None:
 
-        async def asked() -> None:
+        async def call_and_reply() -> None:
             then(await self.call(name, request))
 
-        task = asyncio.get_running_loop().create_task(asked())
+        task = asyncio.get_running_loop().create_task(call_and_reply())
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
@@ -170,7 +178,7 @@ class ProcessNodes:
         return await self._connections.to(NodeId(name), self.address(name)).call(request)
 
     async def close(self) -> None:
-        """Forget what is due and hang up."""
+        """Cancel all timers and pending requests, and close the connections."""
         for handle in self._timers:
             handle.cancel()
         for task in self._tasks:
@@ -180,16 +188,16 @@ class ProcessNodes:
 
 
 class RealNodes(ProcessNodes):
-    """The lab's nodes. Its facts are stamped by the same clock."""
+    """Client access to the nodes of a local cluster, using the same clock as the cluster's facts."""
 
     def __init__(self, lab: Lab, witness: LabFacts) -> None:
         super().__init__(lab.cluster)
         self._lab = lab
-        self._witness = witness
+        self._lab_facts = witness
 
     @property
     def now(self) -> int:
-        return self._witness.now()
+        return self._lab_facts.now()
 
     def takes(self, name: str) -> bool:
         return self._lab.is_running(NodeId(name))
@@ -201,29 +209,34 @@ class RealNodes(ProcessNodes):
 SETTLED_WITHIN_US: Final = 30 * SECOND
 LOOK_S: Final = 0.1
 AT_ONCE: Final = 8
-"""Keys read at the same time in the end."""
+"""Number of concurrent reads in the final check."""
 TRIES: Final = 4
-"""For each key, each at another node."""
+"""Number of attempts to read each key in the final check. Each attempt uses a different node."""
 
 Tell = Callable[[int], None]
-"""Told how many seconds of the schedule are over."""
+"""Progress callback that receives the number of seconds of the schedule that have elapsed."""
 
 
 class RealComparison:
+    """One run of one architecture under one schedule, on a local cluster of real processes."""
+
     def __init__(self, order: ComparisonOrder, what: SchedulePlan | None = None) -> None:
         self._order = order
         self._plan = what or plan(order.schedule, order.seed, order.lasting_us)
         self._subscriptions = FactSubscriptions()
-        self._witness = LabFacts(self._subscriptions.hear)
+        self._lab_facts = LabFacts(self._subscriptions.hear)
         options = LabOptions(nodes=len(FOUNDERS), seed=order.seed, architecture=order.architecture)
-        self._lab = Lab(options, self._witness)
-        self._nodes = RealNodes(self._lab, self._witness)
+        self._lab = Lab(options, self._lab_facts)
+        self._nodes = RealNodes(self._lab, self._lab_facts)
         self._names: list[str] = list(FOUNDERS)
-        self._done: list[tuple[int, int]] = []
-        """When each episode was in force, since the clients began: measured, not planned."""
+        self._episode_spans: list[tuple[int, int]] = []
+        """Measured start and end of each fault episode, in microseconds since the clients started.
+        """
 
     async def play(self, tell: Tell) -> ArchitectureResult:
-        """From the first start to the row. Raises LabError."""
+        """Start the cluster, run the schedule and return the evaluated result. Raises LabError on
+        failure.
+        """
         try:
             return judge(self._order.architecture, await self._run(tell))
         finally:
@@ -231,37 +244,39 @@ class RealComparison:
             await self._subscriptions.close()
             await self._lab.stop()
 
-    async def _run(self, tell: Tell) -> ComparedRun:
+    async def _run(self, on_progress: Tell) -> ComparedRun:
         order, nodes = self._order, self._nodes
         await self._lab.start()
         for name in FOUNDERS:
             self._subscriptions.follow(self._lab, NodeId(name))
         if not await self._lab.serving() or await self._settle() is None:
             raise LabError(f"Five {order.architecture} nodes did not begin to serve; try again.")
-        master = (await self._said("n1")).rule.master
-        what = self._plan = with_master(self._plan, master)
-        moves = OwnerMoves(what.witness, (await self._said(what.witness)).ring)
+        master = (await self._node_snapshot("n1")).rule.master
+        schedule_plan = self._plan = with_master(self._plan, master)
+        moves = OwnerMoves(
+            schedule_plan.witness, (await self._node_snapshot(schedule_plan.witness)).ring
+        )
         messages = self._subscriptions.messages
 
-        wanted = planned_requests(
-            RandomStreams(order.seed).stream("wishes"), order.load, what.lasting_us
+        requests = planned_requests(
+            RandomStreams(order.seed).stream("wishes"), order.load, schedule_plan.lasting_us
         )
-        clients = ScheduledClients(nodes, self._names, wanted, order.load)
+        clients = ScheduledClients(nodes, self._names, requests, order.load)
         began = nodes.now
         clients.start()
-        hurting = asyncio.ensure_future(self._hurt(began))
+        fault_task = asyncio.ensure_future(self._run_episodes(began))
         try:
-            while (passed := nodes.now - began) < what.lasting_us + PATIENCE_US:
-                tell(min(passed, what.lasting_us) // SECOND)
+            while (elapsed_us := nodes.now - began) < schedule_plan.lasting_us + PATIENCE_US:
+                on_progress(min(elapsed_us, schedule_plan.lasting_us) // SECOND)
                 await asyncio.sleep(LOOK_S)
-                if hurting.done():
-                    hurting.result()  # what could not be done ends it at once
-            await hurting
+                if fault_task.done():
+                    fault_task.result()  # Abort the run immediately if a fault could not be injected.
+            await fault_task
         finally:
-            hurting.cancel()
+            fault_task.cancel()
         until = nodes.now
         settled = await self._settle()
-        final = await self._read(sorted({planned.key for planned in wanted}))
+        final = await self._read_keys(sorted({planned.key for planned in requests}))
 
         masters = master_history(self._lab.architecture)
         for fact in self._subscriptions.facts():
@@ -269,11 +284,16 @@ class RealComparison:
             if fact.at > began:
                 moves.hear(fact)
         spans = spans_within(masters.spans, began, until)
-        hurt = (min(at for at, _ in self._done), max(end for _, end in self._done))
+        fault_span = (
+            min(at for at, _ in self._episode_spans),
+            max(end for _, end in self._episode_spans),
+        )
         return ComparedRun(
-            plan=replace(what, hurt_us=(hurt[0], min(hurt[1], what.lasting_us))),
+            plan=replace(
+                schedule_plan, hurt_us=(fault_span[0], min(fault_span[1], schedule_plan.lasting_us))
+            ),
             master=master,
-            evidence=run_history(order, what, clients, spans, moves, final),
+            evidence=run_history(order, schedule_plan, clients, spans, moves, final),
             commits=tuple(clients.commits),
             settled_us=settled,
             messages=self._subscriptions.messages - messages,
@@ -281,35 +301,35 @@ class RealComparison:
             discards=discards_since(masters, began),
         )
 
-    async def _said(self, name: str) -> SnapshotTaken:
-        return await _snapshot(self._lab.nodes.get(NodeId(name)).window)
+    async def _node_snapshot(self, name: str) -> SnapshotTaken:
+        return await _fetch_snapshot(self._lab.nodes.get(NodeId(name)).window)
 
     # --- faults --------------------------------------------------------------------------------
 
-    async def _hurt(self, began: int) -> None:
-        """All episodes, each at its time; those of a schedule do not overlap."""
+    async def _run_episodes(self, began: int) -> None:
+        """Run each fault episode at its scheduled time. The episodes of a schedule don't overlap."""
         try:
             async with asyncio.TaskGroup() as episodes:
                 for episode in self._plan.episodes:
-                    episodes.create_task(self._episode(began, episode))
+                    episodes.create_task(self._run_episode(began, episode))
         except ExceptionGroup as group:
             raise group.exceptions[0] from None
 
-    async def _episode(self, began: int, episode: Episode) -> None:
-        await self._until(began + episode.at)
-        await self._act(episode)
+    async def _run_episode(self, began: int, episode: Episode) -> None:
+        await self._sleep_until(began + episode.at)
+        await self._inject_fault(episode)
         since = self._nodes.now - began
         if episode.ends >= self._plan.lasting_us:
-            self._done.append((since, self._plan.lasting_us))
+            self._episode_spans.append((since, self._plan.lasting_us))
             return
-        await self._until(began + episode.ends)
-        self._done.append((since, self._nodes.now - began))
-        await self._undo(episode)
+        await self._sleep_until(began + episode.ends)
+        self._episode_spans.append((since, self._nodes.now - began))
+        await self._undo_fault(episode)
 
-    async def _until(self, moment: int) -> None:
+    async def _sleep_until(self, moment: int) -> None:
         await asyncio.sleep(max(0, moment - self._nodes.now) / SECOND)
 
-    async def _act(self, episode: Episode) -> None:
+    async def _inject_fault(self, episode: Episode) -> None:
         name, lab = NodeId(episode.subject), self._lab
         match episode.kind:
             case "kill":
@@ -327,7 +347,7 @@ class RealComparison:
             case other:
                 raise LabError(f"No schedule does {other!r} to real processes.")
 
-    async def _undo(self, episode: Episode) -> None:
+    async def _undo_fault(self, episode: Episode) -> None:
         name, lab = NodeId(episode.subject), self._lab
         match episode.kind:
             case "pause":
@@ -337,51 +357,53 @@ class RealComparison:
             case _:
                 await lab.restart(name)
 
-    # --- settling, reading ---------------------------------------------------------------------
+    # --- convergence and final reads -----------------------------------------------------------
 
     async def _settle(self) -> int | None:
-        """Wait until it has settled; returns how long that took. None: not within the bound."""
+        """Wait for the cluster to converge. Return the elapsed microseconds, or None on timeout."""
         began = self._nodes.now
         while self._nodes.now - began < SETTLED_WITHIN_US:
-            if await self._settled():
+            if await self._has_converged():
                 return self._nodes.now - began
             await asyncio.sleep(LOOK_S)
         return None
 
-    async def _settled(self) -> bool:
-        windows = list(self._lab.windows().values())
+    async def _has_converged(self) -> bool:
+        http_addresses = list(self._lab.windows().values())
         try:
-            said = await asyncio.gather(*map(_snapshot, windows))
+            snapshots = await asyncio.gather(*map(_fetch_snapshot, http_addresses))
         except HttpApiError:
             return False
-        masters = {each.rule.master for each in said}
-        rings = {each.ring.digest for each in said}
-        kept = any(depth.count for each in said for depth in each.hints)
-        filled = not any(each.filling for each in said)
-        if len(masters) > 1 or len(rings) > 1 or kept or not filled:
+        masters = {snapshot.rule.master for snapshot in snapshots}
+        rings = {snapshot.ring.digest for snapshot in snapshots}
+        has_hints = any(depth.count for snapshot in snapshots for depth in snapshot.hints)
+        transfers_done = not any(snapshot.filling for snapshot in snapshots)
+        if len(masters) > 1 or len(rings) > 1 or has_hints or not transfers_done:
             return False
-        return len(windows) == len(self._names) and await self._lab.serving()
+        return len(http_addresses) == len(self._names) and await self._lab.serving()
 
-    async def _read(self, keys: list[str]) -> dict[str, tuple[str, ...]]:
-        """Every key, each from one node or another. What nobody answers is missing."""
+    async def _read_keys(self, keys: list[str]) -> dict[str, tuple[str, ...]]:
+        """Read every key, retrying on other nodes. Keys that no node returns are omitted from the
+        result.
+        """
         final: dict[str, tuple[str, ...]] = {}
-        waiting = iter(enumerate(keys))
+        remaining = iter(enumerate(keys))
 
         async def reader() -> None:
-            for place, key in waiting:
-                for turn in range(TRIES):
-                    name = self._names[(place + turn) % len(self._names)]
-                    answer = await self._nodes.call(name, GetRequest(key.encode()))
-                    if isinstance(answer, ReadResponse):
-                        final[key] = values_of(answer.versions)
+            for index, key in remaining:
+                for attempt in range(TRIES):
+                    name = self._names[(index + attempt) % len(self._names)]
+                    response = await self._nodes.call(name, GetRequest(key.encode()))
+                    if isinstance(response, ReadResponse):
+                        final[key] = values_of(response.versions)
                         break
 
         await asyncio.gather(*(reader() for _ in range(AT_ONCE)))
         return final
 
 
-async def _snapshot(window: Address) -> SnapshotTaken:
-    async with HttpApiClient(window) as client:
+async def _fetch_snapshot(http_address: Address) -> SnapshotTaken:
+    async with HttpApiClient(http_address) as client:
         return (await client.snapshot())[1]
 
 
@@ -392,24 +414,29 @@ async def compare_real(
     on_progress: Progress,
     lasting_us: int = 0,
 ) -> AsyncGenerator[Comparison]:
-    """Play schedules on real processes, one cluster after the other. Progress is in seconds.
+    """Run schedules on real processes, one cluster at a time, and yield a comparison for each
+    schedule.
 
-    Raises LabError when processes cannot be started or hurt.
+    Progress is reported in seconds. Raises LabError if a process cannot be started or a fault
+    cannot be injected.
     """
     plans = [plan(schedule, seed, lasting_us) for schedule in schedules]
-    total = sum(what.lasting_us for what in plans) * len(architectures) // SECOND
-    over = 0
-    for what in plans:
+    total = sum(schedule_plan.lasting_us for schedule_plan in plans) * len(architectures) // SECOND
+    completed_s = 0
+    for schedule_plan in plans:
         rows: list[ArchitectureResult] = []
         for name in architectures:
 
             def tell(
-                passed_s: int, name: str = name, before: int = over, what: SchedulePlan = what
+                passed_s: int,
+                name: str = name,
+                before: int = completed_s,
+                schedule_plan: SchedulePlan = schedule_plan,
             ) -> None:
-                on_progress(before + passed_s, total, f"{what.name}: {name}")
+                on_progress(before + passed_s, total, f"{schedule_plan.name}: {name}")
 
             tell(0)
-            order = ComparisonOrder(what.name, seed, name, lasting_us)
+            order = ComparisonOrder(schedule_plan.name, seed, name, lasting_us)
             rows.append(await RealComparison(order).play(tell))
-            over += what.lasting_us // SECOND
-        yield replace(gathered(what.name, seed, lasting_us, rows), real=True)
+            completed_s += schedule_plan.lasting_us // SECOND
+        yield replace(gathered(schedule_plan.name, seed, lasting_us, rows), real=True)

@@ -1,9 +1,8 @@
-"""The record of a comparison: what the judge found of each architecture, and what was done to all
-of them when.
+"""The result types of a comparison: each architecture's measurements, and the fault schedule.
 
-Times are microseconds since the clients began (their first moment is 1, for 0 means "never" to the
-judge). All results of a comparison share one time axis. Everything in a result is counted; `broken` says
-which promises it breaks.
+Times are in microseconds since the clients started. They start at 1, because the checkers use 0 to
+mean "never". All results of a comparison share one time axis. Every value in a result is measured.
+`comparison_violations` lists the guarantees that the results violate.
 """
 
 from __future__ import annotations
@@ -23,160 +22,180 @@ ScheduleName = Literal[
 ]
 SCHEDULES: Final[tuple[ScheduleName, ...]] = get_args(ScheduleName)
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
-"""In the order in which they came about, which is the order of rows."""
+"""The architectures in historical order, which is also the order of the result rows."""
 BUCKET_US: Final = 250 * MS
-"""The width of one span of `ArchitectureResult.strip`."""
+"""Length of one interval of `ArchitectureResult.strip`, in microseconds."""
 YesOrNo = Literal["yes", "no", "undecided"]
 Progress = Callable[[int, int, str], None]
-"""(worlds that are over, of how many, what ended or is under way)."""
+"""Progress callback that receives the completed count, the total count and a label for the current
+run.
+"""
 
 
 class ScheduleMark(Struct, frozen=True):
-    """Something that was done to every architecture at the same moment."""
+    """A labelled event in a schedule, which happens at the same time for every architecture."""
 
     at_us: int
     text: str
-    """As on a slide: "n1 dies", "n1 is back", "n1 n2 | n3 n4 n5", "one network again"."""
+    """Label for display, such as "n1 dies" or "n1 n2 | n3 n4 n5"."""
     harm: bool
-    """A fault or a change begins; False: it ends."""
+    """True if a fault or membership change starts at this time, and False if one ends."""
 
 
 class RegisterVerdict(Struct, frozen=True):
-    """Whether the few keys that many clients use behaved like one register each: is there one order
-    of everything that explains what every client saw?"""
+    """The result of the linearizability check on the hot keys.
+
+    A key is linearizable if a single order of its operations explains what every client observed.
+    """
 
     answer: YesOrNo = "undecided"
     keys: int = 0
-    """So many were judged,"""
+    """Number of keys that were checked."""
     operations: int = 0
-    """with so many operations in all."""
+    """Total number of operations on the checked keys."""
     anomaly: str = ""
-    """The name of the first thing no register could have done; empty unless the answer is "no"."""
+    """Name of the first anomaly found. It is empty unless `answer` is "no"."""
     sentence: str = ""
-    """What happened then."""
+    """Description of the first anomaly."""
 
 
 class NodeAnswers(Struct, frozen=True):
-    """One node's requests while the fault was in force, and those that it acknowledged."""
+    """Counts of the requests that one node received and served during the fault."""
 
     node: NodeId
     tried: int
     ok: int
     written: int
-    """Acknowledged writes."""
+    """Number of writes that the node acknowledged."""
 
 
 class ArchitectureResult(Struct, frozen=True):
-    """One architecture under the schedule."""
+    """The measurements of one architecture under one schedule."""
 
     architecture: ArchitectureName
     master: NodeId
-    """Who was master when the clients began, and was hurt in n1's place if that was another; empty
-    where there is none."""
+    """The master when the clients started, or empty if there is none. It receives the faults
+    planned for n1.
+    """
     measures: Measures
-    """Availability (in all, and in spans of `BUCKET_US`), the longest outage, acknowledged writes
-    lost, stale reads, dual-master time."""
+    """Availability (overall and per `BUCKET_US`), longest outage, lost writes, stale reads and time
+    with two masters.
+    """
     during: OutcomeCounts
-    """What began while the fault was in force."""
+    """Outcomes of the operations that started during the fault."""
     asked: tuple[NodeAnswers, ...]
-    """The same, by node; nodes in order of name."""
+    """Request counts during the fault for each node, sorted by node name."""
     moved: KeyMoves
-    """Places (of a partition at an owner) moved in all: one table after another, as a node saw them
-    that was neither stopped nor cut off. What comes back to where it was has moved twice."""
+    """Total partition replicas moved over all ring changes, as seen by a node without faults. A
+    replica that returns to its original node counts twice.
+    """
     reigns: tuple[MasterSpan, ...]
-    """Who acted as master when; empty for `masterless`."""
+    """Periods during which each node acted as master. Empty for the `masterless` architecture."""
     discards: tuple[DiscardedWrites, ...]
-    """What masters gave up, in their own words; the clients' losses are in `measures`."""
+    """Writes that masters reported as discarded. The losses that clients observed are in
+    `measures`.
+    """
     commit_terms: int
-    """Terms (or reigns, where there are no terms) in which writes were acknowledged."""
+    """Number of terms, or periods of leadership if there are no terms, in which writes were
+    acknowledged.
+    """
     split_terms: tuple[int, ...]
-    """Of these, those in which more than one node acknowledged writes as master."""
+    """Terms in which more than one node acknowledged writes as master."""
     single: RegisterVerdict
     settled_us: int | None
-    """So long after the clients stopped there was one view, one master, and all copies were equal;
-    None: not within the bound."""
+    """Microseconds from the end of the workload until the nodes agreed and all replicas were equal,
+    or None on timeout.
+    """
     verdict: str
-    """One sentence with numbers."""
+    """One-sentence summary of the result."""
     messages: int
-    """That nodes sent each other while the clients asked (real ones: as far as they told)."""
+    """Number of messages between nodes during the workload. For real nodes, only reported messages
+    count.
+    """
 
     @property
     def strip(self) -> tuple[OutcomeCounts, ...]:
-        """Availability over time, from the clients' first moment to their last."""
+        """Operation outcomes for each time interval of the workload."""
         return self.measures.buckets
 
     @property
     def moved_share(self) -> float:
-        """Of all places, those that moved. More than 1 if all moved more than once."""
+        """Fraction of all partition replicas that moved. It can exceed 1 if replicas moved
+        repeatedly.
+        """
         return self.moved.places_share
 
 
 class Comparison(Struct, frozen=True):
-    """One schedule, one seed, and what each architecture made of them."""
+    """The results of all compared architectures for one schedule and seed."""
 
     schedule: ScheduleName
     about: str
-    """What is done, in a sentence."""
+    """One-sentence description of the schedule."""
     seed: int
     lasting_us: int
-    """How long the clients asked."""
+    """Duration of the workload, in microseconds."""
     rate_per_s: float
-    """Operations per second that the clients tried on average (all architectures the same)."""
+    """Average number of operations that the clients attempted per second, equal for all
+    architectures.
+    """
     marks: tuple[ScheduleMark, ...]
     hurt_us: tuple[int, int]
-    """From when to when the fault was in force: what `ArchitectureResult.during` counts."""
+    """Start and end time of the fault, which is the period that `ArchitectureResult.during` covers.
+    """
     rows: tuple[ArchitectureResult, ...]
     bucket_us: int = BUCKET_US
     real: bool = False
-    """Played by real processes instead of a simulated world."""
+    """Whether the comparison ran on real processes instead of in a simulation."""
 
 
 PROMISING: Final[frozenset[ArchitectureName]] = frozenset({"majority", "masterless"})
-"""These lose nothing they have acknowledged, whatever the schedule does. The others promise no such thing,
-and their losses are the lesson. A promise is broken by what was found, never by what was refused: not to
-answer is allowed."""
+"""Architectures that guarantee not to lose acknowledged writes under any schedule.
+
+Losses in the other architectures are expected. Rejecting a request never violates the guarantee.
+"""
 
 
 def broken(comparison: Comparison) -> list[str]:
-    """Every broken promise, a sentence each."""
+    """Return one message for each guarantee that an architecture violated in a comparison."""
     return [
-        f"{comparison.schedule}, seed {comparison.seed}: {row.architecture} {sentence}"
+        f"{comparison.schedule}, seed {comparison.seed}: {row.architecture} {violation}"
         for row in comparison.rows
         if row.architecture in PROMISING
-        for sentence in broken_by(row)
+        for violation in broken_by(row)
     ]
 
 
 def broken_by(row: ArchitectureResult) -> list[str]:
-    """Of one row that promises something."""
+    """Return one message for each safety guarantee that a single architecture's result violates."""
     measures = row.measures
-    found: list[str] = []
+    violations: list[str] = []
     if measures.lost_count:
         first = measures.lost[0].write
-        found.append(
+        violations.append(
             f"lost {measures.lost_count} of {measures.acknowledged} acknowledged writes, "
             f"the first {first.value!r} in {first.key!r}"
         )
     if measures.unread:
-        found.append(f"could not show {measures.unread} acknowledged writes in the end")
+        violations.append(f"could not show {measures.unread} acknowledged writes in the end")
     if measures.nowhere_count:
-        found.append(f"showed {measures.nowhere_count} values that nobody had written")
+        violations.append(f"showed {measures.nowhere_count} values that nobody had written")
     if row.split_terms:
         terms = ", ".join(map(str, row.split_terms))
-        found.append(f"had writes acknowledged by two masters in term {terms}")
+        violations.append(f"had writes acknowledged by two masters in term {terms}")
     if row.settled_us is None:
-        found.append("did not settle after everything was healed")
+        violations.append("did not settle after everything was healed")
     if row.architecture == "majority" and row.single.answer == "no":
-        found.append(f"was no single register: {row.single.anomaly}, {row.single.sentence}")
-    return found
+        violations.append(f"was no single register: {row.single.anomaly}, {row.single.sentence}")
+    return violations
 
 
 SHORT_US: Final = 50 * MS
-"""Two masters for less than this are one that takes over from the other."""
+"""Overlap between two masters, in microseconds, below which it counts as a normal handover."""
 
 
 def percent(share: float) -> str:
-    """A share for people: never 100 % or 0 % of what is not quite that."""
+    """Format a fraction as a percentage, without rounding an inexact value to 0% or 100%."""
     value = 100 * share
     if 0 < value < 100:
         value = min(max(value, 0.1), 99.9)
@@ -184,5 +203,5 @@ def percent(share: float) -> str:
 
 
 def seconds(us: int) -> str:
-    """A span for people: never 0 of what was not."""
+    """Format a duration in seconds, or in milliseconds if it would otherwise round to zero."""
     return f"{us / MS:.0f} ms" if MS <= us < SHORT_US else f"{us / SECOND:.1f} s"

@@ -1,16 +1,18 @@
-"""Schedules of faults and client requests, the same for every architecture that is compared.
+"""Fault schedules and client workloads, which are identical for every compared architecture.
 
-Schedules. Five founders n1 to n5. n1 is the master where there is one, and is treated the same where there is
-none; where voters chose another one, it takes n1's part (`with_master`). Each schedule has a calm beginning, the
-fault, and a calm end of `AFTER_US` in which clients still ask. The seed moves the moments a little and chooses who
-is hurt where that is open.
+A cluster starts with the five nodes n1 to n5. Faults for the master target n1, even in an
+architecture without a master. If the nodes elect a different master, `with_master` swaps its role
+with n1. Each schedule has a fault-free start, the fault, and a fault-free end of `AFTER_US` during
+which the workload continues. The seed varies the times slightly, and chooses the target node if the
+schedule doesn't fix it.
 
-Clients are an open load: requests come at their own times, drawn from the seed before anything is asked, so that a
-cluster that does not answer is not asked less. Each goes to a client that is free and to a node drawn with it. Most
-requests read a key and write it with the context of that read; a few keys are used by many clients, who also only read
-them, and whose writers take turns (or do not: `turns`). Clients know who refuses connections and ask another; a node
-that left a question unanswered is spared for a while. Every operation is tried once and counts once; an answer that
-comes too late counts no more.
+The workload is open-loop. Request times are generated from the seed in advance, so an unresponsive
+cluster receives the same load. Each request uses an idle client and a random node. Most requests
+read a key and then write it with the context of that read. Many clients share a few hot keys, which
+also get read-only requests. Writers of a hot key take turns if `Load.turns` is true.
+
+Clients avoid nodes that refuse connections, and temporarily avoid a node after a timeout. Each
+operation is attempted once, and a response that arrives after the timeout is ignored.
 """
 
 from __future__ import annotations
@@ -36,14 +38,16 @@ FOUNDERS: Final = ("n1", "n2", "n3", "n4", "n5")
 MASTER: Final = FOUNDERS[0]
 NEWCOMER: Final = "n6"
 BEFORE_US: Final = 3 * SECOND
-"""Calm at the beginning, and up to half a second more."""
+"""Fault-free time at the start of a schedule, in microseconds. The seed adds up to half a second.
+"""
 AFTER_US: Final = 6 * SECOND
-"""Calm at the end: what was hurt comes back under load."""
+"""Fault-free time at the end of a schedule, in microseconds, during which nodes recover under load.
+"""
 LASTING_US: Final = 18 * SECOND
-"""How long clients ask when nobody said."""
+"""Default duration of the workload, in microseconds."""
 LASTING_LEAST_US: Final = 14 * SECOND
 CHURN_LASTING_US: Final = 32 * SECOND
-"""The same for `churn`, which does six things one after the other."""
+"""Default duration of the `churn` schedule, which has six consecutive episodes, in microseconds."""
 FOR_GOOD_US: Final = 3_600 * SECOND
 ABOUT: Final[dict[ScheduleName, str]] = {
     "kill-one": "a node that is not the master dies, and is started again",
@@ -56,29 +60,29 @@ ABOUT: Final[dict[ScheduleName, str]] = {
 
 
 class SchedulePlan(Struct, frozen=True):
-    """One schedule of one seed. Times are microseconds since the clients began."""
+    """The faults of one schedule for one seed. Times are in microseconds since the clients started."""
 
     name: ScheduleName
     seed: int
     lasting_us: int
     episodes: tuple[Episode, ...]
     hurt_us: tuple[int, int]
-    """From when to when something is hurt or changed."""
+    """Start of the first fault episode and end of the last one."""
     marks: tuple[ScheduleMark, ...]
     witness: str
-    """A node that nothing is done to, and that is on the larger side of a split."""
+    """A node that has no faults and is on the majority side of any network partition."""
 
 
 def plan(name: ScheduleName, seed: int, lasting_us: int = 0) -> SchedulePlan:
-    """The steps and their times. `lasting_us` 0: as long as the schedule needs.
+    """Generate the fault episodes of a schedule. If `lasting_us` is 0, use the default duration.
 
-    Raises ValueError if that is too short for a calm beginning and end.
+    Raises ValueError if the duration is too short for a fault-free start and end.
     """
-    usual = CHURN_LASTING_US if name == "churn" else LASTING_US
-    lasting_us = lasting_us or usual
+    default_us = CHURN_LASTING_US if name == "churn" else LASTING_US
+    lasting_us = lasting_us or default_us
     if lasting_us < LASTING_LEAST_US:
-        least = LASTING_LEAST_US // SECOND
-        raise ValueError(f"a schedule lasts at least {least} s, or nothing can be seen of it")
+        minimum_s = LASTING_LEAST_US // SECOND
+        raise ValueError(f"a schedule lasts at least {minimum_s} s, or nothing can be seen of it")
     rng = RandomStreams(seed).stream(f"schedule/{name}")
     begins = BEFORE_US + rng.randrange(500 * MS)
     ends = lasting_us - AFTER_US
@@ -91,50 +95,51 @@ def plan(name: ScheduleName, seed: int, lasting_us: int = 0) -> SchedulePlan:
         episodes=episodes,
         hurt_us=(begins, last),
         marks=_marks(episodes, lasting_us),
-        witness=_witness(episodes),
+        witness=_choose_witness(episodes),
     )
 
 
 def with_master(plan: SchedulePlan, master: NodeId) -> SchedulePlan:
-    """The same plan where another node is the master when the clients begin: it takes n1's part,
-    and n1 takes its. Nothing changes where there is none, or where it is n1."""
+    """Return a plan in which `master` and n1 swap roles. If `master` is empty or n1, return `plan`."""
     if not master or master == MASTER:
         return plan
-    part = {MASTER: str(master), str(master): MASTER}
+    swapped = {MASTER: str(master), str(master): MASTER}
 
-    def cast(name: str) -> str:
-        return part.get(name, name)
+    def swap(name: str) -> str:
+        return swapped.get(name, name)
 
     episodes = tuple(
-        replace(e, subject=cast(e.subject), peers=tuple(map(cast, e.peers))) for e in plan.episodes
+        replace(e, subject=swap(e.subject), peers=tuple(map(swap, e.peers))) for e in plan.episodes
     )
     marks = _marks(episodes, plan.lasting_us)
-    return replace(plan, episodes=episodes, marks=marks, witness=cast(plan.witness))
+    return replace(plan, episodes=episodes, marks=marks, witness=swap(plan.witness))
 
 
 def _episodes(name: ScheduleName, rng: Random, begins: int, ends: int) -> tuple[Episode, ...]:
-    def one(kind: LastingFault, subject: str, lasts: int, *peers: str) -> tuple[Episode, ...]:
-        return (Episode(1, kind, begins, lasts, subject, peers),)
+    def single_episode(
+        kind: LastingFault, subject: str, duration_us: int, *peers: str
+    ) -> tuple[Episode, ...]:
+        return (Episode(1, kind, begins, duration_us, subject, peers),)
 
     match name:
-        case "kill-one":  # usually back before the ring goes on without it
-            return one("kill", rng.choice(FOUNDERS[1:]), ends - begins - SECOND)
+        case "kill-one":  # The node usually restarts before it is removed from the ring.
+            return single_episode("kill", rng.choice(FOUNDERS[1:]), ends - begins - SECOND)
         case "kill-master":
-            return one("kill", MASTER, ends - begins)
+            return single_episode("kill", MASTER, ends - begins)
         case "pause-master":
-            return one("pause", MASTER, rng.randint(3 * SECOND, 5 * SECOND))
+            return single_episode("pause", MASTER, rng.randint(3 * SECOND, 5 * SECOND))
         case "split-2-3":
-            return one("partition", MASTER, ends - begins, "n2")
+            return single_episode("partition", MASTER, ends - begins, "n2")
         case "grow-5-to-6":
-            return one("join", NEWCOMER, FOR_GOOD_US)
+            return single_episode("join", NEWCOMER, FOR_GOOD_US)
         case "churn":
-            return _churn(rng, begins, ends)
+            return _churn_episodes(rng, begins, ends)
 
 
-def _churn(rng: Random, begins: int, ends: int) -> tuple[Episode, ...]:
-    """Six things, each over before the next begins; who is hurt is drawn, the master always is.
+def _churn_episodes(rng: Random, begins: int, ends: int) -> tuple[Episode, ...]:
+    """Return six non-overlapping episodes in random order, two of which target the master.
 
-    n5 is left alone, to tell of the others.
+    n5 never has a fault, so that it can observe the ring changes.
     """
     others = list(FOUNDERS[1:4])
     rng.shuffle(others)
@@ -147,32 +152,33 @@ def _churn(rng: Random, begins: int, ends: int) -> tuple[Episode, ...]:
     ]
     rng.shuffle(faults)
     faults.insert(rng.randrange(len(faults)), ("join", NEWCOMER))
-    turn = (ends - begins) // len(faults)
-    found: list[Episode] = []
-    for place, (kind, subject) in enumerate(faults):
-        lasts = turn * rng.randint(55, 75) // 100
+    slot_us = (ends - begins) // len(faults)
+    episodes: list[Episode] = []
+    for index, (kind, subject) in enumerate(faults):
+        duration_us = slot_us * rng.randint(55, 75) // 100
         if kind == "join":
-            lasts = FOR_GOOD_US
-        found.append(Episode(place + 1, kind, begins + place * turn, lasts, subject))
-    return tuple(found)
+            duration_us = FOR_GOOD_US
+        episodes.append(Episode(index + 1, kind, begins + index * slot_us, duration_us, subject))
+    return tuple(episodes)
 
 
-def _witness(episodes: tuple[Episode, ...]) -> str:
-    hurt = {episode.subject for episode in episodes}
-    return next(name for name in reversed(FOUNDERS) if name not in hurt)
+def _choose_witness(episodes: tuple[Episode, ...]) -> str:
+    targets = {episode.subject for episode in episodes}
+    return next(name for name in reversed(FOUNDERS) if name not in targets)
 
 
 def _marks(episodes: tuple[Episode, ...], lasting_us: int) -> tuple[ScheduleMark, ...]:
-    found: list[ScheduleMark] = []
+    marks: list[ScheduleMark] = []
     for episode in episodes:
-        begun, over = _words(episode)
-        found.append(ScheduleMark(episode.at, begun, harm=True))
+        start_label, end_label = _episode_labels(episode)
+        marks.append(ScheduleMark(episode.at, start_label, harm=True))
         if episode.ends < lasting_us:
-            found.append(ScheduleMark(episode.ends, over, harm=False))
-    return tuple(sorted(found, key=lambda mark: mark.at_us))
+            marks.append(ScheduleMark(episode.ends, end_label, harm=False))
+    return tuple(sorted(marks, key=lambda mark: mark.at_us))
 
 
-def _words(episode: Episode) -> tuple[str, str]:
+def _episode_labels(episode: Episode) -> tuple[str, str]:
+    """Return the labels for the start and the end of an episode."""
     name = episode.subject
     match episode.kind:
         case "kill":
@@ -190,59 +196,66 @@ def _words(episode: Episode) -> tuple[str, str]:
 
 
 PATIENCE_US: Final = 2_500 * MS
-"""A client waits this long: longer than a node's own deadline, so that only silence is given up."""
+"""Client timeout in microseconds. It exceeds a node's own deadline, so it expires only if the node
+doesn't respond.
+"""
 SPARED_US: Final = SECOND
-"""A node that was silent is not asked for this long, while others are there."""
+"""Microseconds for which clients avoid a node after a timeout, if other nodes are available."""
 
 
 class Load(Struct, frozen=True):
+    """The parameters of the client workload in a comparison."""
+
     requests_per_s: int = 24
-    """Most of them are two operations."""
+    """Average request rate. Most requests consist of two operations, a read and a write."""
     keys: int = 240
-    """Used a few times each."""
+    """Number of ordinary keys, each of which is used only a few times."""
     hot_keys: int = 3
-    """Used by many clients; judged for linearizability."""
+    """Number of keys that many clients share. These keys are checked for linearizability."""
     hot_share: float = 0.3
-    """Of the requests, those for hot keys: half of them only read."""
+    """Fraction of requests that use a hot key. Half of these requests are read-only."""
     turns: bool = True
-    """Writers of a hot key wait for each other, as programs with a lock do. Where siblings are
-    kept, two writes at once are two values at once, with no fault at all."""
+    """Whether writers of a hot key take turns, as if they held a lock. Otherwise, an architecture
+    that keeps siblings returns multiple values even without a fault.
+    """
 
 
 class PlannedRequest(Struct, frozen=True):
-    """One read, or a read and a write, and when it is due."""
+    """A scheduled client request: either a read, or a read followed by a write."""
 
     at: int
     key: str
     reads_only: bool
     lot: int
-    """Chooses the nodes that are asked, among those that run."""
+    """Random seed for choosing the nodes that receive the request."""
 
 
 class Commit(Struct, frozen=True):
-    """The master that acknowledged a write, and its term: the dot that it gave."""
+    """The dot that a master assigned to an acknowledged write. `actor` identifies the master and
+    its term.
+    """
 
     actor: str
     seq: int
     number: int
-    """The operation's."""
+    """Number of the client operation that made the write."""
 
 
 def planned_requests(rng: Random, load: Load, lasting_us: int) -> tuple[PlannedRequest, ...]:
-    """All of a run, in order of time (microseconds since the clients began)."""
-    found: list[PlannedRequest] = []
+    """Generate all requests of a run, sorted by time in microseconds since the clients started."""
+    requests: list[PlannedRequest] = []
     at = 1
     while True:
         at += 1 + int(rng.expovariate(load.requests_per_s) * SECOND)
         if at >= lasting_us:
-            return tuple(found)
+            return tuple(requests)
         hot = rng.random() < load.hot_share
         key = f"h{rng.randrange(load.hot_keys)}" if hot else f"k{rng.randrange(load.keys)}"
-        found.append(PlannedRequest(at, key, hot and rng.random() < 0.5, rng.getrandbits(32)))
+        requests.append(PlannedRequest(at, key, hot and rng.random() < 0.5, rng.getrandbits(32)))
 
 
 class ScheduledClients(KeyClients):
-    """All clients of one run. Times count from when they began."""
+    """The clients that execute a planned workload. Their times are relative to the call to `start`."""
 
     tries_max = 1
     late_counts = False
@@ -254,55 +267,57 @@ class ScheduledClients(KeyClients):
         self.listeners.append(self)
         self._plan = plan
         self._load = load
-        self._free: list[int] = []
-        self._clients = 0
+        self._idle_clients: list[int] = []
+        self._client_count = 0
         self._writers: set[str] = set()
-        """Hot keys that somebody is writing."""
-        self._spared: dict[str, int] = {}
+        """Hot keys that a client is currently writing."""
+        self._avoid_until: dict[str, int] = {}
         self._began = 0
         self.commits: list[Commit] = []
-        """Of each acknowledged write, the dot by which the master numbered it."""
+        """The dot that the master assigned to each acknowledged write."""
 
     def start(self) -> None:
         self._began = self.nodes.now
         for planned in self._plan:
-            self.nodes.at(self._began + planned.at, lambda planned=planned: self._begin(planned))
+            self.nodes.at(
+                self._began + planned.at, lambda planned=planned: self._start_request(planned)
+            )
 
     @property
     def now(self) -> int:
-        """Since the clients began."""
+        """Microseconds since the clients started."""
         return self.nodes.now - self._began
 
     def ended(self) -> tuple[ClientOperation, ...]:
-        """The operations that ended, in that order."""
-        over = [op for op in self.log.operations.values() if op.ended]
-        return tuple(op.plain() for op in sorted(over, key=lambda op: op.ended))
+        """Return the finished operations in order of completion."""
+        finished = [op for op in self.log.operations.values() if op.ended]
+        return tuple(op.plain() for op in sorted(finished, key=lambda op: op.ended))
 
-    def _begin(self, planned: PlannedRequest) -> None:
+    def _start_request(self, planned: PlannedRequest) -> None:
         hot = planned.key.startswith("h")
         writes = not planned.reads_only and not (
             hot and self._load.turns and planned.key in self._writers
         )
-        if not self._free:
-            self._clients += 1
-            heappush(self._free, self._clients)
-        client = heappop(self._free)
+        if not self._idle_clients:
+            self._client_count += 1
+            heappush(self._idle_clients, self._client_count)
+        client = heappop(self._idle_clients)
         if hot and writes:
             self._writers.add(planned.key)
         rng = Random(planned.lot)
 
-        def over(_op: KeyOperation) -> None:
+        def finish(_op: KeyOperation) -> None:
             if hot and writes:
                 self._writers.discard(planned.key)
-            heappush(self._free, client)
+            heappush(self._idle_clients, client)
 
         def write(read: KeyOperation) -> None:
             if read.read is None or not writes:
-                over(read)
+                finish(read)
                 return
             op = self.history.ask(client, "write", planned.key, self.now, read=read.read)
             request = PutRequest(planned.key.encode(), op.value.encode(), "text/plain", op.context)
-            self.attempt(op, request, rng, over)
+            self.attempt(op, request, rng, finish)
 
         read = self.history.ask(client, "read", planned.key, self.now)
         self.attempt(read, GetRequest(planned.key.encode()), rng, write)
@@ -310,22 +325,26 @@ class ScheduledClients(KeyClients):
     # --- one operation -------------------------------------------------------------------------
 
     def choose(self, rng: Random) -> str:
-        """A node that takes connections, and was not silent lately if there is another."""
-        takes = [name for name in self.names if self.nodes.takes(name)]
-        answers = [name for name in takes if self._spared.get(name, 0) <= self.nodes.now]
-        choice = answers or takes
-        return choice[rng.randrange(len(choice))] if choice else ""
+        """Choose a random node that accepts connections, preferring nodes without a recent timeout."""
+        accepting = [name for name in self.names if self.nodes.takes(name)]
+        responsive = [
+            name for name in accepting if self._avoid_until.get(name, 0) <= self.nodes.now
+        ]
+        candidates = responsive or accepting
+        return candidates[rng.randrange(len(candidates))] if candidates else ""
 
     def silent(self, name: str) -> None:
-        self._spared[name] = self.nodes.now + SPARED_US
+        self._avoid_until[name] = self.nodes.now + SPARED_US
 
     def give_up(self, operation: KeyOperation) -> None:
-        """A read that shows nothing has failed, whatever the reason."""
+        """End an operation without a result. A read always fails, but a write's outcome may be
+        unknown.
+        """
         unsure = operation.changes and operation.unsure
         self.log.end(operation, "maybe" if unsure else "failed", self.now)
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
-        """A read says nothing of masters."""
+        """Ignore a read response, because it doesn't identify a master."""
 
     def wrote(self, op: KeyOperation, response: WriteResponse) -> None:
         if len(response.context) == 1:

@@ -1,16 +1,21 @@
-"""Broadcasting to a thousand peers that each know a few: HyParView, Plumtree, causal order.
+"""Broadcast among many peers that each know only a few others: HyParView, Plumtree and causal
+order.
 
-Machines that are told messages and timers and return what to send, and when to wake them:
+The protocols are state machines that take messages and timers, and return messages to send and
+timers to set:
 
-- `PartialView` keeps few links alive, and a reserve of names to replace them from (HyParView).
-- `Plumtree` pushes a broadcast along a tree of these links and asks for what did not come.
-- `Flooding` sends it over every link, for contrast.
-- `CausalOrder` holds a broadcast back until those are handed over that its author had read.
+- `PartialView` maintains a few active links, and a passive view of replacements (HyParView).
+- `Plumtree` pushes a broadcast along a spanning tree of these links, and requests missing
+  broadcasts.
+- `Flooding` sends a broadcast over every link, for comparison.
+- `CausalOrder` delays a broadcast until everything that its author had read has been delivered.
 
-`OverlayPeer` is one peer with its view, tree and flooding. `cluster.experiments.overlay_world` runs many.
-The cluster's own nodes run none of this. They know all members, because the ring, quorums and rooms need that;
-for the tens of nodes that the cluster is meant for a full view is simpler, and their broadcast tree is computed
-from it (`cluster.streams.topics`).
+`OverlayPeer` combines the view, the tree and flooding for one peer.
+`cluster.experiments.overlay_world` simulates many peers.
+
+Cluster nodes don't use these protocols. They know all members, because the ring, quorums and rooms
+require that. Full membership is simpler for the intended size of tens of nodes, and
+`cluster.streams.topics` computes its broadcast tree from it.
 """
 
 from __future__ import annotations
@@ -27,7 +32,7 @@ PeerId = NewType("PeerId", str)
 
 
 class Dot(NamedTuple):
-    """One broadcast: who wrote it, and its place among what that author wrote (from 1)."""
+    """The identifier of a broadcast: its author, and the author's sequence number starting at 1."""
 
     author: PeerId
     number: int
@@ -36,30 +41,34 @@ class Dot(NamedTuple):
 class BroadcastMessage(Struct, frozen=True, array_like=True):
     dot: Dot
     after: tuple[Dot, ...] = ()
-    """The broadcasts it directly depends on (`CausalOrder`)."""
+    """The broadcasts on which this one directly depends (see `CausalOrder`)."""
     body: bytes = b""
 
 
-# --- messages of HyParView (these never travel between nodes of the cluster) -----------------------
+# --- HyParView messages (cluster nodes never send these) -------------------------------------------
 
 
 class JoinOverlay(Struct, frozen=True, array_like=True, tag=1):
-    """ "I am new, be my neighbour." Always answered with `AcceptLink`; announced on by `ForwardJoin`."""
+    """A new peer's request to join. The contact replies with `AcceptLink` and sends out
+    `ForwardJoin`.
+    """
 
     number: int
 
 
 class ForwardJoin(Struct, frozen=True, array_like=True, tag=2):
-    """ "So-and-so is new." On a random walk; where it ends, the newcomer is asked to be a neighbour."""
+    """Announcement of a new peer that follows a random walk. The last peer on the walk links to it."""
 
     newcomer: PeerId
     hops: int
-    """How many more it may go."""
+    """Number of hops that remain in the walk."""
 
 
 class RequestLink(Struct, frozen=True, array_like=True, tag=3):
-    """ "Be my neighbour." `must`: answered with `AcceptLink` whatever the cost, for the sender has nobody
-    else or was promised it; otherwise with `RefuseLink` by who has no room.
+    """A request to become neighbours.
+
+    A peer whose active view is full replies with `RefuseLink`, unless `must` is true. The sender
+    sets `must` if it has no neighbours or is at the end of a `ForwardJoin` walk.
     """
 
     number: int
@@ -67,23 +76,27 @@ class RequestLink(Struct, frozen=True, array_like=True, tag=3):
 
 
 class AcceptLink(Struct, frozen=True, array_like=True, tag=4):
-    """ "We are neighbours." Answers the `JoinOverlay` or `RequestLink` of that number. Not answered."""
+    """Reply that accepts the `JoinOverlay` or `RequestLink` with the same number."""
 
     number: int
 
 
 class RefuseLink(Struct, frozen=True, array_like=True, tag=5):
-    """ "I have no room." Not answered; the asker asks somebody else."""
+    """Reply that rejects a `RequestLink` because the active view is full. The requester tries
+    another peer.
+    """
 
     number: int
 
 
 class DropLink(Struct, frozen=True, array_like=True, tag=6):
-    """ "We are neighbours no more; keep me in reserve." Not answered."""
+    """Notification that the sender has closed the link. The recipient moves it to the passive view."""
 
 
 class Shuffle(Struct, frozen=True, array_like=True, tag=7):
-    """Some names that `origin` knows, on a random walk. Who is at its end answers with as many."""
+    """A sample of the peers that `origin` knows, sent on a random walk. The last peer replies with
+    a sample of the same size.
+    """
 
     origin: PeerId
     hops: int
@@ -91,40 +104,45 @@ class Shuffle(Struct, frozen=True, array_like=True, tag=7):
 
 
 class ShuffleReply(Struct, frozen=True, array_like=True, tag=8):
-    """Names in exchange for those of a `Shuffle`. Not answered."""
+    """Reply to a `Shuffle`, with a sample of the sender's passive view."""
 
     names: tuple[PeerId, ...]
 
 
-# --- messages of Plumtree and of flooding -----------------------------------------------------------
+# --- Plumtree and flooding messages -----------------------------------------------------------------
 
 
 class EagerPush(Struct, frozen=True, array_like=True, tag=9):
-    """A broadcast, pushed. Answered with `Prune` by who has it already."""
+    """A broadcast pushed along a tree link. A peer that already has it replies with `Prune`."""
 
     broadcast: BroadcastMessage
     hops: int
-    """Links it has come over, with this one."""
+    """Number of links that the broadcast has crossed, including this one."""
 
 
 class IHave(Struct, frozen=True, array_like=True, tag=10):
-    """ "These I have." Answered with `Graft` for what does not come otherwise in time."""
+    """Announcement of broadcasts that the sender has. A peer replies with `Graft` if one doesn't
+    arrive in time.
+    """
 
     dots: tuple[Dot, ...]
 
 
 class Graft(Struct, frozen=True, array_like=True, tag=11):
-    """ "Send me that one, and push to me from now on." Answered with `EagerPush`, if it is still kept."""
+    """A request to send a missing broadcast and to add this link to the tree.
+
+    The recipient replies with `EagerPush` if it still has the broadcast cached.
+    """
 
     dot: Dot
 
 
 class Prune(Struct, frozen=True, array_like=True, tag=12):
-    """ "What you push I have already: only tell me what you have from now on." Not answered."""
+    """A request to remove this link from the tree, and to send only announcements over it."""
 
 
 class FloodCopy(Struct, frozen=True, array_like=True, tag=13):
-    """A broadcast, flooded. Not answered."""
+    """A copy of a broadcast that is sent by flooding. It has no reply."""
 
     broadcast: BroadcastMessage
     hops: int
@@ -144,40 +162,46 @@ TreeMessage = EagerPush | IHave | Graft | Prune
 OverlayMessage = ViewMessage | TreeMessage | FloodCopy
 
 
-# --- what machines ask for ------------------------------------------------------------------------
+# --- effects that the state machines return -------------------------------------------------------
 
 OverlayTimer = tuple[str, Dot | None]
-"""What comes due, and for which broadcast."""
+"""A timer's kind, and the broadcast that it refers to, if any."""
 
 
 class SendToPeer(Struct, frozen=True):
-    """Send a message. Messages about views arrive in order, or their link breaks."""
+    """Effect that sends a message to a peer. Membership messages arrive in order unless the link
+    breaks.
+    """
 
     to: PeerId
     message: OverlayMessage
 
 
 class WakeAt(Struct, frozen=True):
-    """Call `wake` with this timer at that time. Never taken back: who wakes looks whether it matters."""
+    """Effect that schedules a call to `wake`. Timers cannot be cancelled, so handlers ignore stale
+    ones.
+    """
 
     timer: OverlayTimer
     at: int
 
 
 class LinkUp(Struct, frozen=True):
-    """A neighbour was won."""
+    """Effect that reports a new neighbour."""
 
     peer: PeerId
 
 
 class LinkDown(Struct, frozen=True):
-    """A neighbour was lost, or let go."""
+    """Effect that reports the loss or removal of a neighbour."""
 
     peer: PeerId
 
 
 class DeliverBroadcast(Struct, frozen=True):
-    """A broadcast came for the first time; `sender` is this peer itself for its own."""
+    """Effect that delivers a broadcast on first receipt. For the peer's own broadcast, `sender` is
+    the peer itself.
+    """
 
     broadcast: BroadcastMessage
     sender: PeerId
@@ -185,7 +209,7 @@ class DeliverBroadcast(Struct, frozen=True):
 
 
 class DuplicateBroadcast(Struct, frozen=True):
-    """A broadcast came that was had already: what a broadcast costs beyond its deliveries."""
+    """Effect that reports a redundant copy of a broadcast, which is used to measure overhead."""
 
     dot: Dot
     sender: PeerId
@@ -202,19 +226,20 @@ TIMERS: Final = frozenset((SHUFFLE, PROMOTE))
 
 
 class PartialView:
-    """HyParView: whom one peer is linked with, and whom it knows besides.
+    """One peer's HyParView membership state: its active and passive views.
 
-    Leitao, Pereira, Rodrigues, "HyParView: a membership protocol for reliable gossip-based broadcast"
-    (DSN 2007), section 4. The active view is symmetric: each end of a link knows of it. A failed
-    neighbour is replaced from the passive view at once; reserves are mixed by shuffles, which bring in
-    the living; a dead name goes when it is called, or is slowly crowded out.
+    See Leitao, Pereira and Rodrigues, "HyParView: a membership protocol for reliable gossip-based
+    broadcast" (DSN 2007), section 4. The active view is symmetric, so both ends know about a link.
+    A failed neighbour is replaced from the passive view immediately. Shuffles refresh the passive
+    view with live peers. A dead peer leaves it when a connection fails or when other entries
+    displace it.
 
-    Where it departs: whoever asks for a link takes it as one when it is accepted, at the end of a
-    newcomer's walk too. With messages of one link in order, every crossing of requests and disconnects
-    then ends with both ends of one mind (the paper adds first and tells after). Partisan's `active_min`
-    and its period are here as well: who has fewer links goes on looking for more.
+    This implementation differs from the paper in two ways. First, a peer adds a link only after its
+    request is accepted, even at the end of a join walk. Messages on a link are ordered, so both
+    ends agree even if requests and disconnects cross. Second, as in Partisan, a peer with fewer
+    than `active_min` links periodically requests more.
 
-    The driver notices failures and says `lost`.
+    The driver detects failures and reports them by calling `lost`.
     """
 
     def __init__(self, name: PeerId, config: ViewConfig, rng: Random) -> None:
@@ -222,32 +247,40 @@ class PartialView:
         self._config = config
         self._rng = rng
         self.active: dict[PeerId, None] = {}
-        """Neighbours, oldest first. A dict, because order is behaviour."""
+        """Neighbours, oldest first. This is a dict rather than a set, because the order must be
+        deterministic.
+        """
         self.passive: dict[PeerId, None] = {}
-        self._asked: dict[PeerId, tuple[int, int]] = {}
-        """Requests for links under way: their number and when they are given up."""
-        self._refused: dict[PeerId, None] = {}
-        """Asked in vain since the last link was won: others first."""
+        self._pending_requests: dict[PeerId, tuple[int, int]] = {}
+        """Request number and deadline of each pending link request."""
+        self._rejected_by: dict[PeerId, None] = {}
+        """Peers that recently rejected a link request. They are skipped until a link is added or
+        the promotion timer fires.
+        """
         self._contacts: tuple[PeerId, ...] = ()
         self._offered: tuple[PeerId, ...] = ()
-        """Names in the last shuffle sent: the first to make room for those that come back."""
-        self._number = 0
+        """Peers sent in the last shuffle. They are evicted first to make room for those in the
+        reply.
+        """
+        self._request_number = 0
         self._now = 0
-        self._out: list[ViewEffect] = []
+        self._effects: list[ViewEffect] = []
 
-    # --- what happens to it -------------------------------------------------------------------
+    # --- inputs -------------------------------------------------------------------------------
 
     def start(self, contacts: tuple[PeerId, ...], now: int) -> list[ViewEffect]:
-        """Begin, and join through the first of `contacts` (without any: be the first)."""
+        """Start the timers and join through the first contact. Without contacts, start a new
+        overlay.
+        """
         self._now = now
         self._contacts = contacts[: self._config.contacts_max]
         if contacts:
             self._join(contacts[0])
         config = self._config
-        # Not all at once: each begins somewhere in its period.
-        self._wake(SHUFFLE, self._rng.randrange(config.shuffle_period_us))
-        self._wake(PROMOTE, self._rng.randrange(config.promote_period_us))
-        return self._taken()
+        # Randomize the first delay, so that the peers' timers don't all fire together.
+        self._set_timer(SHUFFLE, self._rng.randrange(config.shuffle_period_us))
+        self._set_timer(PROMOTE, self._rng.randrange(config.promote_period_us))
+        return self._take_effects()
 
     def hear(self, message: ViewMessage, sender: PeerId, now: int) -> list[ViewEffect]:
         self._now = now
@@ -256,196 +289,209 @@ class PartialView:
                 self._announce(sender)
                 self._link(sender, AcceptLink(number))
             case ForwardJoin(newcomer, hops):
-                self._on_walk(newcomer, hops, sender)
+                self._on_forward_join(newcomer, hops, sender)
             case RequestLink(number, must):
                 if must or sender in self.active or len(self.active) < self._config.active_max:
                     self._link(sender, AcceptLink(number))
                 else:
-                    self._tell(sender, RefuseLink(number))
+                    self._send(sender, RefuseLink(number))
             case AcceptLink(number):
                 self._on_accept(sender, number)
             case RefuseLink(number):
                 self._on_refuse(sender, number)
             case DropLink():
                 self._unlink(sender)
-                self._reserve(sender)
+                self._add_passive(sender)
                 self._promote_below(self._config.active_min)
             case Shuffle(origin, hops, names):
                 self._on_shuffle(origin, hops, names, sender)
             case ShuffleReply(names):
-                self._take_in(names, self._offered)
-        return self._taken()
+                self._merge_passive(names, self._offered)
+        return self._take_effects()
 
     def lost(self, peer: PeerId, now: int) -> list[ViewEffect]:
-        """The link to a peer broke, or it could not be reached: it is taken for dead."""
+        """Handle a broken link or a failed connection by treating the peer as dead."""
         self._now = now
         self.passive.pop(peer, None)
-        was_asked = self._asked.pop(peer, None) is not None
+        was_pending = self._pending_requests.pop(peer, None) is not None
         if peer in self.active:
             self._unlink(peer)
             self._promote()
-        elif was_asked:
+        elif was_pending:
             self._promote()
-        return self._taken()
+        return self._take_effects()
 
     def wake(self, timer: tuple[str, None], now: int) -> list[ViewEffect]:
-        """One of `TIMERS` came due."""
+        """Handle the expiry of the shuffle timer or the promotion timer."""
         self._now = now
         config = self._config
         if timer == SHUFFLE:
-            self._wake(SHUFFLE, config.shuffle_period_us)
+            self._set_timer(SHUFFLE, config.shuffle_period_us)
             self._shuffle()
         else:
-            self._wake(PROMOTE, config.promote_period_us)
-            self._asked = {p: a for p, a in self._asked.items() if a[1] > now}
-            self._refused.clear()
+            self._set_timer(PROMOTE, config.promote_period_us)
+            self._pending_requests = {p: a for p, a in self._pending_requests.items() if a[1] > now}
+            self._rejected_by.clear()
             self._promote_below(config.active_min)
-            if not self.active and not self._asked and self._contacts:
+            if not self.active and not self._pending_requests and self._contacts:
                 self._join(self._rng.choice(self._contacts))
-        return self._taken()
+        return self._take_effects()
 
     # --- joining ------------------------------------------------------------------------------
 
     def _join(self, contact: PeerId) -> None:
-        self._tell(contact, JoinOverlay(self._ask(contact)))
+        self._send(contact, JoinOverlay(self._register_request(contact)))
 
-    def _ask(self, peer: PeerId) -> int:
-        self._number += 1
-        self._asked[peer] = (self._number, self._now + self._config.answer_timeout_us)
-        return self._number
+    def _register_request(self, peer: PeerId) -> int:
+        self._request_number += 1
+        self._pending_requests[peer] = (
+            self._request_number,
+            self._now + self._config.answer_timeout_us,
+        )
+        return self._request_number
 
     def _announce(self, newcomer: PeerId) -> None:
         for peer in self.active:
             if peer != newcomer:
-                self._tell(peer, ForwardJoin(newcomer, self._config.active_walk))
+                self._send(peer, ForwardJoin(newcomer, self._config.active_walk))
 
-    def _on_walk(self, newcomer: PeerId, hops: int, sender: PeerId) -> None:
-        """Section 4.2: the walk's end becomes a neighbour, a peer on the way takes note."""
+    def _on_forward_join(self, newcomer: PeerId, hops: int, sender: PeerId) -> None:
+        """Handle a `ForwardJoin` (section 4.2 of the HyParView paper).
+
+        The last peer on the walk links to the new peer, and one earlier peer adds it to its passive
+        view.
+        """
         if newcomer == self.name:
             return
         onward = [peer for peer in self.active if peer not in (sender, newcomer)]
         if hops <= 0 or not onward:
-            if newcomer not in self.active and newcomer not in self._asked:
-                self._tell(newcomer, RequestLink(self._ask(newcomer), must=True))
+            if newcomer not in self.active and newcomer not in self._pending_requests:
+                self._send(newcomer, RequestLink(self._register_request(newcomer), must=True))
             return
         if hops == self._config.passive_walk:
-            self._reserve(newcomer)
-        self._tell(self._rng.choice(onward), ForwardJoin(newcomer, hops - 1))
+            self._add_passive(newcomer)
+        self._send(self._rng.choice(onward), ForwardJoin(newcomer, hops - 1))
 
     # --- links --------------------------------------------------------------------------------
 
-    def _link(self, peer: PeerId, answer: AcceptLink | None = None) -> None:
-        """Have a peer as a neighbour, whatever the cost: a full view lets a random one go."""
+    def _link(self, peer: PeerId, reply: AcceptLink | None = None) -> None:
+        """Add a peer to the active view. If the view is full, drop a random neighbour first."""
         if peer not in self.active:
             if len(self.active) >= self._config.active_max:
                 dropped = self._rng.choice(list(self.active))
-                self._tell(dropped, DropLink())
+                self._send(dropped, DropLink())
                 self._unlink(dropped)
-                self._reserve(dropped)
+                self._add_passive(dropped)
             self.passive.pop(peer, None)
-            self._refused.clear()
+            self._rejected_by.clear()
             self.active[peer] = None
-            self._out.append(LinkUp(peer))
-        if answer is not None:
-            self._tell(peer, answer)
+            self._effects.append(LinkUp(peer))
+        if reply is not None:
+            self._send(peer, reply)
 
     def _unlink(self, peer: PeerId) -> None:
-        # A request of ours that crossed with this is void: its answer speaks of the link before.
+        # Cancel any pending request to this peer, because its reply would refer to the old link.
         if peer in self.active:
             del self.active[peer]
-            self._asked.pop(peer, None)
-            self._out.append(LinkDown(peer))
+            self._pending_requests.pop(peer, None)
+            self._effects.append(LinkDown(peer))
 
     def _on_accept(self, sender: PeerId, number: int) -> None:
-        asked = self._asked.get(sender)
-        if asked is None or asked[0] != number:
-            if asked is None and sender not in self.active:
-                # The request was given up meanwhile: the other end has to know. Not when there is a
-                # newer one: its own answer settles it, and this would undo it.
-                self._tell(sender, DropLink())
+        request = self._pending_requests.get(sender)
+        if request is None or request[0] != number:
+            if request is None and sender not in self.active:
+                # The request has expired, so tell the peer to drop the link. If a newer request is
+                # pending, its reply decides instead.
+                self._send(sender, DropLink())
             return
-        del self._asked[sender]
+        del self._pending_requests[sender]
         self._link(sender)
 
     def _on_refuse(self, sender: PeerId, number: int) -> None:
-        asked = self._asked.get(sender)
-        if asked is None or asked[0] != number:
+        request = self._pending_requests.get(sender)
+        if request is None or request[0] != number:
             return
-        del self._asked[sender]
-        self._refused[sender] = None
+        del self._pending_requests[sender]
+        self._rejected_by[sender] = None
         if sender not in self.active:
-            self._reserve(sender)
+            self._add_passive(sender)
         self._promote()
 
-    def _promote_below(self, enough: int) -> None:
-        if len(self.active) + len(self._asked) < enough:
+    def _promote_below(self, minimum: int) -> None:
+        if len(self.active) + len(self._pending_requests) < minimum:
             self._promote()
 
     def _promote(self) -> None:
-        """Ask somebody of the reserve; only who has nobody at all may insist (section 4.3)."""
-        if len(self.active) + len(self._asked) >= self._config.active_max:
+        """Request a link to a random passive peer. Only an isolated peer forces the link (section
+        4.3).
+        """
+        if len(self.active) + len(self._pending_requests) >= self._config.active_max:
             return
-        left = [p for p in self.passive if p not in self._asked and p not in self._refused]
-        if left:
-            peer = self._rng.choice(left)
-            self._tell(peer, RequestLink(self._ask(peer), must=not self.active))
+        candidates = [
+            p
+            for p in self.passive
+            if p not in self._pending_requests and p not in self._rejected_by
+        ]
+        if candidates:
+            peer = self._rng.choice(candidates)
+            self._send(peer, RequestLink(self._register_request(peer), must=not self.active))
 
-    # --- the reserve --------------------------------------------------------------------------
+    # --- passive view -------------------------------------------------------------------------
 
-    def _reserve(self, peer: PeerId, first_out: tuple[PeerId, ...] = ()) -> None:
+    def _add_passive(self, peer: PeerId, evict_first: tuple[PeerId, ...] = ()) -> None:
         if peer == self.name or peer in self.active or peer in self.passive:
             return
         if len(self.passive) >= self._config.passive_max:
-            spare = [name for name in first_out if name in self.passive]
+            spare = [name for name in evict_first if name in self.passive]
             del self.passive[spare[0] if spare else self._rng.choice(list(self.passive))]
         self.passive[peer] = None
 
-    def _take_in(self, names: tuple[PeerId, ...], first_out: tuple[PeerId, ...]) -> None:
+    def _merge_passive(self, names: tuple[PeerId, ...], evict_first: tuple[PeerId, ...]) -> None:
         for name in names[: self._names_max]:
-            self._reserve(name, first_out)
+            self._add_passive(name, evict_first)
 
     @property
     def _names_max(self) -> int:
         return 1 + self._config.shuffle_active + self._config.shuffle_passive
 
     def _shuffle(self) -> None:
-        """Section 4.4: offer some names, of neighbours too, to somebody a walk away."""
+        """Send a sample of the active and passive views on a random walk (section 4.4)."""
         if not self.active:
             return
         target = self._rng.choice(list(self.active))
         names = (
             self.name,
-            *self._some([p for p in self.active if p != target], self._config.shuffle_active),
-            *self._some(list(self.passive), self._config.shuffle_passive),
+            *self._sample([p for p in self.active if p != target], self._config.shuffle_active),
+            *self._sample(list(self.passive), self._config.shuffle_passive),
         )
         self._offered = names
-        self._tell(target, Shuffle(self.name, self._config.active_walk, names))
+        self._send(target, Shuffle(self.name, self._config.active_walk, names))
 
     def _on_shuffle(
         self, origin: PeerId, hops: int, names: tuple[PeerId, ...], sender: PeerId
     ) -> None:
         onward = [peer for peer in self.active if peer not in (sender, origin)]
         if hops > 0 and onward:
-            self._tell(self._rng.choice(onward), Shuffle(origin, hops - 1, names))
+            self._send(self._rng.choice(onward), Shuffle(origin, hops - 1, names))
         elif origin != self.name:
-            given = tuple(self._some(list(self.passive), min(len(names), self._names_max)))
-            self._tell(origin, ShuffleReply(given))
-            self._take_in(names, given)
+            reply_names = tuple(self._sample(list(self.passive), min(len(names), self._names_max)))
+            self._send(origin, ShuffleReply(reply_names))
+            self._merge_passive(names, reply_names)
 
-    def _some(self, peers: list[PeerId], count: int) -> list[PeerId]:
+    def _sample(self, peers: list[PeerId], count: int) -> list[PeerId]:
         return self._rng.sample(peers, min(count, len(peers)))
 
     # --- effects ------------------------------------------------------------------------------
 
-    def _tell(self, to: PeerId, message: ViewMessage) -> None:
-        self._out.append(SendToPeer(to, message))
+    def _send(self, to: PeerId, message: ViewMessage) -> None:
+        self._effects.append(SendToPeer(to, message))
 
-    def _wake(self, timer: tuple[str, None], after_us: int) -> None:
-        self._out.append(WakeAt(timer, self._now + after_us))
+    def _set_timer(self, timer: tuple[str, None], after_us: int) -> None:
+        self._effects.append(WakeAt(timer, self._now + after_us))
 
-    def _taken(self) -> list[ViewEffect]:
-        out, self._out = self._out, []
-        return out
+    def _take_effects(self) -> list[ViewEffect]:
+        effects, self._effects = self._effects, []
+        return effects
 
 
 LAZY: Final = ("lazy", None)
@@ -453,52 +499,56 @@ MISSING: Final = "missing"
 
 
 class Plumtree:
-    """One peer's part of a broadcast tree that finds and mends itself.
+    """One peer's state in Plumtree, a self-organizing and self-healing broadcast tree.
 
-    Leitao, Pereira, Rodrigues, "Epidemic broadcast trees" (SRDS 2007), section 3. A broadcast is pushed on
-    eager links and announced on lazy ones. A duplicate makes its link lazy (`Prune`); an announced
-    broadcast that does not come makes its link eager (`Graft`). One tree serves every author.
+    See Leitao, Pereira and Rodrigues, "Epidemic broadcast trees" (SRDS 2007), section 3. A
+    broadcast is pushed over eager links and announced over lazy links. A duplicate makes its link
+    lazy (`Prune`). An announced broadcast that doesn't arrive makes the announcer's link eager
+    (`Graft`). All authors share one tree.
 
-    Where it departs: announcements wait for `lazy_period_us` and go together, as Partisan has them; a
-    new neighbour is told at once what was had lately, which is what Partisan's exchange every 10 s is
-    for. The optimization of section 3.8 (shorter lazy ways replace longer eager ones) is left out.
+    This implementation differs from the paper in three ways. Announcements are batched for
+    `lazy_period_us`, as in Partisan. A new neighbour immediately receives an announcement of recent
+    broadcasts, which replaces Partisan's exchange every 10 s. The optimization in section 3.8,
+    which replaces long eager paths with shorter lazy ones, is omitted.
     """
 
     def __init__(self, name: PeerId, config: TreeConfig) -> None:
         self.name = name
         self._config = config
         self.eager: dict[PeerId, None] = {}
-        """Neighbours that are pushed to: the tree's links at this peer."""
+        """Neighbours that receive full broadcasts. These links form the tree."""
         self.lazy: dict[PeerId, None] = {}
-        """Neighbours that are only told."""
-        self._kept: dict[Dot, EagerPush] = {}
-        """The last broadcasts, oldest first, as they came."""
+        """Neighbours that receive only announcements."""
+        self._cache: dict[Dot, EagerPush] = {}
+        """Cache of recent broadcasts in the form in which they arrived, oldest first."""
         self._seen: dict[Dot, None] = {}
         self._missing: dict[Dot, list[PeerId]] = {}
-        """Announced and not had: who announced them, and was not asked yet."""
-        self._news: dict[PeerId, list[Dot]] = {}
-        """What each neighbour was not pushed since the last announcement, and so has to be told."""
+        """For each announced but missing broadcast, the announcers that haven't been asked for it
+        yet.
+        """
+        self._unannounced: dict[PeerId, list[Dot]] = {}
+        """Broadcasts that have yet to be announced to each lazy neighbour."""
         self._announcing = False
-        self._written = 0
+        self._published_count = 0
         self._now = 0
-        self._out: list[TreeEffect] = []
+        self._effects: list[TreeEffect] = []
 
     # --- neighbours ---------------------------------------------------------------------------
 
     def linked(self, peer: PeerId, now: int) -> list[TreeEffect]:
-        """A neighbour was won: pushed to until it says otherwise, and told what was had lately."""
+        """Add a new neighbour as an eager link, and announce the recent broadcasts to it."""
         self._now = now
         self.lazy.pop(peer, None)
         self.eager[peer] = None
-        if self._kept:
-            self._tell(peer, IHave(tuple(self._kept)[-self._config.announced_max :]))
-        return self._taken()
+        if self._cache:
+            self._send(peer, IHave(tuple(self._cache)[-self._config.announced_max :]))
+        return self._take_effects()
 
     def unlinked(self, peer: PeerId) -> None:
-        """A neighbour is none any more: nothing is expected of it."""
+        """Remove a former neighbour from the tree and from all pending announcements."""
         self.eager.pop(peer, None)
         self.lazy.pop(peer, None)
-        self._news.pop(peer, None)
+        self._unannounced.pop(peer, None)
         for announcers in self._missing.values():
             if peer in announcers:
                 announcers.remove(peer)
@@ -506,16 +556,16 @@ class Plumtree:
     # --- broadcasts ------------------------------------------------------------------------------
 
     def next_dot(self) -> Dot:
-        """The name that the next broadcast written here will have."""
-        return Dot(self.name, self._written + 1)
+        """Return the identifier for this peer's next broadcast."""
+        return Dot(self.name, self._published_count + 1)
 
     def publish(self, broadcast: BroadcastMessage, now: int) -> list[TreeEffect]:
-        """Broadcast a broadcast of one's own, named by `next_dot`."""
+        """Publish this peer's own broadcast, whose identifier must come from `next_dot`."""
         assert broadcast.dot == self.next_dot()
         self._now = now
-        self._written += 1
-        self._take(EagerPush(broadcast, 0), self.name)
-        return self._taken()
+        self._published_count += 1
+        self._accept_broadcast(EagerPush(broadcast, 0), self.name)
+        return self._take_effects()
 
     def hear(self, message: TreeMessage, sender: PeerId, now: int) -> list[TreeEffect]:
         self._now = now
@@ -529,12 +579,12 @@ class Plumtree:
                 if sender in self.lazy:
                     del self.lazy[sender]
                     self.eager[sender] = None
-                kept = self._kept.get(dot)
-                if kept is not None:
-                    self._tell(sender, EagerPush(kept.broadcast, kept.hops + 1))
+                cached = self._cache.get(dot)
+                if cached is not None:
+                    self._send(sender, EagerPush(cached.broadcast, cached.hops + 1))
             case Prune():
-                self._be_lazy(sender)
-        return self._taken()
+                self._make_lazy(sender)
+        return self._take_effects()
 
     def wake(self, timer: OverlayTimer, now: int) -> list[TreeEffect]:
         self._now = now
@@ -542,60 +592,63 @@ class Plumtree:
         if dot is None:
             self._announce()
         elif kind == MISSING:
-            self._ask_for(dot)
-        return self._taken()
+            self._request_missing(dot)
+        return self._take_effects()
 
     def _on_gossip(self, message: EagerPush, dot: Dot, sender: PeerId) -> None:
         if dot in self._seen:
-            self._out.append(DuplicateBroadcast(dot, sender))
-            # Asked for in good faith and come twice: one of two links is too many all the same.
+            self._effects.append(DuplicateBroadcast(dot, sender))
+            # Prune the link even if this copy was requested, because a duplicate implies a
+            # redundant link.
             if sender in self.eager:
-                self._be_lazy(sender)
-                self._tell(sender, Prune())
+                self._make_lazy(sender)
+                self._send(sender, Prune())
             return
         if sender in self.lazy:
             del self.lazy[sender]
             self.eager[sender] = None
-        self._take(message, sender)
+        self._accept_broadcast(message, sender)
 
-    def _take(self, message: EagerPush, sender: PeerId) -> None:
-        """A broadcast that was not had: hand it over, pass it on, announce it."""
+    def _accept_broadcast(self, message: EagerPush, sender: PeerId) -> None:
+        """Handle a new broadcast: push it to eager neighbours, queue its announcement and deliver
+        it.
+        """
         dot, config = message.broadcast.dot, self._config
         self._missing.pop(dot, None)
         self._seen[dot] = None
         if len(self._seen) > config.seen_max:
             del self._seen[next(iter(self._seen))]
-        self._kept[dot] = message
-        if len(self._kept) > config.kept_max:
-            del self._kept[next(iter(self._kept))]
+        self._cache[dot] = message
+        if len(self._cache) > config.kept_max:
+            del self._cache[next(iter(self._cache))]
         onward = EagerPush(message.broadcast, message.hops + 1)
         for peer in self.eager:
             if peer != sender:
-                self._tell(peer, onward)
-        # Kept by neighbour: one that is pushed to by the time of the announcement was not pushed this.
+                self._send(peer, onward)
+        # Queue per neighbour, because a link may become eager before the announcement is sent.
         for peer in self.lazy:
             if peer != sender:
-                news = self._news.setdefault(peer, [])
-                news.append(dot)
-                if len(news) >= config.announced_max:
-                    self._tell(peer, IHave(tuple(self._news.pop(peer))))
-        # Handed over after it was passed on: no answer to it leaves before it does.
-        self._out.append(DeliverBroadcast(message.broadcast, sender, message.hops))
-        if self._news and not self._announcing:
+                unannounced = self._unannounced.setdefault(peer, [])
+                unannounced.append(dot)
+                if len(unannounced) >= config.announced_max:
+                    self._send(peer, IHave(tuple(self._unannounced.pop(peer))))
+        # Deliver after forwarding, so that a reply is never sent before the broadcast itself.
+        self._effects.append(DeliverBroadcast(message.broadcast, sender, message.hops))
+        if self._unannounced and not self._announcing:
             self._announcing = True
-            self._out.append(WakeAt(LAZY, self._now + config.lazy_period_us))
+            self._effects.append(WakeAt(LAZY, self._now + config.lazy_period_us))
 
-    def _be_lazy(self, peer: PeerId) -> None:
+    def _make_lazy(self, peer: PeerId) -> None:
         if peer in self.eager:
             del self.eager[peer]
             self.lazy[peer] = None
 
-    # --- what was missed ----------------------------------------------------------------------
+    # --- recovery of missing broadcasts -------------------------------------------------------
 
     def _announce(self) -> None:
-        news, self._news, self._announcing = self._news, {}, False
-        for peer, dots in news.items():
-            self._tell(peer, IHave(tuple(dots)))
+        unannounced, self._unannounced, self._announcing = self._unannounced, {}, False
+        for peer, dots in unannounced.items():
+            self._send(peer, IHave(tuple(dots)))
 
     def _on_announced(self, dot: Dot, sender: PeerId) -> None:
         if dot in self._seen:
@@ -605,42 +658,44 @@ class Plumtree:
             if len(self._missing) >= self._config.missing_max:
                 return
             announcers = self._missing[dot] = []
-            self._out.append(WakeAt((MISSING, dot), self._now + self._config.graft_after_us))
+            self._effects.append(WakeAt((MISSING, dot), self._now + self._config.graft_after_us))
         if sender not in announcers and len(announcers) < self._config.announcers_max:
             announcers.append(sender)
 
-    def _ask_for(self, dot: Dot) -> None:
-        """It has not come: ask the first who announced it, the next one soon after."""
+    def _request_missing(self, dot: Dot) -> None:
+        """Request a missing broadcast from its first announcer, and set a timer to try the next
+        one.
+        """
         announcers = self._missing.get(dot)
         if announcers is None:
             return
         if not announcers:
-            # Whoever announces it later begins a new wait.
+            # A later announcement starts a new timer.
             del self._missing[dot]
             return
         peer = announcers.pop(0)
         if peer in self.lazy:
             del self.lazy[peer]
             self.eager[peer] = None
-        self._tell(peer, Graft(dot))
-        self._out.append(WakeAt((MISSING, dot), self._now + self._config.graft_again_us))
+        self._send(peer, Graft(dot))
+        self._effects.append(WakeAt((MISSING, dot), self._now + self._config.graft_again_us))
 
     # --- effects ------------------------------------------------------------------------------
 
-    def _tell(self, to: PeerId, message: TreeMessage) -> None:
-        self._out.append(SendToPeer(to, message))
+    def _send(self, to: PeerId, message: TreeMessage) -> None:
+        self._effects.append(SendToPeer(to, message))
 
-    def _taken(self) -> list[TreeEffect]:
-        out, self._out = self._out, []
-        return out
+    def _take_effects(self) -> list[TreeEffect]:
+        effects, self._effects = self._effects, []
+        return effects
 
 
 class Flooding:
-    """One peer's part in flooding: it sends what it hears for the first time to all its neighbours.
+    """One peer's state for flooding, which forwards each new broadcast to all neighbours.
 
-    It needs no tree and survives anything that leaves the graph in one piece. What it costs is a copy
-    over nearly every link. Over a full mesh nobody need pass anything on (`relays=False`): the author
-    sends to everybody, all n - 1 copies itself.
+    Flooding needs no tree and works as long as the graph is connected, but it sends a copy over
+    nearly every link. In a full mesh, use `relays=False`. The author then sends all n - 1 copies
+    itself.
     """
 
     def __init__(self, name: PeerId, config: TreeConfig, *, relays: bool = True) -> None:
@@ -650,7 +705,7 @@ class Flooding:
         self._seen: dict[Dot, None] = {}
 
     def publish(self, broadcast: BroadcastMessage, neighbours: list[PeerId]) -> list[TreeEffect]:
-        """Broadcast a broadcast of one's own."""
+        """Send this peer's own broadcast to all neighbours, and deliver it locally."""
         self._remember(broadcast.dot)
         onward = FloodCopy(broadcast, 1)
         return [
@@ -678,116 +733,139 @@ class Flooding:
 
 
 Refused = Literal["full", "known", "long", "stranger"]
-"""Why a broadcast was not taken: too many wait, it was had, it names too many others, or its author is
-one too many."""
+"""Reason for rejecting a broadcast: the queue is full ("full"), it is a duplicate ("known"), it has
+too many dependencies ("long"), or there are too many authors ("stranger").
+"""
 
 
 class CausalOrder:
-    """Hands over no broadcast before those that its author had read or written.
+    """A buffer that delivers each broadcast only after everything that its author had read or
+    written.
 
-    Each broadcast names the broadcasts it *directly* depends on: what its author has had that no other of
-    them depends on in turn (Peterson, Buchholz, Schlichting, "Preserving and using context information
-    in interprocess communication", TOCS 1989; Prakash, Raynal, Singhal 1997 show that these suffice).
-    A broadcast waits until all of them are handed over. By one author broadcasts come in the order they were
-    written, because each depends, directly or not, on the one before; so a count for each author says
-    exactly what was handed over, and no list of dots has to be kept.
+    Each broadcast lists only its direct dependencies, which are the broadcasts that its author had
+    seen and that no other such broadcast depends on. See Peterson, Buchholz and Schlichting,
+    "Preserving and using context information in interprocess communication" (TOCS 1989). Prakash,
+    Raynal and Singhal (1997) show that direct dependencies are sufficient.
 
-    One that never arrives holds back for ever what depends on it, up to `waiting_max`.
+    One author's broadcasts are delivered in order, because each depends on the previous one. A
+    counter per author is therefore enough to record what has been delivered.
+
+    A broadcast that never arrives blocks its dependents forever. At most `waiting_max` broadcasts
+    can wait.
     """
 
     def __init__(
         self, name: PeerId, config: CausalConfig, had: Mapping[PeerId, int] | None = None
     ) -> None:
-        """`had`: what was handed over before this began, for one who comes later."""
+        """Create the buffer. For a late joiner, `had` gives each author's last delivered sequence
+        number.
+        """
         self.name = name
         self._config = config
-        self._had: dict[PeerId, int] = dict(had or {})
-        """Of each author, the number of the last broadcast handed over."""
-        self._front: dict[PeerId, int] = {}
-        """What a broadcast written now would directly depend on; at most one by each author, since
-        an author's broadcasts depend on each other."""
+        self._delivered: dict[PeerId, int] = dict(had or {})
+        """Sequence number of the last delivered broadcast of each author."""
+        self._frontier: dict[PeerId, int] = {}
+        """Direct dependencies of the next local broadcast. There is at most one per author, because
+        an author's broadcasts depend on each other.
+        """
         self._waiting: dict[Dot, tuple[BroadcastMessage, int]] = {}
-        """Broadcasts that came early, and for how many others each waits."""
-        self._waited_for: dict[Dot, list[Dot]] = {}
-        """What each of those is waited for by."""
+        """Broadcasts that arrived early, each with its number of missing dependencies."""
+        self._dependents: dict[Dot, list[Dot]] = {}
+        """For each missing dependency, the broadcasts that are waiting for it."""
         self.refused = 0
-        """Broadcasts for which there was no room: whoever brings them has to bring them again."""
+        """Number of broadcasts that were rejected because of a limit. The sender must send them
+        again.
+        """
         self.held_back = 0
-        """Broadcasts that had to wait."""
+        """Total number of broadcasts that had to wait for a dependency."""
 
     @property
     def waiting(self) -> int:
-        """Broadcasts that came before what they depend on."""
+        """Number of broadcasts that are currently waiting for a dependency."""
         return len(self._waiting)
 
     def write(self, dot: Dot, body: bytes) -> BroadcastMessage | None:
-        """A broadcast of one's own, handed over at once. None when it would depend on too many."""
-        assert dot == Dot(self.name, self._had.get(self.name, 0) + 1)
-        if len(self._front) > self._config.after_max:
+        """Create a local broadcast and mark it as delivered. Return None if it has too many
+        dependencies.
+        """
+        assert dot == Dot(self.name, self._delivered.get(self.name, 0) + 1)
+        if len(self._frontier) > self._config.after_max:
             return None
-        broadcast = BroadcastMessage(dot, tuple(Dot(*place) for place in self._front.items()), body)
-        self._hand_over(broadcast)
+        broadcast = BroadcastMessage(
+            dot, tuple(Dot(*entry) for entry in self._frontier.items()), body
+        )
+        self._mark_delivered(broadcast)
         return broadcast
 
     def take(self, broadcast: BroadcastMessage) -> list[BroadcastMessage] | Refused:
-        """A broadcast came: what may be handed over now, in order, with whatever waited for it."""
+        """Accept a broadcast, and return all broadcasts that are now deliverable, in causal order.
+
+        If the broadcast is rejected, return the reason instead.
+        """
         dot = broadcast.dot
-        if dot.number <= self._had.get(dot.author, 0) or dot in self._waiting:
+        if dot.number <= self._delivered.get(dot.author, 0) or dot in self._waiting:
             return "known"
         if len(broadcast.after) > self._config.after_max:
             self.refused += 1
             return "long"
-        if dot.author not in self._had:
-            if len(self._had) >= self._config.authors_max:
+        if dot.author not in self._delivered:
+            if len(self._delivered) >= self._config.authors_max:
                 self.refused += 1
                 return "stranger"
-            self._had[dot.author] = 0
-        needed = [before for before in self._befores(broadcast) if not self._has(before)]
+            self._delivered[dot.author] = 0
+        needed = [
+            dependency
+            for dependency in self._dependencies(broadcast)
+            if not self._is_delivered(dependency)
+        ]
         if needed:
             if len(self._waiting) >= self._config.waiting_max:
                 self.refused += 1
                 return "full"
             self.held_back += 1
             self._waiting[dot] = (broadcast, len(needed))
-            for before in needed:
-                self._waited_for.setdefault(before, []).append(dot)
+            for dependency in needed:
+                self._dependents.setdefault(dependency, []).append(dot)
             return []
         return self._release(broadcast)
 
-    def _befores(self, broadcast: BroadcastMessage) -> dict[Dot, None]:
-        """The broadcasts that must come first: those that it names, and its author's one before it."""
+    def _dependencies(self, broadcast: BroadcastMessage) -> dict[Dot, None]:
+        """Return a broadcast's listed dependencies and its author's previous broadcast."""
         author, number = broadcast.dot
-        named = dict.fromkeys(broadcast.after)
+        dependencies = dict.fromkeys(broadcast.after)
         if number > 1:
-            named[Dot(author, number - 1)] = None
-        return named
+            dependencies[Dot(author, number - 1)] = None
+        return dependencies
 
-    def _has(self, dot: Dot) -> bool:
-        return self._had.get(dot.author, 0) >= dot.number
+    def _is_delivered(self, dot: Dot) -> bool:
+        return self._delivered.get(dot.author, 0) >= dot.number
 
     def _release(self, broadcast: BroadcastMessage) -> list[BroadcastMessage]:
-        out = [broadcast]
-        for ready in out:  # grows while it is read: each may set others free
-            self._hand_over(ready)
-            for name in self._waited_for.pop(ready.dot, ()):
-                waiter, left = self._waiting[name]
-                if left > 1:
-                    self._waiting[name] = (waiter, left - 1)
+        deliverable = [broadcast]
+        # The list grows during the loop, because each delivery can unblock others.
+        for ready in deliverable:
+            self._mark_delivered(ready)
+            for name in self._dependents.pop(ready.dot, ()):
+                waiter, remaining = self._waiting[name]
+                if remaining > 1:
+                    self._waiting[name] = (waiter, remaining - 1)
                 else:
                     del self._waiting[name]
-                    out.append(waiter)
-        return out
+                    deliverable.append(waiter)
+        return deliverable
 
-    def _hand_over(self, broadcast: BroadcastMessage) -> None:
-        self._had[broadcast.dot.author] = broadcast.dot.number
+    def _mark_delivered(self, broadcast: BroadcastMessage) -> None:
+        self._delivered[broadcast.dot.author] = broadcast.dot.number
         for author, number in broadcast.after:
-            if self._front.get(author, 0) <= number:
-                self._front.pop(author, None)
-        self._front[broadcast.dot.author] = broadcast.dot.number
+            if self._frontier.get(author, 0) <= number:
+                self._frontier.pop(author, None)
+        self._frontier[broadcast.dot.author] = broadcast.dot.number
 
 
 class OverlayPeer:
-    """Gives each message and timer to the machine it is for, and tells the tree of new and lost links."""
+    """One peer of the overlay. It routes messages and timers to its view, tree and flooding
+    components.
+    """
 
     def __init__(
         self, name: PeerId, view_config: ViewConfig, tree_config: TreeConfig, rng: Random
@@ -798,19 +876,19 @@ class OverlayPeer:
         self._flood = Flooding(name, tree_config)
 
     def start(self, contacts: tuple[PeerId, ...], now: int) -> list[OverlayEffect]:
-        """Begin, and join through one of the contacts."""
-        return self._viewed(self.view.start(contacts, now), now)
+        """Start the peer, and join the overlay through one of the contacts."""
+        return self._apply_view_effects(self.view.start(contacts, now), now)
 
     def next_dot(self) -> Dot:
-        """The name that the next broadcast pushed from here will have."""
+        """Return the identifier for this peer's next tree broadcast."""
         return self.tree.next_dot()
 
     def publish(self, broadcast: BroadcastMessage, now: int) -> list[OverlayEffect]:
-        """Broadcast a broadcast along the tree."""
+        """Send a broadcast along the tree."""
         return list[OverlayEffect](self.tree.publish(broadcast, now))
 
     def flood(self, broadcast: BroadcastMessage) -> list[OverlayEffect]:
-        """Broadcast a broadcast over every link."""
+        """Send a broadcast over every link."""
         return list[OverlayEffect](self._flood.publish(broadcast, list(self.view.active)))
 
     def hear(self, message: OverlayMessage, sender: PeerId, now: int) -> list[OverlayEffect]:
@@ -818,23 +896,23 @@ class OverlayPeer:
             return list[OverlayEffect](self.tree.hear(message, sender, now))
         if isinstance(message, FloodCopy):
             return list[OverlayEffect](self._flood.hear(message, sender, list(self.view.active)))
-        return self._viewed(self.view.hear(message, sender, now), now)
+        return self._apply_view_effects(self.view.hear(message, sender, now), now)
 
     def lost(self, peer: PeerId, now: int) -> list[OverlayEffect]:
-        return self._viewed(self.view.lost(peer, now), now)
+        return self._apply_view_effects(self.view.lost(peer, now), now)
 
     def wake(self, timer: OverlayTimer, now: int) -> list[OverlayEffect]:
         if timer in (SHUFFLE, PROMOTE):
-            return self._viewed(self.view.wake((timer[0], None), now), now)
+            return self._apply_view_effects(self.view.wake((timer[0], None), now), now)
         return list[OverlayEffect](self.tree.wake(timer, now))
 
-    def _viewed(self, effects: list[ViewEffect], now: int) -> list[OverlayEffect]:
-        """The tree hears of neighbours in the order in which they came and went."""
-        out: list[OverlayEffect] = []
+    def _apply_view_effects(self, effects: list[ViewEffect], now: int) -> list[OverlayEffect]:
+        """Apply the view's link changes to the tree in order, and return the effects of both."""
+        combined: list[OverlayEffect] = []
         for effect in effects:
-            out.append(effect)
+            combined.append(effect)
             if isinstance(effect, LinkUp):
-                out += self.tree.linked(effect.peer, now)
+                combined += self.tree.linked(effect.peer, now)
             elif isinstance(effect, LinkDown):
                 self.tree.unlinked(effect.peer)
-        return out
+        return combined

@@ -1,12 +1,15 @@
-"""A thousand overlay peers on one virtual clock, and what a broadcast over them costs and misses.
+"""A simulation of a thousand overlay peers that measures the cost and reliability of broadcasts.
 
-`OverlayWorld` is lighter than `cluster.sim.world`, whose hosts have disks, clocks and whole nodes: a heap
-of events, links with delay and jitter, deaths. `BroadcastRecorder` writes down who had a broadcast when and
-from whom (`BroadcastTrace`); `QuestionRound` has peers answer each other's questions and counts answers that
-were read too early. `play_overlay` plays all of it in one world: what the talk shows is what the pair
-`full-mesh` judges.
+`OverlayWorld` is lighter than `cluster.sim.world`, which simulates complete nodes with disks and
+clocks. It has only an event queue, links with delay and jitter, and peer failures.
 
-Everything is a function of the seed: chance comes from named streams, names from their order.
+`BroadcastRecorder` records when each peer received a broadcast, and from which peer
+(`BroadcastTrace`). `QuestionRound` has peers answer each other's questions, and counts the answers
+that are read before their question. `run_overlay` runs all of this in one simulation, so the talk
+shows the same data that the `full-mesh` pair checks.
+
+The results depend only on the seed, because all randomness comes from named streams and peers are
+named in order of creation.
 """
 
 from __future__ import annotations
@@ -43,39 +46,42 @@ from cluster.experiments.pair_record import PairRun
 from cluster.sim.world import RandomStreams, below
 
 JOIN_EVERY_US: Final = 5 * MS
-"""A newcomer starts this often."""
+"""Interval between the starts of two new peers, in microseconds."""
 CONTACTS: Final = 3
-"""Peers that a newcomer is told of."""
+"""Number of existing peers that a new peer gets as contacts."""
 
 
 class LinkDelays(Struct, frozen=True):
     latency_us: tuple[int, int] = (5 * MS, 40 * MS)
-    """The quickest and the slowest usual delivery, one way."""
+    """Minimum and maximum normal one-way latency, in microseconds."""
     tail: float = 0.0
-    """Of the messages, those that take up to `tail_us` instead."""
+    """Fraction of messages whose latency can be as high as `tail_us`."""
     tail_us: int = 0
     channels: int = 1
-    """Connections between two neighbours that broadcasts are spread over, by author."""
+    """Number of connections between two neighbours. Broadcasts are assigned to them by author."""
     notice_us: tuple[int, int] = (20 * MS, 400 * MS)
-    """After a death, when its neighbours find their connections broken."""
+    """Minimum and maximum time until a dead peer's neighbours detect the broken connection."""
 
 
 EVEN_DELAYS: Final = LinkDelays()
 REORDERING: Final = LinkDelays(tail=0.05, tail_us=400 * MS, channels=4)
 
 DeliveryWatcher = Callable[[int, PeerId, DeliverBroadcast | DuplicateBroadcast], None]
-"""Told the time, the peer, and what befell it."""
+"""Callback that receives the time, the peer and the effect for each delivery or duplicate."""
 _Event = tuple[int, int, PeerId, PeerId | None, OverlayMessage | OverlayTimer | None]
-"""(when, order, whom, sender or none for a timer, what; nothing: the link to `sender` broke)."""
+"""A queued event, as (time, sequence number, recipient, sender, payload).
+
+The sender is None for a timer. The payload is None if the link to the sender broke.
+"""
 
 
 class OverlayWorld:
-    """The peers, what is on its way, and what was sent so far.
+    """A discrete-event simulation of overlay peers and the messages between them.
 
-    A link keeps the order of what is sent over it, as TCP does; with several `channels` (Partisan's
-    `parallelism`) broadcasts of different authors may overtake each other, and everything else keeps its
-    order. A peer dies as a process does: its neighbours learn it from a broken connection a little
-    later, and whoever calls it afterwards is refused.
+    A link preserves message order, as TCP does. With several `channels` (Partisan's `parallelism`),
+    broadcasts from different authors can overtake each other, but all other messages stay in order.
+    When a peer dies, its neighbours detect a broken connection after a short delay, and later
+    connections to it are refused.
     """
 
     def __init__(
@@ -90,100 +96,105 @@ class OverlayWorld:
         self.air = air
         self.now = 0
         self.peers: dict[PeerId, OverlayPeer] = {}
-        """Those that live, in order of birth."""
+        """Live peers, in order of creation."""
         self.dead: dict[PeerId, None] = {}
         self.sent: Counter[str] = Counter()
-        """Messages by kind."""
+        """Number of messages sent, by message type."""
         self.sent_by: Counter[PeerId] = Counter()
-        """Letters pushed, by peer."""
+        """Number of broadcast copies that each peer has sent."""
         self.watchers: list[DeliveryWatcher] = []
         self._view = view or ViewConfig()
         self._tree = tree or TreeConfig()
         self._delays = self.random.stream("delays")
         self._heap: list[_Event] = []
-        self._order = 0
-        self._last: dict[tuple[PeerId, PeerId, int], int] = {}
-        """When the last message of each channel arrives: nothing after it arrives before."""
+        self._sequence = 0
+        self._last_arrival: dict[tuple[PeerId, PeerId, int], int] = {}
+        """Arrival time of the last message on each channel. Later messages cannot arrive before it.
+        """
 
-    # --- what is done to it --------------------------------------------------------------------
+    # --- controlling the simulation ------------------------------------------------------------
 
     def grow(self, count: int) -> None:
-        """So many peers join, one after another, each through somebody who is there."""
+        """Add `count` peers one at a time, each of which joins through a random existing peer."""
         rng = self.random.stream("joins")
         for _ in range(count):
-            born = len(self.peers) + len(self.dead)
-            name = PeerId(f"p{born:04}")
-            there = list(self.peers)
-            contacts = tuple(rng.sample(there, min(CONTACTS, len(there))))
+            number = len(self.peers) + len(self.dead)
+            name = PeerId(f"p{number:04}")
+            existing = list(self.peers)
+            contacts = tuple(rng.sample(existing, min(CONTACTS, len(existing))))
             peer = OverlayPeer(name, self._view, self._tree, Random(f"{self.random.seed}/{name}"))
             self.peers[name] = peer
             self._perform(name, peer.start(contacts, self.now))
             self.run(JOIN_EVERY_US)
 
     def kill(self, names: list[PeerId]) -> None:
-        """These processes end, all at once."""
-        doomed = dict.fromkeys(names)
-        quick, slow = self.air.notice_us
-        for name in doomed:
+        """Kill the given peers at the same instant."""
+        victims = dict.fromkeys(names)
+        min_us, max_us = self.air.notice_us
+        for name in victims:
             if self.peers.pop(name, None) is not None:
                 self.dead[name] = None
         for survivor, peer in self.peers.items():
             for neighbour in peer.view.active:
-                if neighbour in doomed:
-                    after = quick + below(self._delays, slow - quick + 1)
-                    self._push(self.now + after, survivor, neighbour, None)
+                if neighbour in victims:
+                    after = min_us + below(self._delays, max_us - min_us + 1)
+                    self._schedule(self.now + after, survivor, neighbour, None)
 
     def publish(self, author: PeerId, body: bytes = b"") -> Dot:
-        """Somebody broadcasts along the tree."""
+        """Create a broadcast from `author`, send it along the tree, and return its identifier."""
         return self.push(author, BroadcastMessage(self.peers[author].next_dot(), (), body))
 
     def push(self, author: PeerId, broadcast: BroadcastMessage) -> Dot:
-        """The same with a broadcast that is written already."""
+        """Send an existing broadcast from `author` along the tree, and return its identifier."""
         self._perform(author, self.peers[author].publish(broadcast, self.now))
         return broadcast.dot
 
     def flood(self, author: PeerId, number: int) -> Dot:
-        """Somebody broadcasts over every link. `number`: of its flooded broadcasts."""
+        """Flood a broadcast from `author` over every link. `number` is its sequence number for
+        flooding.
+        """
         broadcast = BroadcastMessage(Dot(author, number))
         self._perform(author, self.peers[author].flood(broadcast))
         return broadcast.dot
 
     def run(self, us: int) -> None:
-        """Let so much time pass."""
+        """Advance the simulation by `us` microseconds."""
         end = self.now + us
         heap = self._heap
         while heap and heap[0][0] <= end:
-            self.now, _, name, sender, what = heappop(heap)
+            self.now, _, name, sender, payload = heappop(heap)
             peer = self.peers.get(name)
             if peer is None:
-                if sender is not None and what is not None:
-                    self._refused(name, sender)
+                if sender is not None and payload is not None:
+                    self._refuse_connection(name, sender)
             elif sender is None:
-                assert isinstance(what, tuple)
-                self._perform(name, peer.wake(what, self.now))
-            elif what is None:
+                assert isinstance(payload, tuple)
+                self._perform(name, peer.wake(payload, self.now))
+            elif payload is None:
                 self._perform(name, peer.lost(sender, self.now))
             else:
-                assert not isinstance(what, tuple)
-                self._perform(name, peer.hear(what, sender, self.now))
+                assert not isinstance(payload, tuple)
+                self._perform(name, peer.hear(payload, sender, self.now))
                 if sender in self.dead and sender in peer.view.active:
-                    self._refused(sender, name)
+                    self._refuse_connection(sender, name)
         self.now = end
 
-    # --- what is seen from above --------------------------------------------------------------
+    # --- inspecting the overlay ---------------------------------------------------------------
 
     def links(self) -> list[tuple[PeerId, PeerId]]:
-        """Pairs of living peers of which either holds the other for a neighbour."""
-        found = {
+        """Return the pairs of live peers in which at least one lists the other as a neighbour."""
+        pairs = {
             (min(name, other), max(name, other))
             for name, peer in self.peers.items()
             for other in peer.view.active
             if other in self.peers
         }
-        return sorted(found)
+        return sorted(pairs)
 
     def one_sided(self) -> int:
-        """Neighbours that do not know of it, or are dead."""
+        """Return the number of active view entries whose peer is dead or doesn't have the reverse
+        link.
+        """
         return sum(
             other not in self.peers or name not in self.peers[other].view.active
             for name, peer in self.peers.items()
@@ -191,18 +202,18 @@ class OverlayWorld:
         )
 
     def pieces(self) -> int:
-        """The number of pieces that the living are in, by their links."""
-        left = dict.fromkeys(self.peers)
+        """Return the number of connected components among the live peers."""
+        unvisited = dict.fromkeys(self.peers)
         count = 0
-        while left:
+        while unvisited:
             count += 1
-            name, _ = left.popitem()
-            edge = [name]
-            while edge:
-                for other in self.peers[edge.pop()].view.active:
-                    if other in left:
-                        del left[other]
-                        edge.append(other)
+            name, _ = unvisited.popitem()
+            frontier = [name]
+            while frontier:
+                for other in self.peers[frontier.pop()].view.active:
+                    if other in unvisited:
+                        del unvisited[other]
+                        frontier.append(other)
         return count
 
     # --- effects ------------------------------------------------------------------------------
@@ -212,7 +223,7 @@ class OverlayWorld:
             if isinstance(effect, SendToPeer):
                 self._send(name, effect.to, effect.message)
             elif isinstance(effect, WakeAt):
-                self._push(effect.at, name, None, effect.timer)
+                self._schedule(effect.at, name, None, effect.timer)
             elif isinstance(effect, DeliverBroadcast | DuplicateBroadcast):
                 for watcher in self.watchers:
                     watcher(self.now, name, effect)
@@ -226,127 +237,134 @@ class OverlayWorld:
                 author = message.broadcast.dot.author
                 channel = 1 + crc32(author.encode()) % self.air.channels
         key = (sender, to, channel)
-        at = max(self.now + self._delay(), self._last.get(key, 0) + 1)
-        self._last[key] = at
-        self._push(at, to, sender, message)
+        at = max(self.now + self._random_delay(), self._last_arrival.get(key, 0) + 1)
+        self._last_arrival[key] = at
+        self._schedule(at, to, sender, message)
 
-    def _delay(self) -> int:
-        air, rng = self.air, self._delays
-        quick, slow = air.latency_us
-        if air.tail and rng.random() < air.tail:
-            slow = air.tail_us
-        return quick + below(rng, slow - quick + 1)
+    def _random_delay(self) -> int:
+        delays, rng = self.air, self._delays
+        min_us, max_us = delays.latency_us
+        if delays.tail and rng.random() < delays.tail:
+            max_us = delays.tail_us
+        return min_us + below(rng, max_us - min_us + 1)
 
-    def _refused(self, dead: PeerId, caller: PeerId) -> None:
-        """Nobody answers there, and the caller is told so."""
-        self._push(self.now + self._delay(), caller, dead, None)
+    def _refuse_connection(self, dead: PeerId, caller: PeerId) -> None:
+        """Schedule a connection failure for a peer that tried to reach a dead peer."""
+        self._schedule(self.now + self._random_delay(), caller, dead, None)
 
-    def _push(
+    def _schedule(
         self,
         at: int,
         name: PeerId,
         sender: PeerId | None,
-        what: OverlayMessage | OverlayTimer | None,
+        payload: OverlayMessage | OverlayTimer | None,
     ) -> None:
-        self._order += 1
-        heappush(self._heap, (at, self._order, name, sender, what))
+        self._sequence += 1
+        heappush(self._heap, (at, self._sequence, name, sender, payload))
 
 
 def mix_views(world: OverlayWorld, periods: int = 3) -> None:
-    """Let reserves mix for some shuffles. Kept for users of earlier releases."""
+    """Run the overlay for several shuffle periods. This function exists for backward compatibility."""
     world.run(periods * 10 * SECOND)
 
 
 QUESTIONS: Final = 12
 ANSWERS: Final = 3
-"""To each question, by as many peers."""
+"""Number of peers that answer each question."""
 EVERY_US: Final = 150 * MS
 QUESTIONS_SETTLE_US: Final = 6 * SECOND
-"""After the last question: what was missed has been announced and asked for by then."""
+"""Microseconds to run after the last question, so that all missing broadcasts are recovered."""
 
 
 class ReadingOrder(Struct):
+    """Counts from a `QuestionRound` that show whether peers read answers in causal order."""
+
     questions: int = 0
     answers: int = 0
-    """Broadcasts written."""
+    """Number of answers that were published."""
     read: int = 0
-    """Answers read, by anybody."""
+    """Number of times that a peer read an answer."""
     too_early: int = 0
-    """Of them, before their question."""
+    """Number of times that a peer read an answer before its question."""
     unread: int = 0
-    """Answers that some peer never read."""
+    """Number of (peer, answer) pairs in which the peer never read the answer."""
     held_back: int = 0
-    """Broadcasts that had to wait for others, by anybody."""
+    """Number of times that a broadcast had to wait for a dependency, summed over all peers."""
     waiting_most: int = 0
-    """At one peer at once."""
+    """Largest number of broadcasts that waited at one peer at the same time."""
     refused: int = 0
 
 
 class QuestionRound:
-    """Somebody asks, some who have read it answer at once: who read an answer before its question?
+    """An experiment that counts how often a peer reads an answer before its question.
 
-    Everybody reads what comes as it comes or, if `ordered`, as causal order hands it over.
+    Random peers broadcast questions, and other peers answer as soon as they read them. Peers read
+    broadcasts in causal order if `ordered` is true, and in order of arrival otherwise.
     """
 
     def __init__(self, world: OverlayWorld, *, ordered: bool) -> None:
         self._world = world
         self._ordered = ordered
         had = {n: last for n, p in world.peers.items() if (last := p.next_dot().number - 1)}
-        self._orders = {name: CausalOrder(name, CausalConfig(), had) for name in world.peers}
+        self._causal_buffers = {
+            name: CausalOrder(name, CausalConfig(), had) for name in world.peers
+        }
         self._read: dict[PeerId, set[Dot]] = {name: set() for name in world.peers}
-        self._asked: dict[Dot, tuple[PeerId, ...]] = {}
-        """Who will answer each question."""
+        self._answerers: dict[Dot, tuple[PeerId, ...]] = {}
+        """The peers that will answer each question."""
         self._answers: dict[Dot, Dot] = {}
-        """Each answer's question."""
-        self._count = ReadingOrder()
+        """The question that each answer belongs to."""
+        self._counts = ReadingOrder()
 
     def play(self) -> ReadingOrder:
-        """Ask, and let everybody read."""
-        world, count = self._world, self._count
-        world.watchers.append(self._see)
+        """Publish the questions, run until all broadcasts have spread, and return the counts."""
+        world, count = self._world, self._counts
+        world.watchers.append(self._on_delivery)
         rng = world.random.stream("questions")
         names = list(world.peers)
         for _ in range(QUESTIONS):
             asker, *answerers = rng.sample(names, 1 + ANSWERS)
             dot = self._write(asker, b"?")
-            self._asked[dot] = tuple(answerers)
+            self._answerers[dot] = tuple(answerers)
             count.questions += 1
             world.run(EVERY_US)
         world.run(QUESTIONS_SETTLE_US)
-        world.watchers.remove(self._see)
+        world.watchers.remove(self._on_delivery)
         count.unread = sum(dot not in read for read in self._read.values() for dot in self._answers)
-        count.held_back = sum(order.held_back for order in self._orders.values())
-        count.refused = sum(order.refused for order in self._orders.values())
+        count.held_back = sum(order.held_back for order in self._causal_buffers.values())
+        count.refused = sum(order.refused for order in self._causal_buffers.values())
         return count
 
     def _write(self, author: PeerId, body: bytes) -> Dot:
-        broadcast = self._orders[author].write(self._world.peers[author].next_dot(), body)
+        broadcast = self._causal_buffers[author].write(self._world.peers[author].next_dot(), body)
         assert broadcast is not None, "a few questions are never too many to depend on"
         self._read[author].add(broadcast.dot)
         return self._world.push(author, broadcast)
 
-    def _see(self, _now: int, peer: PeerId, effect: DeliverBroadcast | DuplicateBroadcast) -> None:
+    def _on_delivery(
+        self, _now: int, peer: PeerId, effect: DeliverBroadcast | DuplicateBroadcast
+    ) -> None:
         if isinstance(effect, DuplicateBroadcast) or effect.sender == peer:
             return
-        order, broadcast = self._orders[peer], effect.broadcast
-        taken = order.take(broadcast)
-        self._count.waiting_most = max(self._count.waiting_most, order.waiting)
+        order, broadcast = self._causal_buffers[peer], effect.broadcast
+        deliverable = order.take(broadcast)
+        self._counts.waiting_most = max(self._counts.waiting_most, order.waiting)
         if not self._ordered:
-            self._reads(peer, broadcast.dot)
-        elif isinstance(taken, list):
-            for free in taken:
-                self._reads(peer, free.dot)
+            self._on_read(peer, broadcast.dot)
+        elif isinstance(deliverable, list):
+            for ready in deliverable:
+                self._on_read(peer, ready.dot)
 
-    def _reads(self, peer: PeerId, dot: Dot) -> None:
+    def _on_read(self, peer: PeerId, dot: Dot) -> None:
         read = self._read[peer]
         read.add(dot)
         question = self._answers.get(dot)
         if question is not None:
-            self._count.read += 1
-            self._count.too_early += question not in read
-        if peer in self._asked.get(dot, ()):
+            self._counts.read += 1
+            self._counts.too_early += question not in read
+        if peer in self._answerers.get(dot, ()):
             self._answers[self._write(peer, b"!")] = dot
-            self._count.answers += 1
+            self._counts.answers += 1
 
 
 NEVER = -1
@@ -354,113 +372,123 @@ NOBODY = -1
 
 
 class BroadcastTrace(Struct, frozen=True):
-    """One broadcast, as it ran: who had it when and from whom.
+    """The path of one broadcast: when each peer received it, and from which peer.
 
-    Peers are numbers (their order of birth). All tuples are by peer, the dead included; times are µs
-    since it was published.
+    Peers are numbered in order of creation. `reached`, `parent` and `tree` are indexed by peer,
+    including dead peers. Times are in microseconds since the broadcast was published.
     """
 
     title: str
     source: int
     reached: tuple[int, ...]
-    """When each had it; `NEVER`."""
+    """Time at which each peer received the broadcast, or `NEVER`."""
     parent: tuple[int, ...]
-    """From whom; `NOBODY` for the source and for those it never reached."""
+    """Peer from which each peer received the broadcast, or `NOBODY` for the source and unreached
+    peers.
+    """
     tree: tuple[int, ...]
-    """The parents that a picture is laid out by: its own, or those of an earlier trace, so that peers
-    stay in their places."""
+    """Parent of each peer in the diagram's layout. It can come from an earlier trace, so that the
+    peers keep their positions.
+    """
     mended: tuple[int, ...]
-    """Those that had it over a link that was none of the tree's when it was published."""
+    """Peers that received the broadcast over a link that was not in the tree when it was published.
+    """
     dead: tuple[int, ...]
     again: tuple[int, ...]
-    """When copies came to peers that had it already."""
+    """Arrival times of the duplicate copies."""
     links: int
-    """Pairs of living peers that were linked when the recording began."""
+    """Number of links between live peers when the recording started."""
     among: int
-    """How many peers lived then."""
+    """Number of live peers when the recording started."""
     most_sent: int
-    """Copies sent by the busiest peer."""
+    """Number of copies that the busiest peer sent."""
 
     @property
     def living(self) -> int:
-        """Peers that could be reached, the source included."""
+        """Number of live peers, including the source."""
         return len(self.reached) - len(self.dead)
 
     @property
     def lasts_us(self) -> int:
-        """Until the last of them had it."""
+        """Microseconds until the last peer received the broadcast."""
         return max(self.reached)
 
     @property
     def ends_us(self) -> int:
-        """Until the last copy came, be it for nothing."""
+        """Microseconds until the last copy arrived, including duplicates."""
         return max(self.lasts_us, self.again[-1] if self.again else 0)
 
     def had_by(self, at_us: int) -> int:
-        """The number of peers that have it at a time."""
+        """Return the number of peers that have received the broadcast by time `at_us`."""
         return sum(0 <= at <= at_us for at in self.reached)
 
     def copies_by(self, at_us: int) -> int:
-        """Copies that had come for nothing by then."""
+        """Return the number of duplicate copies that have arrived by time `at_us`."""
         return bisect_right(self.again, at_us)
 
     @property
     def deliveries(self) -> int:
-        """Peers that had it from another."""
+        """Number of peers that received the broadcast, excluding the source."""
         return self.had_by(self.lasts_us) - 1
 
     def hops(self) -> tuple[int, ...]:
-        """Of each peer, how many links it came over; `NEVER` where it did not."""
+        """Return the number of hops that the broadcast took to each peer, or `NEVER` if it didn't
+        arrive.
+        """
         return depths(self.parent, self.source)
 
 
 def depths(parent: tuple[int, ...], source: int) -> tuple[int, ...]:
-    """The distance of each peer from the source along its parents; `NEVER` without a way."""
-    found: list[int] = [NEVER] * len(parent)
-    found[source] = 0
+    """Return each peer's distance from the source along parent links, or `NEVER` if there is no
+    path.
+    """
+    distances: list[int] = [NEVER] * len(parent)
+    distances[source] = 0
     for peer in range(len(parent)):
-        way: list[int] = []
-        at = peer
-        while found[at] == NEVER and parent[at] != NOBODY and len(way) <= len(parent):
-            way.append(at)
-            at = parent[at]
-        if found[at] != NEVER:
-            for steps, passed in enumerate(reversed(way), 1):
-                found[passed] = found[at] + steps
-    return tuple(found)
+        path: list[int] = []
+        current = peer
+        while (
+            distances[current] == NEVER and parent[current] != NOBODY and len(path) <= len(parent)
+        ):
+            path.append(current)
+            current = parent[current]
+        if distances[current] != NEVER:
+            for steps, ancestor in enumerate(reversed(path), 1):
+                distances[ancestor] = distances[current] + steps
+    return tuple(distances)
 
 
 class BroadcastRecorder:
-    """Watches one world's broadcasts, one at a time."""
+    """A recorder that builds a `BroadcastTrace` for one broadcast at a time."""
 
     def __init__(self, world: OverlayWorld) -> None:
         self._world = world
         self._dot: Dot | None = None
         self._began = 0
         self._reached: dict[PeerId, tuple[int, PeerId]] = {}
-        self._again: list[int] = []
+        self._duplicate_times: list[int] = []
         self._eager: dict[PeerId, frozenset[PeerId]] = {}
-        self._links = self._among = 0
-        world.watchers.append(self._see)
+        self._links = self._live_count = 0
+        world.watchers.append(self._on_delivery)
 
     def begin(self) -> None:
-        """The next broadcast that is delivered anywhere is the one to watch."""
+        """Start recording the next broadcast that any peer delivers."""
         world = self._world
         self._dot = None
         self._began = world.now
         self._reached = {}
-        self._again = []
+        self._duplicate_times = []
         self._eager = {n: frozenset(p.tree.eager) for n, p in world.peers.items()}
-        self._links, self._among = len(world.links()), len(world.peers)
+        self._links, self._live_count = len(world.links()), len(world.peers)
         world.sent_by.clear()
 
     def finish(self, title: str, like: BroadcastTrace | None = None) -> BroadcastTrace:
-        """The finished trace. `like`: the trace whose places its picture keeps."""
+        """Return the trace of the recorded broadcast. If `like` is given, reuse its diagram layout."""
         names = sorted([*self._world.peers, *self._world.dead])
         numbers = {name: number for number, name in enumerate(names)}
         reached = [NEVER] * len(names)
         parent = [NOBODY] * len(names)
-        mended: list[int] = []
+        repaired_peers: list[int] = []
         source = 0
         for name, (at, sender) in self._reached.items():
             number = numbers[name]
@@ -470,42 +498,46 @@ class BroadcastRecorder:
                 continue
             parent[number] = numbers[sender]
             if name not in self._eager.get(sender, ()):
-                mended.append(number)
+                repaired_peers.append(number)
         return BroadcastTrace(
             title=title,
             source=source,
             reached=tuple(reached),
             parent=tuple(parent),
             tree=like.tree if like is not None else tuple(parent),
-            mended=tuple(sorted(mended)),
+            mended=tuple(sorted(repaired_peers)),
             dead=tuple(numbers[name] for name in sorted(self._world.dead)),
-            again=tuple(self._again),
+            again=tuple(self._duplicate_times),
             links=self._links,
-            among=self._among,
+            among=self._live_count,
             most_sent=max(self._world.sent_by.values(), default=0),
         )
 
-    def _see(self, now: int, peer: PeerId, effect: DeliverBroadcast | DuplicateBroadcast) -> None:
+    def _on_delivery(
+        self, now: int, peer: PeerId, effect: DeliverBroadcast | DuplicateBroadcast
+    ) -> None:
         if isinstance(effect, DeliverBroadcast):
             if self._dot is None:
                 self._dot = effect.broadcast.dot
             if effect.broadcast.dot == self._dot:
                 self._reached[peer] = (now - self._began, effect.sender)
         elif effect.dot == self._dot:
-            self._again.append(now - self._began)
+            self._duplicate_times.append(now - self._began)
 
 
 PEERS: Final = 1_000
 SETTLE_US: Final = 30 * SECOND
-"""Three shuffles of everybody's."""
+"""Microseconds to run after all peers have joined, which allows three shuffles per peer."""
 BROADCAST_US: Final = 2_500 * MS
-"""A broadcast and its announcements."""
+"""Microseconds to run after each broadcast, so that it and its announcements can spread."""
 WARM: Final = 4
-"""Broadcasts that form the tree before it is judged, one of them by the judged ones' source."""
+"""Number of warm-up broadcasts that form the tree before measurements start. One comes from the
+measured source.
+"""
 JUDGED: Final = 8
 KILLED: Final = 0.3
 REPAIR_US: Final = 15 * SECOND
-"""One shuffle of everybody's, and three looks at too few links."""
+"""Microseconds allowed for repair, which covers one shuffle and three promotion checks per peer."""
 LOOK_US: Final = 100 * MS
 
 
@@ -514,36 +546,39 @@ class FullMeshBroadcast(Struct, frozen=True):
     links_each: int
     sent_by_author: int
     reached: int
-    """The author included."""
+    """Number of peers that received the broadcast, including its author."""
 
 
 class OverlayRun(Struct, frozen=True):
-    """Everything that was played."""
+    """All measurements from one run of the overlay experiment."""
 
     mesh: FullMeshBroadcast
     links: int
     most_links: int
-    """Of one peer."""
+    """Largest number of links at any one peer."""
     flood: BroadcastTrace
     calm: BroadcastTrace
-    """Along the tree, in quiet."""
+    """Trace of a tree broadcast without failures."""
     disaster: BroadcastTrace
-    """Published in the moment of the deaths."""
+    """Trace of the broadcast that was published at the moment when the peers were killed."""
     after: BroadcastTrace
-    """Along the mended tree."""
+    """Trace of a broadcast along the repaired tree."""
     judged: tuple[BroadcastTrace, ...]
-    """Broadcasts along the formed tree."""
+    """Traces of the measured broadcasts before the failures."""
     repaired: tuple[BroadcastTrace, ...]
-    """Broadcasts after the repair."""
+    """Traces of the measured broadcasts after the repair."""
     repair_us: int
-    """From the deaths until all links were between living peers, and these in one piece."""
+    """Microseconds from the failures until the overlay was connected and had no links to dead
+    peers.
+    """
     by_arrival: ReadingOrder
     by_cause: ReadingOrder
 
 
 def play_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
+    """Measure a full mesh, flooding, tree broadcast, recovery from failures and causal ordering."""
     note = run.note
-    mesh = _mesh(peers)
+    mesh = _measure_full_mesh(peers)
     note("wrong", 0, f"{peers:,} peers linked with all others: {mesh.links:,} links")
     note("wrong", 0, f"one broadcast: its author sends {mesh.sent_by_author} copies")
     world = OverlayWorld(run.seed)
@@ -555,8 +590,8 @@ def play_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
     note("right", world.now, f"{peers:,} peers have joined, one each 5 ms")
     world.run(SETTLE_US)
     links = len(world.links())
-    most = max(len(peer.view.active) for peer in world.peers.values())
-    note("right", world.now, f"{links:,} links, at most {most} at one peer")
+    most_links = max(len(peer.view.active) for peer in world.peers.values())
+    note("right", world.now, f"{links:,} links, at most {most_links} at one peer")
 
     recorder.begin()
     note("wrong", world.now, "one broadcast over every one of these links")
@@ -567,19 +602,19 @@ def play_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
     for author in (source, *rng.sample(list(world.peers), WARM - 1)):
         world.publish(author)
         world.run(BROADCAST_US)
-    judged = [_broadcast(world, recorder, source, "Along the tree")]
-    judged += [
-        _broadcast(world, recorder, author, "Along the tree")
+    measured = [_trace_broadcast(world, recorder, source, "Along the tree")]
+    measured += [
+        _trace_broadcast(world, recorder, author, "Along the tree")
         for author in rng.sample(list(world.peers), JUDGED - 1)
     ]
     note("right", world.now, f"{WARM} broadcasts have formed a tree, {JUDGED} more were judged")
 
-    # The mesh's author survives too, so that the same peer can speak before and after.
-    doomed = rng.sample([n for n in world.peers if n != source], round(KILLED * peers))
+    # Keep the source alive, so that the same peer can broadcast before and after the failures.
+    victims = rng.sample([n for n in world.peers if n != source], round(KILLED * peers))
     recorder.begin()
-    world.kill(doomed)
+    world.kill(victims)
     killed_at = world.now
-    note("right", world.now, f"{len(doomed)} peers die, and one broadcast begins at once")
+    note("right", world.now, f"{len(victims)} peers die, and one broadcast begins at once")
     world.publish(source)
     repair_us = 0
     while world.now < killed_at + REPAIR_US:
@@ -587,11 +622,11 @@ def play_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
         if not repair_us and not world.one_sided() and world.pieces() == 1:
             repair_us = world.now - killed_at
             note("right", world.now, "all links are between living peers again, in one piece")
-    disaster = recorder.finish(f"{len(doomed)} peers die as it begins", like=judged[0])
+    disaster = recorder.finish(f"{len(victims)} peers die as it begins", like=measured[0])
 
     authors = [source, *rng.sample(list(world.peers), JUDGED - 1)]
-    repaired = [_broadcast(world, recorder, author, "After the repair") for author in authors]
-    again = _broadcast(world, recorder, source, "After the repair")
+    repaired = [_trace_broadcast(world, recorder, author, "After the repair") for author in authors]
+    after_repair = _trace_broadcast(world, recorder, source, "After the repair")
     note("right", world.now, f"{JUDGED} broadcasts more, from anywhere")
 
     world.air = REORDERING
@@ -603,12 +638,12 @@ def play_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
     return OverlayRun(
         mesh=mesh,
         links=links,
-        most_links=most,
+        most_links=most_links,
         flood=flood,
-        calm=judged[0],
+        calm=measured[0],
         disaster=disaster,
-        after=again,
-        judged=tuple(judged),
+        after=after_repair,
+        judged=tuple(measured),
         repaired=tuple(repaired),
         repair_us=repair_us,
         by_arrival=by_arrival,
@@ -617,12 +652,14 @@ def play_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
 
 
 def broadcast_traces(seed: int, peers: int = PEERS) -> tuple[BroadcastTrace, ...]:
-    """The four broadcasts worth watching, in order."""
-    played = play_overlay(PairRun(seed), peers)
-    return played.flood, played.calm, played.disaster, played.after
+    """Return the traces of four broadcasts: flooding, a normal tree, mass failure and the repaired
+    tree.
+    """
+    result = play_overlay(PairRun(seed), peers)
+    return result.flood, result.calm, result.disaster, result.after
 
 
-def _broadcast(
+def _trace_broadcast(
     world: OverlayWorld, recorder: BroadcastRecorder, author: PeerId, title: str
 ) -> BroadcastTrace:
     recorder.begin()
@@ -631,8 +668,8 @@ def _broadcast(
     return recorder.finish(title)
 
 
-def _mesh(peers: int) -> FullMeshBroadcast:
-    """One broadcast where everybody is everybody's neighbour."""
+def _measure_full_mesh(peers: int) -> FullMeshBroadcast:
+    """Measure one broadcast in a full mesh of `peers` peers."""
     names = [PeerId(f"p{number:04}") for number in range(peers)]
     floods = {name: Flooding(name, TreeConfig(), relays=False) for name in names}
     author, *others = names
@@ -645,6 +682,6 @@ def _mesh(peers: int) -> FullMeshBroadcast:
     ]
     reached = sum(isinstance(effect, DeliverBroadcast) for effect in effects)
     for to, copy in copies:
-        heard = floods[to].hear(copy, author, [name for name in names if name != to])
-        reached += sum(isinstance(effect, DeliverBroadcast) for effect in heard)
+        peer_effects = floods[to].hear(copy, author, [name for name in names if name != to])
+        reached += sum(isinstance(effect, DeliverBroadcast) for effect in peer_effects)
     return FullMeshBroadcast(links, len(others), len(copies), reached)

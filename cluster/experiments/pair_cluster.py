@@ -1,7 +1,7 @@
-"""The cluster that a pair plays one of its ways on, and what the pairs ask of it.
+"""The simulated cluster and the measurement helpers that the do/don't pairs share.
 
-`PairCluster` writes down what is done to it. `ObservedBeliefs` counts whom the nodes suspect and hold
-dead, `QuizRooms` opens rooms and compares their scores with what was acknowledged.
+`PairCluster` records the steps of an experiment. `ObservedBeliefs` counts suspicions and nodes
+marked as dead. `QuizRooms` opens rooms and compares their scores with the acknowledged answers.
 """
 
 from __future__ import annotations
@@ -27,17 +27,18 @@ from cluster.sim.world import FactWatcher, World
 from cluster.store.ring import partition_of
 
 QUIET: Final = replace(DEMO, observe=ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0))
-"""The demo's nodes, not telling single messages: pulses state all totals."""
+"""The demo configuration with message tracing disabled. Metrics reports still contain all totals.
+"""
 NEVER_US: Final = 24 * 3_600 * SECOND
 NO_TREES: Final = replace(QUIET.repair, exchange_period_us=NEVER_US, rebuild_period_us=NEVER_US)
-"""Hash trees are built and never compared: what comes home comes by hints."""
+"""Repair configuration that disables anti-entropy, so that only hinted handoff repairs replicas."""
 AGREED_WITHIN_US: Final = 30 * SECOND
 TOLD_EVERY: Final = 500
-"""Answers between two lines of progress."""
+"""Number of responses between two progress reports."""
 
 
 class PairCluster(SimulatedCluster):
-    """Nodes n1, n2, ... that have agreed on one ring. `note` adds to the steps of the pair's record."""
+    """A simulated cluster of nodes n1, n2 and so on, on which one variant of a pair runs."""
 
     def __init__(
         self,
@@ -47,7 +48,9 @@ class PairCluster(SimulatedCluster):
         config: Config = QUIET,
         watcher: FactWatcher | None = None,
     ) -> None:
-        """`watcher`: told all facts, those of the founding too."""
+        """Start the nodes and wait until they agree on the ring. `watcher` receives every fact,
+        including those from startup.
+        """
         super().__init__(World(pair_run.seed, config))
         if watcher is not None:
             self.world.watchers.append(watcher)
@@ -59,39 +62,43 @@ class PairCluster(SimulatedCluster):
         self.note(f"{size} nodes, all agree")
 
     def note(self, text: str) -> None:
-        """Write down that this was done now."""
+        """Add a step to the experiment's record, at the current simulated time."""
         self._pair_run.note(self.way, self.world.now - self._began, text)
 
     def settle(self) -> None:
-        """Wait until all agree on one ring, and each node has the partitions it owns."""
+        """Wait until all nodes agree on the ring and have received the partitions that they own."""
         self.wait(self.settled, AGREED_WITHIN_US, "the nodes agree on one ring, filled")
 
     def load(
         self, asks: Iterable[tuple[str, Request]], what: str = "", at_once: int = AT_ONCE
     ) -> list[TimedAnswer]:
-        """`ask_all`, telling progress: `what` they are, in the plural past ("keys written")."""
+        """Send requests with `ask_all`, and report progress with the label `what`, such as "keys
+        written".
+        """
 
-        def tell(count: int) -> None:
+        def report_progress(count: int) -> None:
             if what and count % TOLD_EVERY == 0:
                 self._pair_run.tell(self.way, f"{count:,} {what}")
 
-        return self.ask_all(asks, at_once, tell)
+        return self.ask_all(asks, at_once, report_progress)
 
     def write(self, puts: Iterable[tuple[str, PutRequest]], at_once: int = AT_ONCE) -> None:
-        """Have keys written. Raises NotReachedError unless every write is acknowledged."""
+        """Send write requests. Raises NotReachedError unless every write is acknowledged."""
         answers = self.load(puts, "keys written", at_once)
         written = sum(answer.written for answer in answers)
         if written != len(answers):
             raise NotReachedError(f"only {written} of {len(answers)} keys were written, in calm")
 
     def order(self, name: str, request: Request) -> None:
-        """Ask one node for something that a healthy one does. Raises NotReachedError if it refuses."""
+        """Send a request that is expected to succeed. Raises NotReachedError if the node rejects
+        it.
+        """
         (answer,) = self.ask_all([(name, request)])
         if isinstance(answer.response, Refusal):
             raise NotReachedError(f"{name} refused: {answer.response.detail}")
 
     def owned_keys(self, owner: str, rng: Random) -> Iterator[bytes]:
-        """Keys that this node is an owner of, without end."""
+        """Yield an endless sequence of random keys that the given node owns."""
         placement = self.node(owner).placement
         partitions = self.world.config.ring.partitions
         while True:
@@ -101,42 +108,44 @@ class PairCluster(SimulatedCluster):
 
 
 class ObservedBeliefs:
-    """The beliefs that the nodes of a world come to hold of each other, from now on, as their own facts say.
+    """A collector of the suspicions and failure declarations that a simulation's nodes report.
 
-    A belief counts for each node that holds it: five nodes that suspect one are five.
+    Each reporting node counts separately, so five nodes that suspect one member count as five.
     """
 
     def __init__(self, world: World) -> None:
         self.accused = 0
-        """Suspicions that began anywhere, of anybody."""
+        """Total number of suspicions that any node has raised."""
         self.ring_changes = 0
-        """Beliefs that took somebody off the ring, or put them back."""
+        """Number of times that a node removed a member from its ring or added one back."""
         self._suspects: set[tuple[NodeId, NodeId]] = set()
-        """(who suspected, whom)."""
-        self._dead: dict[tuple[NodeId, NodeId], int] = {}
-        """When somebody was first held dead, or gone for good, by (whom, of whom)."""
-        world.watchers.append(self._hear)
+        """The (observer, subject) pair of every suspicion."""
+        self._dead_since: dict[tuple[NodeId, NodeId], int] = {}
+        """Time at which each observer first marked a subject as dead or removed, by (observer,
+        subject).
+        """
+        world.watchers.append(self._on_fact)
 
-    def _hear(self, fact: Fact) -> None:
+    def _on_fact(self, fact: Fact) -> None:
         match fact.payload:
             case SuspicionRaised(subject):
                 self.accused += 1
                 self._suspects.add((fact.node, subject))
             case MemberChanged(claim, old):
                 if MemberState.DEAD <= claim.state < MemberState.LEFT:
-                    self._dead.setdefault((fact.node, claim.name), fact.at)
-                off = claim.state is MemberState.REMOVED
-                self.ring_changes += off is not (old is MemberState.REMOVED)
+                    self._dead_since.setdefault((fact.node, claim.name), fact.at)
+                is_removed = claim.state is MemberState.REMOVED
+                self.ring_changes += is_removed is not (old is MemberState.REMOVED)
             case _:
                 pass
 
     def suspected_by(self, name: NodeId) -> int:
-        """The number of nodes that ever suspected a member."""
-        return sum(whom == name for _, whom in self._suspects)
+        """Return the number of nodes that have ever suspected the member."""
+        return sum(subject == name for _, subject in self._suspects)
 
     def dead_at(self, name: NodeId) -> list[int]:
-        """The time at which each node began to hold a member dead, for those that ever did."""
-        return [at for (_, whom), at in self._dead.items() if whom == name]
+        """Return the times at which nodes first marked the member as dead, one per node."""
+        return [at for (_, subject), at in self._dead_since.items() if subject == name]
 
 
 POINTS: Final = 10
@@ -150,32 +159,32 @@ OPEN_QUESTION: Final = {
 
 
 class QuizRooms:
-    """The quiz rooms of one cluster, and the points that their clients were told of.
+    """A client for a cluster's quiz rooms that tracks the points that were acknowledged.
 
-    Every answer is right, brings the same points and comes from a player of its own, so that what a
-    room shows is comparable to the point with what was acknowledged.
+    Every answer is correct, is worth the same points and comes from a new player. A room's total
+    can therefore be compared exactly with the acknowledged points.
     """
 
     def __init__(self, cluster: PairCluster) -> None:
         self._cluster = cluster
         self._players = 0
         self.acknowledged: dict[str, int] = {}
-        """Points, by room."""
+        """Acknowledged points, by room name."""
 
     def open(self, room: str, keep: Keep, behaviour: str = "quiz") -> None:
-        """A room and its question. Raises NotReachedError if it cannot be opened."""
-        at = self._cluster.expected[0]
-        self._cluster.order(at, RoomRequest(room, "open", b"{}", behaviour, keep))
-        self._cluster.order(at, room_call(room, {"ask": OPEN_QUESTION}))
+        """Open a room and ask its question. Raises NotReachedError if the room cannot be opened."""
+        node = self._cluster.expected[0]
+        self._cluster.order(node, RoomRequest(room, "open", b"{}", behaviour, keep))
+        self._cluster.order(node, room_call(room, {"ask": OPEN_QUESTION}))
         self.acknowledged[room] = 0
 
     def answer(self, asks: list[tuple[str, str]]) -> None:
-        """Give one right answer each, of a new player, through a node and in a room."""
+        """Submit a correct answer from a new player for each (node, room) pair."""
         requests: list[tuple[str, RoomRequest]] = []
-        for at, room in asks:
+        for node, room in asks:
             self._players += 1
             body = {"player": f"player-{self._players}", "question": 1, "choice": 1}
-            requests.append((at, room_call(room, {"answer": body})))
+            requests.append((node, room_call(room, {"answer": body})))
         for (_, room), answer in zip(asks, self._cluster.load(requests), strict=True):
             if isinstance(answer.response, RoomResponse):
                 reply = json.loads(answer.response.reply)
@@ -183,7 +192,7 @@ class QuizRooms:
                     self.acknowledged[room] += POINTS
 
     def shown(self, at: str, room: str) -> tuple[int, RoomResponse]:
-        """All points of a room as a node's client is told them, and that answer."""
+        """Query a room through the node `at`, and return its total points and the response."""
         (answer,) = self._cluster.ask_all([(at, room_call(room, {"scores": {}}, again=True))])
         response = answer.response
         if not isinstance(response, RoomResponse):
@@ -191,7 +200,7 @@ class QuizRooms:
         return sum(json.loads(response.reply)["scores"].values()), response
 
     def processes(self, room: str) -> list[tuple[NodeId, RoomProcess]]:
-        """Every process of a name, and where it runs."""
+        """Return the node and the process of every running instance of a room."""
         return [
             (node.name, node.rooms.running[room])
             for node in self._cluster.running()
@@ -199,8 +208,12 @@ class QuizRooms:
         ]
 
     def serves_once(self, room: str) -> bool:
-        """One process, which serves, where every node believes its home to be."""
-        found = self.processes(room)
-        if len(found) != 1 or found[0][1].status != "serving":
+        """Return whether exactly one instance of a room is serving, on the node that all nodes
+        expect.
+        """
+        instances = self.processes(room)
+        if len(instances) != 1 or instances[0][1].status != "serving":
             return False
-        return all(node.rooms.homes.home(room) == found[0][0] for node in self._cluster.running())
+        return all(
+            node.rooms.homes.home(room) == instances[0][0] for node in self._cluster.running()
+        )

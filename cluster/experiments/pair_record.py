@@ -1,8 +1,8 @@
-"""Do/don't pairs: a wrong way and a right way of doing one thing, and the record of playing both.
+"""Do/don't pairs: experiments that compare a wrong and a right design, and their results.
 
-Everything in a record is counted in the worlds that were played; only the sentences and the bounds are
-typed in, and what is quoted from others, which says from whom. A claim about nothing (a denominator of
-0) never holds, so that an experiment in which nothing happened cannot pass.
+Every value in a record is measured in a simulation. Only the descriptions, the bounds and the
+attributed quotations are written by hand. A claim with a sample size of 0 always fails, so that an
+experiment in which nothing happened cannot pass.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from cluster.experiments import PAIR_MODULES
 Way = Literal["wrong", "right"]
 Relation = Literal[">", ">=", "<=", "<", "=="]
 Progress = Callable[[str], None]
-"""Told what is happening now, for whoever waits."""
+"""Callback that receives a line of progress text."""
 
-_HOLDS: Final[dict[Relation, Callable[[float, float], bool]]] = {
+_COMPARATORS: Final[dict[Relation, Callable[[float, float], bool]]] = {
     ">": operator.gt,
     ">=": operator.ge,
     "<=": operator.le,
@@ -38,11 +38,13 @@ BOUNDS: Final[dict[Relation, str]] = {
     "<": "must be less than",
     "==": "must be",
 }
-"""The words for a relation, before the bound."""
+"""Phrase that precedes the bound when a relation is displayed."""
 
 
 class PairStep(Struct, frozen=True):
-    """One thing that was done, and when (microseconds since that way's world began)."""
+    """One step of an experiment, with its time in microseconds since that variant's simulation
+    started.
+    """
 
     way: Way
     at_us: int
@@ -50,27 +52,27 @@ class PairStep(Struct, frozen=True):
 
 
 class Figure(Struct, frozen=True):
-    """One number that was counted. Figures with equal codes are the two ways' answers to one question."""
+    """One measured value. The two variants of a pair use the same code for the same metric."""
 
     name: str
     value: float
     unit: str = ""
-    """What one of it is: "keys", "s", "%"; empty for a ratio."""
+    """Unit of the value, such as "keys", "s" or "%". It is empty for a ratio."""
     code: str = ""
-    """A stable identifier, unique among the figures of one way."""
+    """Stable identifier of the metric, which is unique within one variant."""
 
 
 class Quoted(Struct, frozen=True):
-    """A figure that somebody else has published, beside what was counted here. No claim rests on it."""
+    """A value from an external source that is shown for comparison. No claim depends on it."""
 
     name: str
     value: str
-    """As it is read: a number or a span, with its unit."""
+    """Display text of the value: a number or a range, with its unit."""
     source: str
 
 
 class PairClaim(Struct, frozen=True):
-    """One claim: what was measured, what it had to be, and of how many things."""
+    """The result of checking one claim: the measured value, its required bound and the sample size."""
 
     text: str
     held: bool
@@ -79,16 +81,16 @@ class PairClaim(Struct, frozen=True):
     bound: float
     unit: str
     of: int
-    """The denominator: how many things were looked at."""
+    """Sample size, which is the number of items that were examined."""
     of_what: str
 
 
 class PairRecord(Struct, frozen=True):
-    """The record of one playing. Equal seeds give equal records."""
+    """The complete result of running a pair. The same seed always produces the same record."""
 
     name: str
     number: int
-    """Its number among the talk's pairs."""
+    """Number of the pair in the talk."""
     dont: str
     do: str
     seed: int
@@ -100,16 +102,17 @@ class PairRecord(Struct, frozen=True):
 
     @property
     def fine(self) -> bool:
-        """Whether every claim held (and there was one)."""
+        """Whether the record has at least one claim and all of its claims hold."""
         return bool(self.claims) and all(claim.held for claim in self.claims)
 
 
 _WAY_PREFIXES: Final[dict[Way, str]] = {"wrong": "wrong way: ", "right": "right way: "}  # verbatim
-"""The format of a progress line. Lines cross a process boundary as strings."""
+"""Prefix of a progress line for each variant. Progress crosses process boundaries as plain strings.
+"""
 
 
 def split_progress(line: str) -> tuple[Way | None, str]:
-    """Return the way that a progress line is about, if any, and the line's text."""
+    """Split a progress line into the variant that it refers to, if any, and its text."""
     for way, prefix in _WAY_PREFIXES.items():
         if line.startswith(prefix):
             return way, line.removeprefix(prefix)
@@ -117,7 +120,7 @@ def split_progress(line: str) -> tuple[Way | None, str]:
 
 
 class PairRun:
-    """One playing of a pair: its seed, and the steps of both ways as they are taken."""
+    """The context of one run of a pair: its seed, and the steps that both variants have taken."""
 
     def __init__(self, seed: int, progress: Progress | None = None) -> None:
         self.seed = seed
@@ -125,18 +128,20 @@ class PairRun:
         self._progress = progress
 
     def note(self, way: Way, at_us: int, text: str) -> None:
-        """Write down that this was done, so long after that way's world began."""
+        """Record a step at `at_us` microseconds into the variant's simulation, and report it as
+        progress.
+        """
         self.steps.append(PairStep(way, at_us, text))
         self.tell(way, text)
 
     def tell(self, way: Way, text: str) -> None:
-        """Progress, for whoever waits. It is not written down."""
+        """Report progress without adding a step to the record."""
         if self._progress is not None:
             self._progress(f"{_WAY_PREFIXES[way]}{text}")
 
 
 class PairOutcome(Struct, frozen=True):
-    """The outcome of playing a pair: its record without the steps."""
+    """The measurements and checked claims that a pair's experiment returns."""
 
     wrong: tuple[Figure, ...]
     right: tuple[Figure, ...]
@@ -145,20 +150,25 @@ class PairOutcome(Struct, frozen=True):
 
 
 class Pair(Struct, frozen=True):
-    """One lesson: its two sentences, and the experiment that shows it."""
+    """The definition of a do/don't pair: two pieces of advice, and the experiment that demonstrates
+    them.
+    """
 
     name: str
-    """That of its constant, in small letters and with dashes."""
+    """Name of the pair, which is the name of its constant in lower case with hyphens."""
     number: int
-    """Its number among the talk's pairs."""
+    """Number of the pair in the talk."""
     dont: str
     do: str
     experiment: Callable[[PairRun], PairOutcome]
-    """Plays both ways, a world for each, and judges."""
+    """Function that runs both variants in separate simulations and checks the claims."""
 
     def play(self, seed: int, progress: Progress | None = None) -> PairRecord:
-        """Raises `NotReachedError` (`cluster.sim.cluster`) when a cluster does not get where the
-        experiment needs it: then nothing was shown."""
+        """Run the experiment with the given seed, and return its record.
+
+        Raises `cluster.sim.cluster.NotReachedError` if a cluster doesn't reach a state that the
+        experiment requires, in which case there is no result.
+        """
         run = PairRun(seed, progress)
         outcome = self.experiment(run)
         return PairRecord(
@@ -176,7 +186,7 @@ class Pair(Struct, frozen=True):
 
 
 class _Pairs(Mapping[str, Pair]):
-    """Imports a pair's module when it is asked for: each of them imports this one."""
+    """A mapping that imports each pair's module on first access, to avoid an import cycle."""
 
     def __getitem__(self, name: str) -> Pair:
         module = import_module(f"cluster.experiments.{PAIR_MODULES[name]}")
@@ -195,25 +205,30 @@ PAIRS: Final[Mapping[str, Pair]] = _Pairs()
 
 
 def play(name: str, seed: int, progress: Progress | None = None) -> PairRecord:
-    """Play one pair. Raises KeyError for a name that is none."""
+    """Run the named pair and return its record. Raises KeyError if the name is unknown."""
     return PAIRS[name].play(seed, progress)
 
 
 def check(
     text: str, measured: tuple[float, Relation, float, str], of: tuple[int, str]
 ) -> PairClaim:
-    """Judge one claim: `(lost, "==", 0, "keys lost")`, of `(written, "keys")` that were looked at."""
+    """Check a claim against a measurement.
+
+    `measured` is (value, relation, bound, unit), such as `(lost, "==", 0, "keys lost")`. `of` is
+    the sample size and its unit, such as `(written, "keys")`. The claim fails if the sample is
+    empty.
+    """
     value, relation, bound, unit = measured
-    count, what = of
-    held = count > 0 and _HOLDS[relation](value, bound)
-    return PairClaim(text, held, value, relation, bound, unit, count, what)
+    count, sample_unit = of
+    holds = count > 0 and _COMPARATORS[relation](value, bound)
+    return PairClaim(text, holds, value, relation, bound, unit, count, sample_unit)
 
 
 def percent(part: float, whole: float) -> float:
-    """A share in percent, to a tenth as it is shown; 0 of nothing."""
+    """Return `part` as a percentage of `whole`, rounded to one decimal, or 0 if `whole` is 0."""
     return round(100 * part / whole, 1) if whole else 0.0
 
 
 def in_seconds(us: int, digits: int = 2) -> float:
-    """Microseconds in seconds, rounded as they are shown."""
+    """Convert microseconds to seconds, rounded to `digits` decimals."""
     return round(us / SECOND, digits)

@@ -1,4 +1,4 @@
-"""Pairs about telling everybody: what one broadcast costs, at subscribers and at links."""
+"""Do/don't pairs about the cost of a broadcast, in messages and in links."""
 
 from __future__ import annotations
 
@@ -26,62 +26,64 @@ from cluster.inputs import ListenCommand, PublishCommand, ScatterCommand
 from cluster.membership.members import NodeId
 from cluster.sim.world import Host
 
-# --- pair 6: one broadcast for 300 subscribers on five nodes, sent once a subscriber and once a node ---
+# --- pair 6: one broadcast to 300 subscribers on five nodes ---------------------------------------
 #
-# The deck's own problem: what is sent to a remote process is copied over the network, once for each.
-# Both ways are really sent, by the same nodes to the same subscribers: those who listen through the
-# driver of each node, so that a delivery is one that arrived there. What went over the wire is what
-# the nodes say themselves, in the exact totals of their pulses. That the naive way must first ask who
-# has how many subscribers (two messages a member) is left out of its count: it is bad enough without.
+# A message to a remote process is copied over the network once per recipient. The wrong variant
+# sends one message per subscriber, and the right variant sends one per node. Both variants use the
+# same nodes and subscribers. Deliveries are counted at each node's driver, and network messages
+# come from the exact totals in the nodes' metrics reports.
+#
+# The wrong variant must also query each member for its subscribers, which takes two messages per
+# member. Those messages are not counted.
 
 NODES: Final = 5
 EACH: Final = 60
-"""Subscribers at each node."""
+"""Number of subscribers on each node."""
 TOPIC: Final = "show"
 PAYLOAD: Final = b"question 7: " + b"x" * 500
 PULSE_US: Final = 250 * MS
 MESSAGES: Final = ("deliver", "spread")
-"""What carries a broadcast, as pulses call it: for one subscriber, and for a whole node."""
+"""Names of the message types that carry a broadcast to one subscriber and to a whole node."""
 
 
 class BroadcastCost(Struct):
-    """The messages of one broadcast, as the nodes counted them."""
+    """The message counts for one broadcast, as reported by the nodes."""
 
     wire: int
-    """Messages sent from node to node."""
+    """Number of messages sent between nodes."""
     most_wire: int
-    """Of them, by the busiest node."""
+    """Number of messages that the busiest node sent."""
     handed: int
-    """Messages that subscribers were handed, one by one."""
+    """Number of deliveries to individual subscribers."""
 
 
 def play_per_subscriber(run: PairRun, each: int = EACH) -> PairOutcome:
-    """The same broadcast both ways."""
-    apart = _broadcast(run, "wrong", each)
-    grouped = _broadcast(run, "right", each)
+    """Compare sending a broadcast once per subscriber with sending it once per node."""
+    per_subscriber = _measure_broadcast(run, "wrong", each)
+    per_node = _measure_broadcast(run, "right", each)
     subscribers = (NODES * each, "subscribers")
     return PairOutcome(
-        wrong=_cost_figures(apart),
-        right=_cost_figures(grouped),
+        wrong=_cost_figures(per_subscriber),
+        right=_cost_figures(per_node),
         claims=(
             check(
                 "to each subscriber: a message for everybody who is elsewhere",
-                (apart.wire, "==", (NODES - 1) * each, "messages"),
+                (per_subscriber.wire, "==", (NODES - 1) * each, "messages"),
                 of=subscribers,
             ),
             check(
                 "to each node: one message for each other node",
-                (grouped.wire, "==", NODES - 1, "messages"),
+                (per_node.wire, "==", NODES - 1, "messages"),
                 of=subscribers,
             ),
             check(
                 "to each subscriber: everybody gets it once",
-                (apart.handed, "==", NODES * each, "deliveries"),
+                (per_subscriber.handed, "==", NODES * each, "deliveries"),
                 of=subscribers,
             ),
             check(
                 "to each node: everybody gets it once",
-                (grouped.handed, "==", NODES * each, "deliveries"),
+                (per_node.handed, "==", NODES * each, "deliveries"),
                 of=subscribers,
             ),
         ),
@@ -98,36 +100,40 @@ def _cost_figures(cost: BroadcastCost) -> tuple[Figure, ...]:
     )
 
 
-def _broadcast(run: PairRun, way: Way, each: int) -> BroadcastCost:
+def _measure_broadcast(run: PairRun, way: Way, subscribers_per_node: int) -> BroadcastCost:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
     cluster = PairCluster(run, way, NODES, replace(QUIET, observe=observe))
     for name in cluster.expected:
-        cluster.order(name, ListenCommand(TOPIC, each))
-    cluster.note(f"{each} subscribers at each node, {NODES * each} together")
+        cluster.order(name, ListenCommand(TOPIC, subscribers_per_node))
+    cluster.note(
+        f"{subscribers_per_node} subscribers at each node, {NODES * subscribers_per_node} together"
+    )
     publisher = Random(f"{run.seed}/publisher").choice(cluster.expected)
     sent: dict[NodeId, int] = {}
-    handed = 0
+    deliveries = 0
 
-    def hear(fact: Fact) -> None:
+    def on_fact(fact: Fact) -> None:
         if isinstance(fact.payload, PulseReported):
             wire = sum(fact.payload.sent.get(kind, 0) for kind in MESSAGES)
             sent[fact.node] = sent.get(fact.node, 0) + wire
 
-    def hand(_host: Host, effect: DeliverToListeners) -> None:
-        nonlocal handed
-        handed += 1 if effect.listener else each
+    def on_delivery(_host: Host, effect: DeliverToListeners) -> None:
+        nonlocal deliveries
+        deliveries += 1 if effect.listener else subscribers_per_node
 
-    cluster.world.watchers.append(hear)
-    cluster.world.handover_watchers.append(hand)
-    apart = way == "wrong"
-    command = ScatterCommand(TOPIC, PAYLOAD) if apart else PublishCommand(TOPIC, PAYLOAD)
+    cluster.world.watchers.append(on_fact)
+    cluster.world.handover_watchers.append(on_delivery)
+    per_subscriber = way == "wrong"
+    command = ScatterCommand(TOPIC, PAYLOAD) if per_subscriber else PublishCommand(TOPIC, PAYLOAD)
     cluster.order(publisher, command)
-    how = "one message for each subscriber" if apart else "one message for each node"
-    cluster.note(f"{publisher} publishes one broadcast, {how}")
+    description = (
+        "one message for each subscriber" if per_subscriber else "one message for each node"
+    )
+    cluster.note(f"{publisher} publishes one broadcast, {description}")
     cluster.run(2 * SECOND + 2 * PULSE_US)
     wire = sum(sent.values())
-    cluster.note(f"the nodes have sent {wire} messages, {handed} deliveries were made")
-    return BroadcastCost(wire, max(sent.values(), default=0), handed)
+    cluster.note(f"the nodes have sent {wire} messages, {deliveries} deliveries were made")
+    return BroadcastCost(wire, max(sent.values(), default=0), deliveries)
 
 
 PER_SUBSCRIBER: Final = Pair(
@@ -139,57 +145,65 @@ PER_SUBSCRIBER: Final = Pair(
 )
 
 
-# --- pair 15: a thousand peers, all linked with all, and each linked with a few -------------------
+# --- pair 15: a full mesh of a thousand peers compared with a partial view ------------------------
 #
-# The wrong way is the full mesh, with n(n-1)/2 links to keep alive; and, once links are few, flooding
-# them all, and reading letters as they come. The right way is a partial view of few links (HyParView),
-# broadcast along a tree that mends itself (Plumtree), and causal order.
+# The wrong variant is a full mesh, which has to keep n(n-1)/2 links alive. It also covers flooding
+# over a sparse overlay, and reading broadcasts in order of arrival. The right variant uses a
+# partial view (HyParView), a self-healing broadcast tree (Plumtree) and causal order.
 #
-# Simulated from end to end (`cluster.experiments.overlay_world`): the nodes of the bundled cluster know
-# all members, and do not run these protocols.
+# This pair runs in `cluster.experiments.overlay_world`, because cluster nodes know all members and
+# don't use these protocols.
 
 LINKS_EACH: Final = 3
-"""Links for each peer that the views may add up to: six ends each."""
+"""Maximum average number of links per peer. Each link has two ends, so a peer has up to six
+neighbours.
+"""
 TICK_S: Final = 15
-"""A silent link is ticked this often by Erlang's default (net_ticktime 60 s, intensity 4)."""
+"""Seconds between Erlang's keepalive ticks on an idle link by default (net_ticktime 60 s, intensity
+4).
+"""
 DUPLICATES_MOST: Final = 0.3
 DUPLICATES_FLOODED: Final = 2
 
 
 def play_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
-    seen = play_overlay(run, peers)
-    flooded, formed = _wasted((seen.flood,)), _wasted(seen.judged)
-    survivors = seen.after.living
-    missed = sum(trace.living - trace.had_by(trace.lasts_us) for trace in seen.repaired)
-    arrival, cause = seen.by_arrival, seen.by_cause
+    """Compare a full mesh and flooding with a partial view, a broadcast tree and causal order."""
+    result = play_overlay(run, peers)
+    flood_duplicates, tree_duplicates = (
+        _duplicates_per_delivery((result.flood,)),
+        _duplicates_per_delivery(result.judged),
+    )
+    survivors = result.after.living
+    missed = sum(trace.living - trace.had_by(trace.lasts_us) for trace in result.repaired)
+    arrival, cause = result.by_arrival, result.by_cause
     return PairOutcome(
-        wrong=_mesh_figures(seen, flooded),
-        right=_overlay_figures(seen, formed),
+        wrong=_mesh_figures(result, flood_duplicates),
+        right=_overlay_figures(result, tree_duplicates),
         claims=(
             check(
                 "a full mesh needs a link for every pair of peers",
-                (seen.mesh.links, "==", peers * (peers - 1) // 2, "links"),
+                (result.mesh.links, "==", peers * (peers - 1) // 2, "links"),
                 of=(peers, "peers"),
             ),
             check(
                 "partial views need at most three a peer",
-                (seen.links, "<=", LINKS_EACH * peers, "links"),
+                (result.links, "<=", LINKS_EACH * peers, "links"),
                 of=(peers, "peers"),
             ),
             check(
                 "flooding these links, every delivery brings two copies for nothing, or more",
-                (flooded, ">=", DUPLICATES_FLOODED, "duplicates a delivery"),
-                of=(seen.flood.deliveries, "deliveries"),
+                (flood_duplicates, ">=", DUPLICATES_FLOODED, "duplicates a delivery"),
+                of=(result.flood.deliveries, "deliveries"),
             ),
             check(
                 "along the tree, once it has formed, hardly any",
-                (formed, "<", DUPLICATES_MOST, "duplicates a delivery"),
-                of=(sum(trace.deliveries for trace in seen.judged), "deliveries"),
+                (tree_duplicates, "<", DUPLICATES_MOST, "duplicates a delivery"),
+                of=(sum(trace.deliveries for trace in result.judged), "deliveries"),
             ),
             check(
                 "after 30 % have died and links are repaired, a broadcast misses nobody who lives",
                 (missed, "==", 0, "missed"),
-                of=(survivors * len(seen.repaired), "survivors, all broadcasts"),
+                of=(survivors * len(result.repaired), "survivors, all broadcasts"),
             ),
             check(
                 "read as they arrive, some answers come before their question",
@@ -210,14 +224,14 @@ def play_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
     )
 
 
-def _mesh_figures(seen: OverlayRun, flooded: float) -> tuple[Figure, ...]:
-    mesh = seen.mesh
+def _mesh_figures(result: OverlayRun, flood_duplicates: float) -> tuple[Figure, ...]:
+    mesh = result.mesh
     return (
         Figure("links", mesh.links, "links", code="links"),
         Figure("links of the busiest peer", mesh.links_each, "links", code="busiest-peer-links"),
         Figure(
             "ticks of one peer, at one a link in 15 s",
-            _ticks(mesh.links_each),
+            _ticks_per_second(mesh.links_each),
             "a second",
             code="ticks",
         ),
@@ -227,24 +241,24 @@ def _mesh_figures(seen: OverlayRun, flooded: float) -> tuple[Figure, ...]:
             "copies",
             code="busiest-peer-copies",
         ),
-        Figure("duplicates a delivery", flooded, code="duplicates"),
+        Figure("duplicates a delivery", flood_duplicates, code="duplicates"),
         Figure(
             "answers read before their question",
-            seen.by_arrival.too_early,
+            result.by_arrival.too_early,
             "answers",
             code="causality-violations",
         ),
     )
 
 
-def _overlay_figures(seen: OverlayRun, formed: float) -> tuple[Figure, ...]:
-    calm, disaster = seen.calm, seen.disaster
+def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure, ...]:
+    calm, disaster = result.calm, result.disaster
     return (
-        Figure("links", seen.links, "links", code="links"),
-        Figure("links of the busiest peer", seen.most_links, "links", code="busiest-peer-links"),
+        Figure("links", result.links, "links", code="links"),
+        Figure("links of the busiest peer", result.most_links, "links", code="busiest-peer-links"),
         Figure(
             "ticks of one peer, at one a link in 15 s",
-            _ticks(seen.most_links),
+            _ticks_per_second(result.most_links),
             "a second",
             code="ticks",
         ),
@@ -254,10 +268,10 @@ def _overlay_figures(seen: OverlayRun, formed: float) -> tuple[Figure, ...]:
             "copies",
             code="busiest-peer-copies",
         ),
-        Figure("duplicates a delivery", formed, code="duplicates"),
+        Figure("duplicates a delivery", tree_duplicates, code="duplicates"),
         Figure(
             "answers read before their question",
-            seen.by_cause.too_early,
+            result.by_cause.too_early,
             "answers",
             code="causality-violations",
         ),
@@ -265,7 +279,7 @@ def _overlay_figures(seen: OverlayRun, formed: float) -> tuple[Figure, ...]:
         Figure("until the last peer has it", in_seconds(calm.lasts_us), "s", code="broadcast-time"),
         Figure(
             "until links are whole after the deaths",
-            in_seconds(seen.repair_us),
+            in_seconds(result.repair_us),
             "s",
             code="repair-time",
         ),
@@ -283,26 +297,26 @@ def _overlay_figures(seen: OverlayRun, formed: float) -> tuple[Figure, ...]:
         ),
         Figure(
             "letters held back until their turn",
-            seen.by_cause.held_back,
+            result.by_cause.held_back,
             "letters",
             code="held-back",
         ),
         Figure(
             "most that waited at one peer",
-            seen.by_cause.waiting_most,
+            result.by_cause.waiting_most,
             "letters",
             code="max-held-back",
         ),
     )
 
 
-def _wasted(traces: tuple[BroadcastTrace, ...]) -> float:
-    """Copies that came for nothing, for each delivery."""
+def _duplicates_per_delivery(traces: tuple[BroadcastTrace, ...]) -> float:
+    """Return the average number of duplicate copies per delivery."""
     delivered = sum(trace.deliveries for trace in traces)
     return round(sum(len(trace.again) for trace in traces) / delivered, 2) if delivered else 0.0
 
 
-def _ticks(links: int) -> float:
+def _ticks_per_second(links: int) -> float:
     return round(links / TICK_S, 1)
 
 

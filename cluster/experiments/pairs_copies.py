@@ -1,4 +1,4 @@
-"""Pairs about copies of a key: how many must have a write, who stands in, what repairs them, what merges them."""
+"""Do/don't pairs about replication: write quorums, sloppy quorums, anti-entropy and merging."""
 
 from __future__ import annotations
 
@@ -45,57 +45,60 @@ from cluster.store.versions import Record, leaf_of, position
 NODES: Final = 5
 KEYS: Final = 100
 
-# --- pair 9: losses among acknowledged writes when a disk is lost, with W=1 and with W=2 ----------
+# --- pair 9: acknowledged writes after the loss of a disk, with W=1 and W=2 -----------------------
 #
-# One node is cut off from the others, so that nothing it replicates arrives, and takes writes of
-# keys it owns. Then it is killed and its disk is wiped. With W=1 it has acknowledged at once and
-# alone. With W=2 it cannot: after its deadline it says "maybe written", and the client asks another
-# node, as a client does. Same seed, same cut, same kill for both; only W differs, and so only which
-# acknowledgements were given. Reads ask R=2 nodes, after everybody is back and agrees.
+# One node is partitioned from the others, and receives writes for keys that it owns. It is then
+# killed and its disk is wiped. With W=1, the node has acknowledged the writes on its own. With W=2,
+# it reports "maybe written" after its deadline, and the client retries on another node.
+#
+# Both variants use the same seed and faults, and differ only in W. The final reads use R=2, after
+# the cluster has recovered.
 
 KILL_AFTER_US: Final = 2_800 * MS
-"""Of the cut: after a node's own deadline (2 s) and a second try elsewhere, for both ways."""
+"""Microseconds from the partition to the kill. This covers a node's 2 s deadline and one retry on
+another node.
+"""
 
 
 class DiskLossResult(Struct):
-    """The writes that the cut-off node was given, and those that its disk took with it."""
+    """Counts of the writes that were sent to the partitioned node, and of those lost with its disk."""
 
     acknowledged: int
     doubted: int
-    """Writes that the cut-off node did not acknowledge."""
+    """Number of writes that the partitioned node did not acknowledge."""
     lost: int
-    """Of the acknowledged, those that no node can read afterwards."""
+    """Number of acknowledged writes that no node can read afterwards."""
     copies: int
-    """Of the lost, copies on any disk."""
+    """Number of replicas of the lost keys that remain on any disk."""
     slowest_us: int
 
 
 def play_write_one(run: PairRun, keys: int = KEYS) -> PairOutcome:
-    """The same accident with W=1 and with W=2."""
-    one = _lose_disk(run, "wrong", 1, keys)
-    two = _lose_disk(run, "right", 2, keys)
+    """Compare the writes that are lost with a disk when W=1 and when W=2."""
+    w1 = _lose_disk(run, "wrong", 1, keys)
+    w2 = _lose_disk(run, "right", 2, keys)
     return PairOutcome(
-        wrong=_loss_figures(one),
-        right=_loss_figures(two),
+        wrong=_loss_figures(w1),
+        right=_loss_figures(w2),
         claims=(
             check(
                 "with W=1, acknowledged keys are gone",
-                (one.lost, ">=", 1, "keys unreadable"),
-                of=(one.acknowledged, "acknowledged"),
+                (w1.lost, ">=", 1, "keys unreadable"),
+                of=(w1.acknowledged, "acknowledged"),
             ),
             check(
                 "and no disk has a copy of them",
-                (one.copies, "==", 0, "copies"),
-                of=(one.lost, "keys lost"),
+                (w1.copies, "==", 0, "copies"),
+                of=(w1.lost, "keys lost"),
             ),
             check(
                 "with W=2, every acknowledged key can be read",
-                (two.lost, "==", 0, "keys unreadable"),
-                of=(two.acknowledged, "acknowledged"),
+                (w2.lost, "==", 0, "keys unreadable"),
+                of=(w2.acknowledged, "acknowledged"),
             ),
             check(
                 "with W=2 as many writes are acknowledged in the end",
-                (two.acknowledged, "==", one.acknowledged, "acknowledged"),
+                (w2.acknowledged, "==", w1.acknowledged, "acknowledged"),
                 of=(keys, "keys"),
             ),
         ),
@@ -120,38 +123,38 @@ def _lose_disk(run: PairRun, way: Way, w: int, keys: int) -> DiskLossResult:
     cluster = PairCluster(run, way, NODES)
     world = cluster.world
     rng = Random(f"{run.seed}/write-one")
-    holder = rng.choice(cluster.expected)
-    others = [name for name in cluster.expected if name != holder]
-    owned = islice(cluster.owned_keys(holder, rng), keys)
+    isolated = rng.choice(cluster.expected)
+    others = [name for name in cluster.expected if name != isolated]
+    owned = islice(cluster.owned_keys(isolated, rng), keys)
     values = {key: b"answer %d" % i for i, key in enumerate(owned)}
 
-    world.network.partition((NodeId(holder),), tuple(map(NodeId, others)))
+    world.network.partition((NodeId(isolated),), tuple(map(NodeId, others)))
     cut_at = world.now
-    cluster.note(f"{holder} is cut off from the others: nothing that it replicates arrives")
-    puts = ((holder, PutRequest(key, value, w=w)) for key, value in values.items())
-    first = dict(zip(values, cluster.load(puts, at_once=keys), strict=True))
-    written = {key: answer.took_us for key, answer in first.items() if answer.written}
-    cluster.note(f"{holder} is given {keys} keys with W={w} and acknowledges {len(written)}")
-    again = [key for key in values if key not in written]
-    if again:
+    cluster.note(f"{isolated} is cut off from the others: nothing that it replicates arrives")
+    puts = ((isolated, PutRequest(key, value, w=w)) for key, value in values.items())
+    first_attempts = dict(zip(values, cluster.load(puts, at_once=keys), strict=True))
+    written = {key: answer.took_us for key, answer in first_attempts.items() if answer.written}
+    cluster.note(f"{isolated} is given {keys} keys with W={w} and acknowledges {len(written)}")
+    retry_keys = [key for key in values if key not in written]
+    if retry_keys:
         puts = zip(
-            cycle(others), (PutRequest(key, values[key], w=w) for key in again), strict=False
+            cycle(others), (PutRequest(key, values[key], w=w) for key in retry_keys), strict=False
         )
-        for key, answer in zip(again, cluster.load(puts, at_once=keys), strict=True):
+        for key, answer in zip(retry_keys, cluster.load(puts, at_once=keys), strict=True):
             if answer.written:
-                written[key] = first[key].took_us + answer.took_us
+                written[key] = first_attempts[key].took_us + answer.took_us
         cluster.note(
-            f"the client asks other nodes for the {len(again)}: {len(written)} acknowledged"
+            f"the client asks other nodes for the {len(retry_keys)}: {len(written)} acknowledged"
         )
 
     world.run(max(world.now, cut_at + KILL_AFTER_US))
-    world.kill(holder)
-    world.wipe(holder)
-    cluster.note(f"{holder} is killed and its disk is wiped")
+    world.kill(isolated)
+    world.wipe(isolated)
+    cluster.note(f"{isolated} is killed and its disk is wiped")
     world.network.heal()
-    world.start(holder, (others[0],))
+    world.start(isolated, (others[0],))
     cluster.settle()
-    cluster.note(f"{holder} is back with an empty disk, all agree")
+    cluster.note(f"{isolated} is back with an empty disk, all agree")
 
     readable: set[bytes] = set()
     for name in cluster.expected:
@@ -163,15 +166,15 @@ def _lose_disk(run: PairRun, way: Way, w: int, keys: int) -> DiskLossResult:
     cluster.note(f"every node is asked for every acknowledged key: {len(lost)} cannot be read")
     return DiskLossResult(
         acknowledged=len(written),
-        doubted=len(again),
+        doubted=len(retry_keys),
         lost=len(lost),
-        copies=sum(_copies(cluster, key) for key in lost),
+        copies=sum(_count_replicas(cluster, key) for key in lost),
         slowest_us=max(written.values(), default=0),
     )
 
 
-def _copies(cluster: PairCluster, key: bytes) -> int:
-    """On any disk, an owner's or not."""
+def _count_replicas(cluster: PairCluster, key: bytes) -> int:
+    """Return the number of disks that store the key, including disks of nodes that don't own it."""
     partition = partition_of(key, cluster.world.config.ring.partitions)
     hosts = cluster.world.hosts.values()
     return sum(host.disk.record(partition, key) is not None for host in hosts)
@@ -186,43 +189,44 @@ WRITE_ONE: Final = Pair(
 )
 
 
-# --- pair 10: writes while one of three owners is down, with a strict quorum and with a sloppy one ---
+# --- pair 10: writes while one of three owners is down, with a strict and a sloppy quorum ---------
 #
-# The wrong way insists on the owners themselves: every write asks for all three primaries (`pw=3`), so
-# that none of them can miss anything. While one is down nothing is acknowledged: each client waits
-# for its deadline and is told that nobody knows. The right way is the demo's own (sloppy quorum, W=2):
-# another node stands in for the absent owner and keeps a hint, and when the owner is back it is given
-# what it missed. Trees are off in both worlds, so that hints alone bring it home.
+# The wrong variant requires all three primary owners for every write (`pw=3`). While one is down,
+# every write times out with an unknown outcome. The right variant uses the demo's sloppy quorum
+# with W=2. A fallback node stores a hint and delivers it when the owner returns. Anti-entropy is
+# disabled in both variants, so only hints can repair the owner.
 #
-# Writing begins in the moment of the kill, before anybody has noticed it.
+# The writes start at the moment of the kill, before any node has detected it.
 
 DOWN_US: Final = 5 * SECOND
-"""From the kill to the restart: longer than its death takes to be known, or any write to be answered."""
+"""Microseconds from the kill to the restart. This exceeds the detection time and the write
+deadline.
+"""
 HOME_WITHIN_US: Final = 5 * SECOND
-"""Of the restart."""
+"""Microseconds after the restart within which all hints must be delivered."""
 INSIST: Final = QUIET.ring.replicas
 
 
 class OwnerDownResult(Struct):
-    """The fate of the writes, and of the hints for the killed owner."""
+    """The outcome of the writes made while an owner was down, and of the resulting hints."""
 
     acknowledged: int
     slowest_us: int
-    """Of all answers, whatever they said."""
+    """Latency of the slowest response in microseconds, whether or not it succeeded."""
     hints: int
-    """That waited for the killed owner when it was started again, at all nodes."""
+    """Total number of pending hints for the killed owner when it restarted."""
     left: int
-    """Of these, `HOME_WITHIN_US` later."""
+    """Number of hints that were still pending `HANDOFF_TIMEOUT_US` after the restart."""
     delivered: int
-    """Hints that it has said to have on disk."""
+    """Number of hints that the owner confirmed as written to disk."""
     home_us: int
-    """From its start until no hint waited for it."""
+    """Microseconds from the owner's restart until no hint was pending for it."""
     held: int
-    """Of the keys, those on its disk in the end, with their values."""
+    """Number of keys that the owner stores with the correct value at the end."""
 
 
 def play_one_down(run: PairRun) -> PairOutcome:
-    """The same kill, with all primaries asked for and with stand-ins."""
+    """Compare a strict quorum of all owners with a sloppy quorum while one owner is down."""
     strict = _write_without_owner(run, "wrong", INSIST)
     sloppy = _write_without_owner(run, "right", 0)
     writes = (KEYS, "writes")
@@ -288,7 +292,7 @@ def _write_without_owner(run: PairRun, way: Way, pw: int) -> OwnerDownResult:
     keys = list(islice(cluster.owned_keys(owner, rng), KEYS))
     delivered = 0
 
-    def hear(fact: Fact) -> None:
+    def on_fact(fact: Fact) -> None:
         nonlocal delivered
         match fact.payload:
             case HintsDelivered(target, count) if target == owner:
@@ -296,15 +300,15 @@ def _write_without_owner(run: PairRun, way: Way, pw: int) -> OwnerDownResult:
             case _:
                 pass
 
-    def waiting() -> int:
-        """Hints for the killed owner, at whoever runs."""
+    def pending_hints() -> int:
+        """Return the number of pending hints for the killed owner on all running nodes."""
         return sum(node.hints.depth(owner) for node in cluster.running())
 
-    world.watchers.append(hear)
+    world.watchers.append(on_fact)
     cluster.kill(owner)
     killed_at = world.now
-    asked = f"all {pw} owners must take it" if pw else "W=2, others may stand in"
-    cluster.note(f"{owner} is killed; {KEYS} keys of its own are written ({asked})")
+    description = f"all {pw} owners must take it" if pw else "W=2, others may stand in"
+    cluster.note(f"{owner} is killed; {KEYS} keys of its own are written ({description})")
     names = list(cluster.expected)
     puts = (
         (names[i % len(names)], PutRequest(key, b"v" + key, pw=pw)) for i, key in enumerate(keys)
@@ -313,31 +317,31 @@ def _write_without_owner(run: PairRun, way: Way, pw: int) -> OwnerDownResult:
     acknowledged = sum(answer.written for answer in answers)
     cluster.note(f"{acknowledged} of {KEYS} are acknowledged")
     world.run(max(world.now, killed_at + DOWN_US))
-    hints = waiting()
+    hints = pending_hints()
     cluster.start(owner)
     cluster.note(f"{owner} is started again; {hints} hints wait for it")
     began = world.now
-    world.until(lambda: waiting() == 0, HOME_WITHIN_US)
-    home_us, left = world.now - began, waiting()
+    world.until(lambda: pending_hints() == 0, HOME_WITHIN_US)
+    handoff_us, remaining = world.now - began, pending_hints()
     cluster.settle()
     cluster.run(SECOND)
-    held = sum(_holds(cluster, owner, key) for key in keys)
-    cluster.note(f"{left} hints are left, {owner} holds {held} of the {KEYS} keys")
+    stored = sum(_stores_value(cluster, owner, key) for key in keys)
+    cluster.note(f"{remaining} hints are left, {owner} holds {stored} of the {KEYS} keys")
     return OwnerDownResult(
         acknowledged=acknowledged,
         slowest_us=max(answer.took_us for answer in answers),
         hints=hints,
-        left=left,
+        left=remaining,
         delivered=delivered,
-        home_us=home_us,
-        held=held,
+        home_us=handoff_us,
+        held=stored,
     )
 
 
-def _holds(cluster: PairCluster, owner: NodeId, key: bytes) -> bool:
+def _stores_value(cluster: PairCluster, owner: NodeId, key: bytes) -> bool:
     versions = cluster.copies(key)[owner]
     siblings = versions.siblings if versions is not None else ()
-    # A put that waited may have been minted twice: one value, two siblings.
+    # A delayed write may have been assigned two dots, which gives two siblings with one value.
     return {sibling.value for sibling in siblings} == {b"v" + key}
 
 
@@ -350,45 +354,46 @@ ONE_DOWN: Final = Pair(
 )
 
 
-# --- pair 11: repair of 10 of 1,000 keys that an old backup has overwritten, with hints alone and with trees ---
+# --- pair 11: repair after an old backup overwrites 10 of 1,000 keys ------------------------------
 #
-# No write failed and nobody was away when they were written, so there is no hint; every checksum fits,
-# so the disk says nothing either. With hints alone (the wrong way: trees are never compared) the ten
-# stay as they are, until somebody happens to read them. Hash trees (the right way, the demo's own) find
-# them by their roots, then by their leaves, and send little more than the keys that differ. There are
-# two other owners of each, so two comparisons may find the same key at the same time.
+# No write failed, so there are no hints, and all checksums are valid, so the disk reports no error.
+# In the wrong variant, anti-entropy is disabled, and the ten replicas stay stale until a client
+# reads them. In the right variant, nodes compare the roots and then the leaves of their hash trees,
+# and send little more than the keys that differ. Each key has two other owners, so two exchanges
+# may find the same key concurrently.
 #
-# What is sent is counted as it arrives, from the restart on: keys named in leaves that differ, and
-# records given. Leaves are counted on the disks.
+# Traffic is counted on arrival from the restart onwards. It consists of the keys listed for
+# differing leaves, and the records sent. Leaf sizes are counted on the disks.
 
 REPAIR_KEYS: Final = 1_000
 CHANGED: Final = 10
 LOOKED_FOR_US: Final = 20 * SECOND
-"""From the restart: ten times the demo's period of comparison."""
+"""Microseconds allowed for repair after the restart, which is ten anti-entropy periods of the demo.
+"""
 
 
 class RepairResult(Struct):
-    """The copies that were repaired `LOOKED_FOR_US` after the restart."""
+    """The state of the replicas `REPAIR_WINDOW_US` after a node restarts from an old backup."""
 
     old: int = 0
-    """Of the changed keys, those whose copy is still the old one."""
+    """Number of changed keys whose replica is still stale."""
     roots: int = 0
-    """Trees that were compared here: one for each owner of each partition beyond the first."""
+    """Number of tree roots checked, which is one for each owner of a partition except the first."""
     roots_differ: int = 0
     named: int = 0
-    """Keys that travelled in comparisons of leaves."""
+    """Number of keys that were sent to compare leaves."""
     sent: int = 0
-    """Records that travelled for repair."""
+    """Number of records that were sent for repair."""
     fullest: int = 0
-    """Keys in the fullest leaf of the replica."""
+    """Number of keys in the largest leaf of the restored node."""
     mended_us: int = 0
-    """From the restart until none of them was old; 0 when that was never."""
+    """Microseconds from the restart until no replica was stale, or 0 if that never happened."""
 
 
 def play_hints_alone(run: PairRun) -> PairOutcome:
-    """The same ten old copies, with hints alone and with trees."""
-    hints = _OldBackup(run, "wrong", NO_TREES).result
-    trees = _OldBackup(run, "right", QUIET.repair).result
+    """Compare the repair of ten stale replicas with hints only and with anti-entropy."""
+    hints = _OldBackupRun(run, "wrong", NO_TREES).result
+    trees = _OldBackupRun(run, "right", QUIET.repair).result
     return PairOutcome(
         wrong=_repair_figures(hints),
         right=(
@@ -452,19 +457,21 @@ def _repair_figures(result: RepairResult) -> tuple[Figure, ...]:
     )
 
 
-class _OldBackup:
+class _OldBackupRun:
+    """One run of the experiment that restores stale records on a node and measures their repair."""
+
     def __init__(self, run: PairRun, way: Way, repair: RepairConfig) -> None:
         result = self.result = RepairResult()
         cluster = PairCluster(run, way, NODES, replace(QUIET, repair=repair))
         self._cluster, world = cluster, cluster.world
         rng = Random(f"{run.seed}/hints alone")  # verbatim
         replica = self._replica = NodeId(rng.choice(cluster.expected))
-        mine = cluster.owned_keys(replica, rng)
-        self._changed = [next(mine) for _ in range(CHANGED)]
+        owned_keys = cluster.owned_keys(replica, rng)
+        self._changed = [next(owned_keys) for _ in range(CHANGED)]
         others = [b"k%016x" % rng.getrandbits(64) for _ in range(REPAIR_KEYS - CHANGED)]
         self._write([*self._changed, *others], b"old")
         cluster.note(f"{REPAIR_KEYS:,} keys are written")
-        backup = {key: self._copy(key) for key in self._changed}
+        backup = {key: self._stored_record(key) for key in self._changed}
         self._write(self._changed, b"new")
         cluster.note(f"{CHANGED} of them are written again; {replica} is an owner of these")
 
@@ -477,26 +484,28 @@ class _OldBackup:
         world.packet_watchers.append(self._receive)
         restarted_at = world.now
         cluster.settle()
-        waiting = sum(node.hints.depth(replica) for node in cluster.running())
+        pending_hints = sum(node.hints.depth(replica) for node in cluster.running())
         cluster.note(
-            f"{replica} is back: {self._old()} of {CHANGED} are old, {waiting} hints wait for it"
+            f"{replica} is back: {self._count_stale()} of {CHANGED} are old, {pending_hints} hints wait for it"
         )
-        if world.until(lambda: not self._old(), restarted_at + LOOKED_FOR_US - world.now):
+        if world.until(lambda: not self._count_stale(), restarted_at + LOOKED_FOR_US - world.now):
             result.mended_us = world.now - restarted_at
         world.run(restarted_at + LOOKED_FOR_US)
-        self._judge()
+        self._measure_result()
 
     def _write(self, keys: list[bytes], value: bytes) -> None:
-        """Each after a read, so that the second value replaces the first."""
-        cluster, at = self._cluster, self._cluster.expected
-        reads = cluster.load((at[i % NODES], GetRequest(key)) for i, key in enumerate(keys))
-        seen = [
+        """Write a value to each key, using the context of a prior read so that it replaces the old
+        value.
+        """
+        cluster, nodes = self._cluster, self._cluster.expected
+        reads = cluster.load((nodes[i % NODES], GetRequest(key)) for i, key in enumerate(keys))
+        contexts = [
             answer.response.versions.context if isinstance(answer.response, ReadResponse) else {}
             for answer in reads
         ]
         cluster.write(
-            (at[i % NODES], PutRequest(key, value, context=context))
-            for i, (key, context) in enumerate(zip(keys, seen, strict=True))
+            (nodes[i % NODES], PutRequest(key, value, context=context))
+            for i, (key, context) in enumerate(zip(keys, contexts, strict=True))
         )
         cluster.run(SECOND)
 
@@ -509,8 +518,8 @@ class _OldBackup:
             case _:
                 pass
 
-    def _copy(self, key: bytes) -> Record:
-        """On the replica's disk."""
+    def _stored_record(self, key: bytes) -> Record:
+        """Return the key's record from the disk of the node that is restored from the backup."""
         world = self._cluster.world
         partition = partition_of(key, world.config.ring.partitions)
         record = world.host(self._replica).disk.record(partition, key)
@@ -518,14 +527,14 @@ class _OldBackup:
             raise NotReachedError(f"{self._replica} does not hold {key!r}, in a calm world")
         return record
 
-    def _old(self) -> int:
-        """Changed keys whose copy at the replica does not show the last value alone."""
-        copies = (self._copy(key).versions.siblings for key in self._changed)
+    def _count_stale(self) -> int:
+        """Return the number of changed keys whose replica doesn't consist of just the latest value."""
+        copies = (self._stored_record(key).versions.siblings for key in self._changed)
         return sum([sibling.value for sibling in siblings] != [b"new"] for siblings in copies)
 
-    def _judge(self) -> None:
+    def _measure_result(self) -> None:
         cluster, result = self._cluster, self.result
-        result.old = self._old()
+        result.old = self._count_stale()
         for partition, owners in enumerate(cluster.node("n1").placement.ring.owners):
             first, *others = (cluster.node(owner).trees for owner in owners)
             result.roots += len(others)
@@ -534,11 +543,11 @@ class _OldBackup:
                 not tree.ready(partition) or tree.root(partition) != root for tree in others
             )
         leaves = cluster.world.config.repair.tree_leaves
-        held = Counter(
+        leaf_sizes = Counter(
             (partition, leaf_of(position(key), leaves))
             for partition, key in cluster.world.host(self._replica).disk.places()
         )
-        result.fullest = max(held.values())
+        result.fullest = max(leaf_sizes.values())
         cluster.note(
             f"{LOOKED_FOR_US // SECOND} s after that {result.old} of {CHANGED} are old; "
             f"{result.roots_differ} of {result.roots} trees differ"
@@ -554,19 +563,21 @@ HINTS_ALONE: Final = Pair(
 )
 
 
-# --- pair 12: five clients add to one set at once while one clock is five seconds fast ------------
+# --- pair 12: five clients add to one set concurrently while one clock is five seconds fast -------
 #
-# The wrong way keeps the set as one value and lets the later write win (`LwwSet`): each client reads
-# it, adds its element, writes it back, and asks no more once that is acknowledged. What somebody else
-# wrote between the read and the write is gone, and nobody is told. The clock decides who loses, not
-# whether: the same is played once more with clocks that agree. The right way says what is added
-# (`SetAdd`, an add-wins set with dots); no clock is asked, and nothing needs to be read first.
+# The wrong variant stores the set as one last-write-wins value (`LwwSet`). Each client reads the
+# set, adds an element and writes it back. Any write between that read and write is silently lost.
+# The clock skew determines only which writes are lost, as a second run with synchronized clocks
+# shows.
 #
-# No message is lost in these worlds and no node is away. An addition counts only once its client was
-# told that it is written, and as surviving only if every node's client is shown it in the end.
+# The right variant sends only the added element (`SetAdd`, an add-wins set with dots). It needs no
+# clock and no prior read.
+#
+# No message is lost and no node is down. An addition counts once it is acknowledged, and survives
+# if every node returns it at the end.
 
 EACH: Final = 40
-"""Additions of each client, one after the other."""
+"""Number of elements that each client adds, one at a time."""
 FAST: Final = NodeId("n4")
 AHEAD_US: Final = 5 * SECOND
 DONE_WITHIN_US: Final = 60 * SECOND
@@ -576,13 +587,13 @@ QUIET_US: Final = 2 * SECOND
 class AdditionsResult(Struct):
     acknowledged: int
     survived: int
-    """Of these, what every node shows in the end."""
+    """Number of acknowledged additions that every node returns at the end."""
     survived_fast: int
-    """Of these, those that were added where the clock is fast."""
+    """Number of surviving additions that were made on the node with the fast clock."""
 
 
 def play_wall_clock(run: PairRun) -> PairOutcome:
-    """The same additions: by a fast clock, by clocks that agree, and by no clock."""
+    """Compare last-write-wins, with and without clock skew, with an add-wins set."""
     clock = _add_all(run, "wrong", ahead_us=AHEAD_US)
     agreeing = _add_all(run, "wrong", ahead_us=0)
     dots = _add_all(run, "right", ahead_us=AHEAD_US)
@@ -633,84 +644,88 @@ def _addition_figures(result: AdditionsResult) -> tuple[Figure, ...]:
 
 
 class _Client:
-    """Adds its elements at its node, each after the last was answered."""
+    """A client that adds elements to the set through one node, one request at a time."""
 
     def __init__(self, cluster: PairCluster, node: str, key: bytes, *, reads: bool) -> None:
         self._cluster = cluster
         self._node = node
         self._key = key
-        self._reads = reads
-        self._left = [f"{node}.{number:02d}" for number in range(EACH, 0, -1)]
+        self._reads_first = reads
+        self._remaining = [f"{node}.{number:02d}" for number in range(EACH, 0, -1)]
         self.acknowledged: list[str] = []
         self.waits = False
 
     def go_on(self) -> None:
-        """Begin the next addition, if one is left."""
-        self.waits = bool(self._left)
+        """Start the next addition, if any elements remain."""
+        self.waits = bool(self._remaining)
         if not self.waits:
             return
-        element = self._left.pop()
-        if self._reads:
-            self._ask(GetRequest(self._key), lambda response: self._write_back(element, response))
+        element = self._remaining.pop()
+        if self._reads_first:
+            self._send(GetRequest(self._key), lambda response: self._write_back(element, response))
         else:
             self._update(element, UpdateRequest(self._key, SetAdd((element,))))
 
     def _write_back(self, element: str, response: Response) -> None:
-        whole = ",".join((*_elements(response), element))
-        self._update(element, UpdateRequest(self._key, LwwSet(whole)))
+        joined = ",".join((*_elements(response), element))
+        self._update(element, UpdateRequest(self._key, LwwSet(joined)))
 
     def _update(self, element: str, request: UpdateRequest) -> None:
-        self._ask(request, lambda response: self._written(element, response))
+        self._send(request, lambda response: self._on_write_response(element, response))
 
-    def _written(self, element: str, response: Response) -> None:
+    def _on_write_response(self, element: str, response: Response) -> None:
         if isinstance(response, WriteResponse) and response.outcome == "ok":
             self.acknowledged.append(element)
         self.go_on()
 
-    def _ask(self, request: GetRequest | UpdateRequest, then: Callable[[Response], None]) -> None:
+    def _send(self, request: GetRequest | UpdateRequest, then: Callable[[Response], None]) -> None:
         self._cluster.world.ask(self._node, request, then)
 
 
 def _elements(response: Response) -> list[str]:
-    """The elements of the set that a read showed, whichever way it is kept."""
+    """Return the set's elements from a read response, for either representation of the set."""
     if not isinstance(response, ReadResponse):
         raise NotReachedError(f"the set could not be read: {response}")
-    found = typed(response.versions)
-    if found is None:
+    typed_value = typed(response.versions)
+    if typed_value is None:
         return []
-    _, shown = found
-    return [str(element) for element in shown] if isinstance(shown, list) else str(shown).split(",")
+    _, value = typed_value
+    return [str(element) for element in value] if isinstance(value, list) else str(value).split(",")
 
 
 def _add_all(run: PairRun, way: Way, *, ahead_us: int) -> AdditionsResult:
     cluster = PairCluster(run, way, NODES)
     if ahead_us:
-        _set_ahead(cluster, ahead_us)
+        _set_clock_ahead(cluster, ahead_us)
     by_clock = way == "wrong"
     cluster.note(f"{NODES} clients add {EACH} elements each, all at once")
-    key = _key_of_fast(cluster)
+    key = _key_on_fast_node(cluster)
     clients = [_Client(cluster, node, key, reads=by_clock) for node in cluster.expected]
     for client in clients:
         client.go_on()
     done = lambda: not any(client.waits for client in clients)  # noqa: E731
-    took = cluster.wait(done, DONE_WITHIN_US, "every client has added its elements")
-    told = [element for client in clients for element in client.acknowledged]
-    how = "the later write wins" if by_clock else "additions are merged by dots"
-    cluster.note(f"{len(told)} additions are acknowledged after {took / SECOND:.2f} s, {how}")
+    elapsed_us = cluster.wait(done, DONE_WITHIN_US, "every client has added its elements")
+    acknowledged = [element for client in clients for element in client.acknowledged]
+    description = "the later write wins" if by_clock else "additions are merged by dots"
+    cluster.note(
+        f"{len(acknowledged)} additions are acknowledged after {elapsed_us / SECOND:.2f} s, {description}"
+    )
     cluster.run(QUIET_US)
     answers = cluster.load((node, GetRequest(key)) for node in cluster.expected)
-    shown = [set(_elements(answer.response)) for answer in answers]
-    survivors = [element for element in told if all(element in there for there in shown)]
+    final_sets = [set(_elements(answer.response)) for answer in answers]
+    survivors = [
+        element for element in acknowledged if all(element in elements for elements in final_sets)
+    ]
     cluster.note(f"every node is asked for the set: {len(survivors)} of them are there")
     return AdditionsResult(
-        acknowledged=len(told),
+        acknowledged=len(acknowledged),
         survived=len(survivors),
         survived_fast=sum(element.startswith(f"{FAST}.") for element in survivors),
     )
 
 
-def _set_ahead(cluster: PairCluster, ahead_us: int) -> None:
-    """A clock that is set while its node runs shows at the next start."""
+def _set_clock_ahead(cluster: PairCluster, ahead_us: int) -> None:
+    """Set one node's clock ahead, and restart the node so that the change takes effect."""
     cluster.world.kill(FAST)
     cluster.world.skew(FAST, ahead_us, 0)
     cluster.world.start(FAST, ("n1",))
@@ -720,8 +735,10 @@ def _set_ahead(cluster: PairCluster, ahead_us: int) -> None:
     )
 
 
-def _key_of_fast(cluster: PairCluster) -> bytes:
-    """A key that the node with the fast clock owns: there what its client writes gets its stamp."""
+def _key_on_fast_node(cluster: PairCluster) -> bytes:
+    """Return a key that the node with the fast clock owns, so that this node timestamps its own
+    writes.
+    """
     placement, partitions = cluster.node(FAST).placement, cluster.world.config.ring.partitions
     number = 1
     while not placement.owns(partition_of(b"team %d" % number, partitions)):

@@ -1,4 +1,6 @@
-"""Pairs about failure detection: what silence proves, whom to ask, and what asking costs."""
+"""Do/don't pairs about failure detection: suspicion, indirect probes, crash detection and probe
+load.
+"""
 
 from __future__ import annotations
 
@@ -28,19 +30,20 @@ from cluster.sim.world import Host
 
 NODES: Final = 5
 
-# --- pair 1: a process stopped for two seconds (SIGSTOP), detected with and without a suspicion period ---
+# --- pair 1: a process is paused for two seconds, with and without a suspicion period -------------
 #
-# The wrong way takes one missed answer for a death, and a death for a departure: who has not answered
-# a ping within its period (300 ms) is dead and off the ring. The right way is the demo's own: a suspect
-# has some seconds to say that it lives, with a higher incarnation, and keeps its place. Nothing else
-# differs. Both ways ask others to try as well, which does not help here: who stands still answers
-# nobody. What moves is counted where it lands: copies on disks that did not have them before.
+# In the wrong variant, a node that doesn't respond within one probe period (300 ms) is marked as
+# dead and removed from the ring. In the right variant, which is the demo's configuration, a suspect
+# has a few seconds to refute the suspicion with a higher incarnation, and keeps its partitions.
+#
+# Both variants use indirect probes, which don't help because a paused process responds to no node.
+# A replica counts as moved when it is written to a disk that didn't have it before.
 
 STOPPED: Final = NodeId("n3")
 KEYS: Final = 1_000
 PAUSE_US: Final = 2 * SECOND
 AFTER_US: Final = 5 * SECOND
-"""Looked at for so long after the pause: a suspicion of before has ended by then."""
+"""Microseconds to keep observing after the pause, so that all earlier suspicions have ended."""
 HEARTBEAT: Final = replace(
     QUIET,
     membership=replace(
@@ -52,28 +55,28 @@ HEARTBEAT: Final = replace(
         evict_after_us=0,
     ),
 )
-"""One missed answer is death, and death is departure at once."""
+"""Configuration in which one missed probe marks a node as dead and removes it from the ring."""
 
 
 class PauseResult(Struct):
     suspected_by: int
     dead_at: int
-    """Nodes that held it dead."""
+    """Number of nodes that marked the paused node as dead."""
     dead_after_us: int
-    """From the stop to the first of them; 0 when there was none."""
+    """Microseconds from the pause until a node first marked it as dead, or 0 if no node did."""
     incarnations: int
-    """By how many the stopped node's own has risen."""
+    """Increase in the paused node's incarnation number."""
     ring_changes: int
     moved: int
-    """Copies on disks that had none of that key before."""
+    """Number of replicas written to disks that didn't store the key before."""
     copies: int
-    """Of all keys, before."""
+    """Total number of replicas before the pause."""
 
 
 def play_missed_heartbeat(run: PairRun) -> PairOutcome:
-    """The same two seconds, by timeout and by suspicion."""
-    timeout = _pause(PairCluster(run, "wrong", NODES, HEARTBEAT), run.seed)
-    suspicion = _pause(PairCluster(run, "right", NODES), run.seed)
+    """Compare a plain timeout with a suspicion period when a node pauses for two seconds."""
+    timeout = _measure_pause(PairCluster(run, "wrong", NODES, HEARTBEAT), run.seed)
+    suspicion = _measure_pause(PairCluster(run, "right", NODES), run.seed)
     others = (NODES - 1, "other nodes")
     return PairOutcome(
         wrong=(
@@ -140,7 +143,7 @@ def _pause_figures(result: PauseResult) -> tuple[Figure, ...]:
     )
 
 
-def _pause(cluster: PairCluster, seed: int) -> PauseResult:
+def _measure_pause(cluster: PairCluster, seed: int) -> PauseResult:
     world = cluster.world
     keys = [b"k%d" % number for number in range(KEYS)]
     cluster.write((f"n{i % NODES + 1}", PutRequest(key, b"v")) for i, key in enumerate(keys))
@@ -152,9 +155,9 @@ def _pause(cluster: PairCluster, seed: int) -> PauseResult:
 
     def write(host: Host, persist: Persist) -> None:
         nonlocal moved
-        for asked in persist.writes:
-            if isinstance(asked, PutRecord) and asked.key not in disks[host.name]:
-                disks[host.name].add(asked.key)
+        for disk_write in persist.writes:
+            if isinstance(disk_write, PutRecord) and disk_write.key not in disks[host.name]:
+                disks[host.name].add(disk_write.key)
                 moved += 1
 
     world.persist_watchers.append(write)
@@ -195,17 +198,18 @@ MISSED_HEARTBEAT: Final = Pair(
 )
 
 
-# --- pair 2: one broken link, between n1 and n2, with direct probes alone and with indirect ones ---
+# --- pair 2: a broken link between n1 and n2, with and without indirect probes --------------------
 #
-# The wrong way takes its own link for the world: nobody else is asked, and silence is a verdict. The
-# half way gives the accused time to refute, which it does, again and again, for the link stays
-# broken. The right way asks three others to try (SWIM's ping-req): their answer comes, and nobody is
-# accused at all. Only how many are asked and how long a suspect has differs.
+# The wrong variant uses only direct probes, and marks a node as dead after one missed probe. An
+# intermediate variant adds a suspicion period, so the suspect refutes repeatedly while the link
+# stays broken. The right variant asks three other nodes to probe the target (SWIM's ping-req), and
+# raises no suspicion at all.
 #
-# An ack is counted where it arrives: from the one it speaks for it is direct, from another indirect.
+# Acks are counted on arrival. An ack is direct if the target itself sent it, and indirect
+# otherwise.
 
 ENDS: Final = (NodeId("n1"), NodeId("n2"))
-"""Of the broken link."""
+"""The two nodes whose link is broken."""
 LASTING_US: Final = 20 * SECOND
 ASKING: Final = QUIET.membership
 ALONE: Final = replace(ASKING, indirect_probes=0)
@@ -215,75 +219,77 @@ AT_ONCE: Final = replace(
 
 
 class BrokenLinkResult(Struct):
-    """The beliefs and probes seen while the link was broken."""
+    """Counts of the probes and suspicions while a link was broken."""
 
     missed: int = 0
-    """Direct pings between the ends that nobody answered."""
+    """Number of direct pings over the broken link that got no response."""
     direct: int = 0
     indirect: int = 0
-    """Acks of one end that reached the other, by either way."""
+    """Number of acks from one end of the link that reached the other end through a third node."""
     accused: int = 0
-    """Suspicions that began, at any node."""
+    """Number of suspicions that any node raised."""
     dead_at: int = 0
-    """Nodes that held an end dead, one for each end."""
+    """Number of (observer, subject) pairs in which an end of the link was marked as dead."""
     refuted: int = 0
-    """By how many the incarnations of the ends have risen."""
+    """Total increase in the incarnation numbers of the two ends."""
 
 
 def play_own_link(run: PairRun) -> PairOutcome:
-    """The same broken link: judged alone and at once, alone with time to refute, and with help."""
-    alone = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=AT_ONCE)))
-    patient = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=ALONE)))
-    asking = _break_link(PairCluster(run, "right", NODES))
-    believers = (2 * (NODES - 1), "beliefs there could be")
-    missed = (asking.missed, "pings missed")
+    """Compare direct probes, with and without a suspicion period, with indirect probes on a broken
+    link.
+    """
+    direct = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=AT_ONCE)))
+    with_suspicion = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=ALONE)))
+    indirect = _break_link(PairCluster(run, "right", NODES))
+    possible_deaths = (2 * (NODES - 1), "beliefs there could be")
+    missed = (indirect.missed, "pings missed")
     return PairOutcome(
         wrong=(
-            *_link_figures(alone),
+            *_link_figures(direct),
             Figure(
                 "with time to refute, nobody asked: suspicions",
-                patient.accused,
+                with_suspicion.accused,
                 "suspicions",
                 code="direct-only-suspicions",
             ),
             Figure(
                 "with time to refute, nobody asked: refuted",
-                patient.refuted,
+                with_suspicion.refuted,
                 "times",
                 code="direct-only-refutations",
             ),
         ),
-        right=_link_figures(asking),
+        right=_link_figures(indirect),
         claims=(
             check(
                 "by one's own link: a healthy node is declared dead",
-                (alone.dead_at, ">=", 1, "beliefs that an end is dead"),
-                of=believers,
+                (direct.dead_at, ">=", 1, "beliefs that an end is dead"),
+                of=possible_deaths,
             ),
             check(
                 "with time to refute, but nobody asked: the healthy are accused again and again",
-                (patient.refuted, ">=", 2, "times refuted"),
-                of=(patient.accused, "suspicions"),
+                (with_suspicion.refuted, ">=", 2, "times refuted"),
+                of=(with_suspicion.accused, "suspicions"),
             ),
             check(
                 "asking others: no answer comes over the broken link",
-                (asking.direct, "==", 0, "direct acks"),
+                (indirect.direct, "==", 0, "direct acks"),
                 of=missed,
             ),
             check(
                 "asking others: the answers come round the corner",
-                (asking.indirect, ">", 0, "indirect acks"),
+                (indirect.indirect, ">", 0, "indirect acks"),
                 of=missed,
             ),
             check(
                 "asking others: nobody is even suspected",
-                (asking.accused, "==", 0, "suspicions"),
+                (indirect.accused, "==", 0, "suspicions"),
                 of=missed,
             ),
             check(
                 "asking others: neither end is dead anywhere",
-                (asking.dead_at, "==", 0, "beliefs that an end is dead"),
-                of=believers,
+                (indirect.dead_at, "==", 0, "beliefs that an end is dead"),
+                of=possible_deaths,
             ),
         ),
     )
@@ -308,7 +314,7 @@ def _break_link(cluster: PairCluster) -> BrokenLinkResult:
     cluster.run(SECOND)
     beliefs = ObservedBeliefs(cluster.world)
 
-    def hear(fact: Fact) -> None:
+    def on_fact(fact: Fact) -> None:
         match fact.payload:
             case ProbeMissed(target) if {fact.node, target} == set(ENDS):
                 result.missed += 1
@@ -325,17 +331,17 @@ def _break_link(cluster: PairCluster) -> BrokenLinkResult:
             else:
                 result.indirect += 1
 
-    cluster.world.watchers.append(hear)
+    cluster.world.watchers.append(on_fact)
     cluster.world.packet_watchers.append(receive)
     before = _incarnations(cluster)
-    one, other = ENDS
-    cluster.world.network.cut(one, other)
+    first, second = ENDS
+    cluster.world.network.cut(first, second)
     membership = cluster.world.config.membership
     helpers = membership.indirect_probes
-    asked = f"{helpers} others are asked" if helpers else "nobody else is asked"
-    patience = membership.suspicion_min_us / SECOND
-    grace = f"a suspect has {patience:g} s" if patience else "no suspicion"
-    cluster.note(f"the link between {one} and {other} is cut; {asked}, {grace}")
+    probe_description = f"{helpers} others are asked" if helpers else "nobody else is asked"
+    suspicion_s = membership.suspicion_min_us / SECOND
+    grace = f"a suspect has {suspicion_s:g} s" if suspicion_s else "no suspicion"
+    cluster.note(f"the link between {first} and {second} is cut; {probe_description}, {grace}")
     cluster.run(LASTING_US)
     result.accused = beliefs.accused
     result.dead_at = sum(len(beliefs.dead_at(end)) for end in ENDS)
@@ -356,17 +362,18 @@ OWN_LINK: Final = Pair(
 )
 
 
-# --- pair 3: four kinds of silence, which of them can be told apart, and how soon each is detected ---
+# --- pair 3: the detection times of four kinds of failure -----------------------------------------
 #
-# A process that is killed leaves its machine's kernel behind: connections close, new ones are refused,
-# and that is testimony. One that stands still, one whose links are cut and one whose machine has lost
-# its power leave nothing but silence; from outside they are one and the same. The wrong way has one
-# patience for all of them (`crash_suspicion_us` as long as a suspicion): a crash that everybody could
-# know of waits as long as silence must. The right way believes the kernel sooner; still it asks
-# first, because a process may have been started again meanwhile.
+# When a process is killed, its kernel closes its connections and refuses new ones, which is
+# evidence of a crash. A paused process, a partitioned node and a machine without power all just
+# stop responding, and cannot be distinguished from outside.
 #
-# Each time is from the fault to the first and to the last survivor that holds n3 dead. All faults of one
-# seed are done at one moment of one world, which is somewhere in a probe's period.
+# The wrong variant uses one timeout for all four, by making `crash_suspicion_us` as long as a
+# normal suspicion. The right variant uses a shorter suspicion after a refused connection. It still
+# waits briefly, because the process may have restarted.
+#
+# Times are measured from the fault until the first and the last survivor marks n3 as dead. For one
+# seed, every fault is injected at the same random point in a probe period.
 
 SILENT: Final = NodeId("n3")
 KILL: Final = "killed"
@@ -379,10 +386,15 @@ SILENCES: Final[dict[str, str]] = {
 SILENCE_CODES: Final = dict(zip(SILENCES, ("kill", "pause", "cut", "power-loss"), strict=True))
 """The stable code for each label in `SILENCES`."""
 TESTIMONY_US: Final = 3 * SECOND // 2
-"""A killed process is dead everywhere this soon: a probe's period (0.3 s) until nobody has answered,
-the wait that a refused connection leaves (0.6 s at most), a round of gossip; and room for a probe more."""
+"""Deadline in microseconds for all nodes to detect a killed process.
+
+It covers one probe period (0.3 s), the suspicion after a refused connection (up to 0.6 s), one
+gossip round, and one more probe as a margin.
+"""
 SILENCE_US: Final = 5 * SECOND
-"""And one that is only silent this soon: a round of probes and a suspicion that others confirm."""
+"""Deadline in microseconds for all nodes to detect an unresponsive process. It covers one round of
+probes and a confirmed suspicion.
+"""
 KNOWN_WITHIN_US: Final = 30 * SECOND
 ONE_PATIENCE: Final = replace(
     QUIET,
@@ -400,33 +412,33 @@ ERLANG: Final = Quoted(
 
 
 class DetectionTime(Struct):
-    """From then until the first, and until the last survivor held the node dead."""
+    """Microseconds from a fault until the first and the last survivor marked the node as dead."""
 
     first_us: int
     last_us: int
 
 
 def play_death_alike(run: PairRun) -> PairOutcome:
-    """Each kind in a world of its own, under both ways."""
-    alike = _detect_all(run, "wrong", ONE_PATIENCE)
-    apart = _detect_all(run, "right", QUIET)
-    silent = [time for kind, time in apart.items() if kind != KILL]
-    patience = in_seconds(QUIET.membership.suspicion_min_us)
+    """Compare one timeout for all failures with faster crash detection, for four kinds of failure."""
+    uniform = _detect_all(run, "wrong", ONE_PATIENCE)
+    adaptive = _detect_all(run, "right", QUIET)
+    silent = [time for kind, time in adaptive.items() if kind != KILL]
+    suspicion_s = in_seconds(QUIET.membership.suspicion_min_us)
     survivors = (NODES - 1, "survivors")
     verdicts = ((NODES - 1) * len(silent), "verdicts")
     return PairOutcome(
-        wrong=_detection_figures(alike),
-        right=_detection_figures(apart),
+        wrong=_detection_figures(uniform),
+        right=_detection_figures(adaptive),
         claims=(
             check(
                 "one patience for all: a crash waits as long as silence must",
-                (in_seconds(alike[KILL].first_us), ">=", patience, "s until the first knows"),
+                (in_seconds(uniform[KILL].first_us), ">=", suspicion_s, "s until the first knows"),
                 of=survivors,
             ),
             check(
                 "believing the kernel: a crash is known everywhere before silence proves anything",
                 (
-                    in_seconds(apart[KILL].last_us),
+                    in_seconds(adaptive[KILL].last_us),
                     "<=",
                     in_seconds(TESTIMONY_US),
                     "s until all know",
@@ -438,7 +450,7 @@ def play_death_alike(run: PairRun) -> PairOutcome:
                 (
                     in_seconds(min(time.first_us for time in silent)),
                     ">=",
-                    patience,
+                    suspicion_s,
                     "s until the first knows",
                 ),
                 of=verdicts,
@@ -469,7 +481,7 @@ def play_death_alike(run: PairRun) -> PairOutcome:
 
 
 def _spread_us(times: list[DetectionTime]) -> int:
-    """The time between the first and the last verdict on the same moment of the same world."""
+    """Return the largest difference in detection time between the given kinds of failure."""
     firsts, lasts = [time.first_us for time in times], [time.last_us for time in times]
     return max(max(firsts) - min(firsts), max(lasts) - min(lasts))
 
@@ -494,17 +506,17 @@ def _detect_all(run: PairRun, way: Way, config: Config) -> dict[str, DetectionTi
         cluster = PairCluster(run, way, NODES, config)
         cluster.run(SECOND + phase)
         beliefs = ObservedBeliefs(cluster.world)
-        did_at = cluster.world.now
+        fault_at = cluster.world.now
         cluster.expected.remove(SILENT)
-        _fall_silent(kind, cluster)
+        _inject_failure(kind, cluster)
         cluster.note(text)
         cluster.wait(
             lambda b=beliefs: len(b.dead_at(SILENT)) >= NODES - 1,
             KNOWN_WITHIN_US,
             f"{SILENT} is dead to all others",
         )
-        moments = beliefs.dead_at(SILENT)
-        time = times[kind] = DetectionTime(min(moments) - did_at, max(moments) - did_at)
+        detected_at = beliefs.dead_at(SILENT)
+        time = times[kind] = DetectionTime(min(detected_at) - fault_at, max(detected_at) - fault_at)
         cluster.note(
             f"the first survivor holds it dead after {in_seconds(time.first_us):g} s, "
             f"the last after {in_seconds(time.last_us):g} s"
@@ -512,7 +524,7 @@ def _detect_all(run: PairRun, way: Way, config: Config) -> dict[str, DetectionTi
     return times
 
 
-def _fall_silent(kind: str, cluster: PairCluster) -> None:
+def _inject_failure(kind: str, cluster: PairCluster) -> None:
     world = cluster.world
     match SILENCE_CODES[kind]:
         case "pause":
@@ -534,36 +546,39 @@ DEATH_ALIKE: Final = Pair(
 )
 
 
-# --- pair 17: the cost of failure detection for each node, with eight nodes and with sixteen ------
+# --- pair 17: the load of failure detection per node, with 8 and with 16 nodes --------------------
 #
-# The wrong way has every node ping every other in each period, as heartbeats in a mesh do: who joins
-# costs every node one ping more, and one answer. The right way is SWIM as the nodes of this cluster
-# play it: each pings one member a period, so that its work does not grow with their number. Both ways
-# the same nodes answer the pings, gossip, exchange views and compare their hash trees, and all
-# of that is counted; only who is pinged differs. That one ping is enough is shown at the end: the
-# power of one machine fails, and everybody comes to know.
+# In the wrong variant, every node pings every other node in each period, so each new member adds a
+# ping and an ack to every node's load. In the right variant, SWIM, each node pings one member per
+# period, so its load doesn't depend on the cluster size.
 #
-# A message is counted where a node takes it.
+# Both variants also gossip, exchange membership views and run anti-entropy, and all messages are
+# counted on arrival. At the end, one machine loses power, to show that one ping per period still
+# detects a failure.
 
 FEW: Final = 8
 MANY: Final = 16
 COUNTED_US: Final = 30 * SECOND
 CALM_US: Final = 5 * SECOND
-"""After the founding, before anything is counted: its rumours and comparisons are over by then."""
+"""Microseconds to wait before counting, so that gossip and anti-entropy from startup have finished.
+"""
 FOUND_WITHIN_US: Final = 30 * SECOND
-"""Many times what a verdict takes."""
+"""Timeout in microseconds for detecting the final failure, which is far longer than it normally
+takes.
+"""
 PERIOD_US: Final = QUIET.membership.probe_period_us
 NEVER_US: Final = 100_000 * SECOND
 UNASKED: Final = replace(
     QUIET, membership=replace(QUIET.membership, probe_period_us=NEVER_US, health_max=0)
 )
-"""The nodes' own probes are off: the mesh's pings take their place."""
+"""Configuration that disables the nodes' own probes, because the all-to-all pings replace them."""
 FIRST_NUMBER: Final = 1_000_000
-"""Of the mesh's pings: far from any number of a node's own."""
+"""Initial sequence number of the all-to-all pings, chosen not to collide with a node's own numbers.
+"""
 
 
 class ProbeLoad(Struct):
-    """Messages taken by all nodes together while it was counted."""
+    """Numbers of messages and pings that all nodes received during the measurement."""
 
     nodes: int
     messages: int = 0
@@ -571,17 +586,17 @@ class ProbeLoad(Struct):
 
     @property
     def each(self) -> float:
-        """Messages of one node in a second."""
+        """Average number of messages that one node received per second."""
         return self.messages * SECOND / COUNTED_US / self.nodes
 
 
 def play_asking_all(run: PairRun) -> PairOutcome:
-    """Both ways with eight nodes and with sixteen."""
-    mesh = [_count(run, "wrong", nodes)[1] for nodes in (FEW, MANY)]
-    few = _count(run, "right", FEW)[1]
-    cluster, many = _count(run, "right", MANY)
+    """Compare all-to-all pings with SWIM's single probe, in clusters of 8 and 16 nodes."""
+    mesh = [_measure_load(run, "wrong", nodes)[1] for nodes in (FEW, MANY)]
+    few = _measure_load(run, "right", FEW)[1]
+    cluster, many = _measure_load(run, "right", MANY)
     swim = [few, many]
-    knew = _unplug_last(cluster)
+    detected_by = _unplug_last(cluster)
     return PairOutcome(
         wrong=_load_figures(*mesh),
         right=_load_figures(*swim),
@@ -598,7 +613,7 @@ def play_asking_all(run: PairRun) -> PairOutcome:
             ),
             check(
                 "asking one at random: a lost machine is known to all others",
-                (knew, "==", MANY - 1, "nodes hold it dead"),
+                (detected_by, "==", MANY - 1, "nodes hold it dead"),
                 of=(MANY - 1, "others"),
             ),
         ),
@@ -633,15 +648,15 @@ def _load_figures(few: ProbeLoad, many: ProbeLoad) -> tuple[Figure, ...]:
     )
 
 
-def _count(run: PairRun, way: Way, nodes: int) -> tuple[PairCluster, ProbeLoad]:
+def _measure_load(run: PairRun, way: Way, nodes: int) -> tuple[PairCluster, ProbeLoad]:
     cluster = PairCluster(run, way, nodes, UNASKED if way == "wrong" else QUIET)
     load = ProbeLoad(nodes)
-    whom = "one at random"
+    targets = "one at random"
     if way == "wrong":
-        whom = f"all {nodes - 1} others"
+        targets = f"all {nodes - 1} others"
         _ping_all(cluster)
     cluster.run(CALM_US)
-    cluster.note(f"each pings {whom}, every {PERIOD_US / SECOND:g} s")
+    cluster.note(f"each pings {targets}, every {PERIOD_US / SECOND:g} s")
 
     def receive(_host: Host, packet: Packet) -> None:
         load.messages += 1
@@ -655,32 +670,34 @@ def _count(run: PairRun, way: Way, nodes: int) -> tuple[PairCluster, ProbeLoad]:
 
 
 def _ping_all(cluster: PairCluster) -> None:
-    """From now on, every node pings all others in each period."""
+    """Make every node ping all other nodes once per probe period."""
     world, names = cluster.world, tuple(cluster.expected)
-    asked = FIRST_NUMBER
+    ping_number = FIRST_NUMBER
 
     def ping(name: str) -> None:
-        nonlocal asked
+        nonlocal ping_number
         world.after(PERIOD_US, lambda: ping(name))
         for other in names:
             if other != name:
-                asked += 1
-                world.send_as(name, other, Ping(asked, NodeId(other)))
+                ping_number += 1
+                world.send_as(name, other, Ping(ping_number, NodeId(other)))
 
-    for place, name in enumerate(names):
-        # Spread over the period, as nodes that started at different moments are.
-        world.after(PERIOD_US * place // len(names), lambda name=name: ping(name))
+    for index, name in enumerate(names):
+        # Stagger the pings over the period, as if the nodes had started at different times.
+        world.after(PERIOD_US * index // len(names), lambda name=name: ping(name))
 
 
 def _unplug_last(cluster: PairCluster) -> int:
-    """The power of the last machine fails; how many of the others come to know."""
+    """Cut the power of the last node, and return the number of nodes that detect the failure."""
     beliefs = ObservedBeliefs(cluster.world)
     lost = NodeId(cluster.expected[-1])
     cluster.kill(lost, silent=True)
     cluster.note(f"the machine of {lost} loses its power")
     others = len(cluster.expected)
-    took = cluster.wait(lambda: len(beliefs.dead_at(lost)) >= others, FOUND_WITHIN_US, "all know")
-    cluster.note(f"all {others} others know, after {took / SECOND:.1f} s")
+    elapsed_us = cluster.wait(
+        lambda: len(beliefs.dead_at(lost)) >= others, FOUND_WITHIN_US, "all know"
+    )
+    cluster.note(f"all {others} others know, after {elapsed_us / SECOND:.1f} s")
     return len(beliefs.dead_at(lost))
 
 

@@ -1,4 +1,4 @@
-"""Pairs about overload: what becomes of five times the work, with and without a bound on queues."""
+"""Do/don't pairs about overload: five times the sustainable load, with and without bounded queues."""
 
 from __future__ import annotations
 
@@ -30,43 +30,47 @@ from cluster.streams.pipeline import FlowSpec, StageRow, StageSpec
 from cluster.streams.pipeline import Way as FlowWay
 
 OVERLOAD: Final = 5
-"""Times what can be done."""
+"""Offered load as a multiple of the capacity."""
 LASTING_US: Final = 6 * SECOND
-"""How long the load arrives: three times a request's deadline, so that an unbounded mailbox is past it."""
+"""Duration of the overload in microseconds. It is three request deadlines, so that the delay in an
+unbounded queue exceeds the deadline.
+"""
 QUEUE_MAX: Final = 64
-"""Of a bounded mailbox and of a stage that sheds; and what a stage that asks keeps asked for or queued."""
+"""Capacity of a bounded mailbox or a load-shedding stage, and the maximum demand of a demand-driven
+stage.
+"""
 PULSE_US: Final = 50 * MS
 
-# --- pair 5: five times more requests than one process can serve, with and without a bound on its mailbox ---
+# --- pair 5: five times more requests than one process can serve ----------------------------------
 #
-# First it is measured what the master of a `primary` cluster gets done when it never rests. Then five
-# times as many requests arrive per second, for some seconds, at any node, as they do when nobody
-# waits for anybody (an open load; Poisson arrivals). An unbounded mailbox takes all of them: it grows,
-# and before long every answer comes too late, while the master works for clients that have given up.
-# A bounded one refuses at once what it has no room for, and those it takes are answered in time.
+# The experiment first measures the maximum throughput of the master of a `primary` cluster. It then
+# sends five times that rate as an open-loop Poisson load, spread over all nodes. An unbounded
+# mailbox grows until every response is late, and the master works for clients that have already
+# timed out. A bounded mailbox rejects the excess immediately, and serves the accepted requests in
+# time.
 #
-# The same load on a `masterless` cluster of the same nodes is what sharding does about it. How long
-# the mailbox is, is what the master says itself, in its pulses. Disks are slow in all three worlds, so
-# that 5 x is a number of requests that can be counted in a few seconds.
+# A third run sends the same load to a `masterless` cluster, to show the effect of sharding. The
+# mailbox length comes from the master's metrics reports. Disks are slow in all three runs, which
+# keeps the number of requests small enough to simulate in a few seconds.
 
 NODES: Final = 5
 IN_TIME_US: Final = SECOND
-"""What an accepted request may take, at the 99th percentile, when the queue is bounded."""
+"""Maximum 99th percentile latency of accepted requests with a bounded queue, in microseconds."""
 PROBES: Final = 400
-"""Requests by which the master's rate is measured."""
+"""Number of requests that are used to measure the master's throughput."""
 SLOW_DISK_US: Final = (4 * MS, 8 * MS)
 
 
 class OverloadResult(Struct):
     offered: int = 0
     took_us: list[int] = field(default_factory=list[int])
-    """Of the acknowledged, sorted."""
+    """Sorted latencies of the acknowledged requests, in microseconds."""
     late: int = 0
-    """Acknowledged among those that arrived in the last third."""
+    """Number of acknowledged requests among those sent in the last third of the run."""
     late_offered: int = 0
     refused: int = 0
     queue: list[tuple[int, int]] = field(default_factory=list[tuple[int, int]])
-    """(when since the load began, how long), as the master said while the load arrived."""
+    """Samples of the master's queue, as (microseconds since the load started, length)."""
 
     @property
     def longest(self) -> int:
@@ -74,17 +78,17 @@ class OverloadResult(Struct):
 
     @property
     def slope(self) -> float:
-        """Of a straight line through the mailbox's lengths: requests a second."""
+        """Growth rate of the queue in requests per second, from a linear fit."""
         return round(slope(self.queue) * SECOND, 1)
 
     @property
     def p99_us(self) -> int:
-        """Of what was acknowledged."""
+        """The 99th percentile latency of the acknowledged requests, in microseconds."""
         return self.took_us[(len(self.took_us) - 1) * 99 // 100] if self.took_us else 0
 
 
 def slope(points: list[tuple[int, int]]) -> float:
-    """Of the line with the least squares through these points; 0 where there is none."""
+    """Return the slope of the least-squares line through the points, or 0 if it is undefined."""
     count = len(points)
     mean_x = sum(x for x, _ in points) / max(1, count)
     mean_y = sum(y for _, y in points) / max(1, count)
@@ -93,21 +97,21 @@ def slope(points: list[tuple[int, int]]) -> float:
 
 
 def play_one_queue(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
-    """The same overload without a bound, with one, and without a master."""
-    cluster, served_per_s = _primary(run, "wrong", 0)
+    """Compare an unbounded mailbox, a bounded mailbox and a masterless cluster under overload."""
+    cluster, served_per_s = _start_primary(run, "wrong", 0)
     rate = served_per_s * OVERLOAD
     unbounded = _overload(cluster, rate, lasting_us, run.seed)
-    cluster, bounded_per_s = _primary(run, "right", QUEUE_MAX)
+    cluster, bounded_per_s = _start_primary(run, "right", QUEUE_MAX)
     bounded = _overload(cluster, bounded_per_s * OVERLOAD, lasting_us, run.seed)
-    cluster = _cluster(run, "right", ArchitectureConfig())
-    shared = _overload(cluster, rate, lasting_us, run.seed)
+    cluster = _start_cluster(run, "right", ArchitectureConfig())
+    sharded = _overload(cluster, rate, lasting_us, run.seed)
     return PairOutcome(
         wrong=_queue_figures(unbounded),
         right=(
             *_queue_figures(bounded),
             Figure(
                 "acknowledged of the same load without a master",
-                percent(len(shared.took_us), shared.offered),
+                percent(len(sharded.took_us), sharded.offered),
                 "%",
                 code="masterless-acknowledged",
             ),
@@ -165,7 +169,7 @@ def _queue_figures(result: OverloadResult) -> tuple[Figure, ...]:
     )
 
 
-def _cluster(run: PairRun, way: Way, architecture: ArchitectureConfig) -> PairCluster:
+def _start_cluster(run: PairRun, way: Way, architecture: ArchitectureConfig) -> PairCluster:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
     config = replace(QUIET, architecture=architecture, observe=observe)
     cluster = PairCluster(run, way, NODES, config)
@@ -174,11 +178,11 @@ def _cluster(run: PairRun, way: Way, architecture: ArchitectureConfig) -> PairCl
     return cluster
 
 
-def _primary(run: PairRun, way: Way, queue_max: int) -> tuple[PairCluster, float]:
-    """A cluster with a master, and how many requests a second that one serves."""
+def _start_primary(run: PairRun, way: Way, queue_max: int) -> tuple[PairCluster, float]:
+    """Start a `primary` cluster, and return it with its measured throughput in requests per second."""
     founders = tuple(f"n{number}" for number in range(1, NODES + 1))
-    cluster = _cluster(run, way, ArchitectureConfig("primary", founders, queue_max))
-    puts = ((_anyone(i), PutRequest(b"probe %d" % i, b"v")) for i in range(PROBES))
+    cluster = _start_cluster(run, way, ArchitectureConfig("primary", founders, queue_max))
+    puts = ((_node_for_request(i), PutRequest(b"probe %d" % i, b"v")) for i in range(PROBES))
     began = cluster.world.now
     cluster.load(puts, at_once=QUEUE_MAX // 2)
     served_per_s = round(PROBES * SECOND / (cluster.world.now - began), 1)
@@ -187,12 +191,14 @@ def _primary(run: PairRun, way: Way, queue_max: int) -> tuple[PairCluster, float
     return cluster, served_per_s
 
 
-def _anyone(number: int) -> str:
+def _node_for_request(number: int) -> str:
     return f"n{number % NODES + 1}"
 
 
 def _overload(cluster: PairCluster, rate: float, lasting_us: int, seed: int) -> OverloadResult:
-    """Requests arrive whether or not those before were answered."""
+    """Send an open-loop load of `rate` requests per second, and measure the responses and the
+    queue.
+    """
     result, world = OverloadResult(), cluster.world
     began, end = world.now, world.now + lasting_us
     late_from = began + lasting_us * 2 // 3
@@ -208,25 +214,27 @@ def _overload(cluster: PairCluster, rate: float, lasting_us: int, seed: int) -> 
         open_requests += 1
         late = world.now >= late_from
         result.late_offered += late
-        asked = world.now
+        sent_at = world.now
         request = PutRequest(b"answer %d" % result.offered, b"v")
-        world.ask(_anyone(result.offered), request, lambda r: answered(r, asked, late))
+        world.ask(
+            _node_for_request(result.offered), request, lambda r: on_response(r, sent_at, late)
+        )
 
-    def answered(response: Response, asked: int, late: bool) -> None:
+    def on_response(response: Response, sent_at: int, late: bool) -> None:
         nonlocal open_requests
         open_requests -= 1
-        answer = TimedAnswer(response, world.now - asked)
+        answer = TimedAnswer(response, world.now - sent_at)
         result.refused += isinstance(response, Refusal)
         if answer.written:
             result.took_us.append(answer.took_us)
             result.late += late
 
-    def hear(fact: Fact) -> None:
+    def on_fact(fact: Fact) -> None:
         pulse = fact.payload
         if fact.node == "n1" and isinstance(pulse, PulseReported) and world.now <= end:
             result.queue.append((world.now - began, pulse.queue))
 
-    world.watchers.append(hear)
+    world.watchers.append(on_fact)
     arrive()
     cluster.run(lasting_us)
     cluster.wait(lambda: not open_requests, 10 * SECOND, "every request is answered or given up")
@@ -247,46 +255,48 @@ ONE_QUEUE: Final = Pair(
 )
 
 
-# --- pair 5 again, across nodes: an overloaded pipeline without a bound, with shedding, and with demand ---
+# --- pair 5 across nodes: an overloaded pipeline with no bound, load shedding and demand ----------
 #
-# A source at n1 brings five times what a stage at n2 can do; n3 takes what comes out. Without a bound
-# everything is sent on at once and waits at n2: the queue grows by what is not done, and so does the
-# age of what comes out. A stage that sheds refuses what has no room: what it lets in comes out in
-# time, the rest is lost to it, and said to be. With demand (GenStage) n2 asks for what it has room for
-# and n1 sends no more; nothing is refused, no queue is longer than was asked for, and what is too much
-# stays where it came from, at the source, counted. That is no magic: it waits there for as long, but
-# it is the source that knows, and can decide.
+# A source on n1 produces five times as many items as the stage on n2 can process, and n3 consumes
+# the output. Without a bound, the queue on n2 and the latency of the output both keep growing. With
+# load shedding, n2 rejects and counts the excess, and accepted items finish in time.
 #
-# When the flood ends, everything that was let in comes out. All figures are what the nodes say of
-# their stages with each pulse.
+# With demand, as in GenStage, n2 requests only as many items as it has room for. Nothing is
+# rejected, and the excess waits at the source. It waits just as long there, but the source knows
+# about the backlog and can decide what to do.
+#
+# After the load ends, every accepted item must reach the consumer. All values come from the nodes'
+# periodic stage metrics.
 
 COST_US: Final = 5 * MS
-"""What n2 takes for one item."""
+"""Microseconds that the stage on n2 needs to process one item."""
 SERVED_PER_S: Final = SECOND // COST_US
 LET_IN_TIME_US: Final = QUEUE_MAX * COST_US + 100 * MS
-"""An item that was let in waits for those before it, and a moment for the turns of two nodes."""
+"""Maximum latency of an accepted item in microseconds: a full queue, plus a margin for two node
+hops.
+"""
 DRAINED_WITHIN_US: Final = 60 * SECOND
 FLOW: Final = "quiz"
 STAGES: Final = 3
 
 
 class FloodSample(Struct, frozen=True):
-    """The lengths of all queues at one moment since the flood began."""
+    """One sample of a pipeline's queues, at a time since the overload started."""
 
     at_us: int
     source: int
-    """Items that nobody has taken yet."""
+    """Number of items that are waiting at the source."""
     queue: int
-    """Items at n2."""
+    """Number of items that are queued on n2."""
     refused: int
     out: int
-    """Items that have come out at n3."""
+    """Number of items that the consumer on n3 has finished."""
     oldest_us: int
-    """99th percentile of the ages of what came out last."""
+    """The 99th percentile latency of the most recently finished items, in microseconds."""
 
 
 class FloodSeries(Struct, frozen=True):
-    """One way of meeting the flood, pulse by pulse, while it lasts."""
+    """The time series of samples for one overload strategy."""
 
     way: FlowWay
     arrive_per_s: int
@@ -295,63 +305,66 @@ class FloodSeries(Struct, frozen=True):
 
 
 class PipelineMeasures(Struct):
-    """The nodes' own figures of one pipeline."""
+    """The metrics that the nodes reported for one pipeline during an overload."""
 
     last: dict[int, StageRow] = field(default_factory=dict[int, StageRow])
     longest: dict[int, int] = field(default_factory=dict[int, int])
-    """By stage: the most it ever held."""
+    """Maximum queue length of each stage, by stage index."""
     queue: list[tuple[int, int]] = field(default_factory=list[tuple[int, int]])
-    """(when since the flood began, how many items n2 held), while it lasted."""
+    """Samples of the queue on n2 during the overload, as (microseconds since the start, length)."""
     ages: list[tuple[int, int]] = field(default_factory=list[tuple[int, int]])
-    """(when, the 99th percentile of the ages of what came out since the pulse before)."""
+    """Samples of (time, 99th percentile latency of the items finished since the previous report).
+    """
     waiting: int = 0
-    """The most that waited at the source."""
+    """Maximum number of items that waited at the source."""
     pulses: list[FloodSample] = field(default_factory=list[FloodSample])
 
     def pulse(self, at_us: int) -> None:
-        """Write down how it is now, once a pulse."""
+        """Append a sample of the current state, at most once per reporting period."""
         if len(self.last) < STAGES or (self.pulses and at_us - self.pulses[-1].at_us < PULSE_US):
             return
         source, middle, end = (self.last[index] for index in range(STAGES))
-        old = end.p99_us or (self.pulses[-1].oldest_us if self.pulses else 0)
+        latency_us = end.p99_us or (self.pulses[-1].oldest_us if self.pulses else 0)
         self.pulses.append(
-            FloodSample(at_us, source.waiting, middle.queue, self.refused, end.left, old)
+            FloodSample(at_us, source.waiting, middle.queue, self.refused, end.left, latency_us)
         )
 
     @property
     def growth(self) -> float:
-        """Of n2's queue while the flood lasts: items a second."""
+        """Growth rate of the queue on n2 during the overload, in items per second."""
         return round(slope(self.queue) * SECOND, 1)
 
     @property
     def ageing(self) -> float:
-        """By how many seconds what comes out is older with each second of the flood."""
+        """Increase in the output's latency, in seconds per second of overload."""
         return round(slope(self.ages), 2)
 
     @property
     def oldest_us(self) -> int:
-        """The worst of these percentiles."""
+        """The highest 99th percentile latency of any reporting period, in microseconds."""
         return max((age for _, age in self.ages), default=0)
 
     @property
     def refused(self) -> int:
-        """By all stages."""
+        """Total number of items that all stages rejected."""
         return sum(row.refused for row in self.last.values())
 
     @property
     def arrived(self) -> int:
-        """At the source, in all."""
+        """Total number of items that the source produced."""
         source = self.last[0]
         return source.entered + source.refused + source.waiting
 
     @property
     def missing(self) -> int:
-        """Items that neither came out nor were refused, once all is quiet."""
+        """Number of items that were neither finished nor rejected. It is meaningful once the
+        pipeline is idle.
+        """
         return self.arrived - self.last[2].left - self.refused
 
 
 def flood_series(seed: int, lasting_us: int = LASTING_US) -> tuple[FloodSeries, ...]:
-    """The floods of the pair, to be drawn: no bound, shedding, demand."""
+    """Return time series for plotting the unbounded, load-shedding and demand-driven pipelines."""
     run = PairRun(seed)
     ways: tuple[FlowWay, ...] = ("unbounded", "shed", "demand")
     return tuple(
@@ -359,18 +372,18 @@ def flood_series(seed: int, lasting_us: int = LASTING_US) -> tuple[FloodSeries, 
             way,
             OVERLOAD * SERVED_PER_S,
             SERVED_PER_S,
-            tuple(_flood(run, way, lasting_us).pulses),
+            tuple(_overload_pipeline(run, way, lasting_us).pulses),
         )
         for way in ways
     )
 
 
 def play_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
-    """The same overload three times."""
-    unbounded = _flood(run, "unbounded", lasting_us)
-    shed = _flood(run, "shed", lasting_us)
-    demand = _flood(run, "demand", lasting_us)
-    too_much = SERVED_PER_S * (OVERLOAD - 1)
+    """Compare an unbounded, a load-shedding and a demand-driven pipeline under the same overload."""
+    unbounded = _overload_pipeline(run, "unbounded", lasting_us)
+    shed = _overload_pipeline(run, "shed", lasting_us)
+    demand = _overload_pipeline(run, "demand", lasting_us)
+    excess_per_s = SERVED_PER_S * (OVERLOAD - 1)
     return PairOutcome(
         wrong=_flood_figures(unbounded),
         right=(
@@ -400,7 +413,7 @@ def play_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome
         claims=(
             check(
                 "unbounded: the queue grows by (nearly all) that is too much",
-                (unbounded.growth, ">=", 0.9 * too_much, "items/s"),
+                (unbounded.growth, ">=", 0.9 * excess_per_s, "items/s"),
                 of=(len(unbounded.queue), "pulses"),
             ),
             check(
@@ -435,7 +448,7 @@ def play_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome
             ),
             check(
                 "demand: what is too much waits at the source, and is counted there",
-                (demand.waiting, ">=", round(0.9 * too_much * lasting_us / SECOND), "items"),
+                (demand.waiting, ">=", round(0.9 * excess_per_s * lasting_us / SECOND), "items"),
                 of=(demand.arrived, "items"),
             ),
             check(
@@ -447,18 +460,22 @@ def play_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome
     )
 
 
-def _flood_figures(seen: PipelineMeasures) -> tuple[Figure, ...]:
-    """Of no bound and of demand, side by side. Shedding has names of its own."""
-    both = "no bound against demand"
+def _flood_figures(measures: PipelineMeasures) -> tuple[Figure, ...]:
+    """Return the values that are compared between the unbounded and the demand-driven pipeline."""
+    label = "no bound against demand"
     return (
-        Figure(f"longest queue, {both}", seen.longest[1], "items", code="longest-queue"),
-        Figure(f"growth of the queue, {both}", seen.growth, "items/s", code="queue-growth"),
-        Figure(f"oldest that came out, {both}", in_seconds(seen.oldest_us, 3), "s", code="oldest"),
-        Figure(f"refused, {both}", percent(seen.refused, seen.arrived), "%", code="rejected"),
+        Figure(f"longest queue, {label}", measures.longest[1], "items", code="longest-queue"),
+        Figure(f"growth of the queue, {label}", measures.growth, "items/s", code="queue-growth"),
+        Figure(
+            f"oldest that came out, {label}", in_seconds(measures.oldest_us, 3), "s", code="oldest"
+        ),
+        Figure(
+            f"refused, {label}", percent(measures.refused, measures.arrived), "%", code="rejected"
+        ),
     )
 
 
-def _spec(way: FlowWay, lasting_us: int) -> FlowSpec:
+def _pipeline_spec(way: FlowWay, lasting_us: int) -> FlowSpec:
     rate = OVERLOAD * SERVED_PER_S
     return FlowSpec(
         FLOW,
@@ -474,47 +491,51 @@ def _spec(way: FlowWay, lasting_us: int) -> FlowSpec:
     )
 
 
-def _flood(run: PairRun, way: FlowWay, lasting_us: int) -> PipelineMeasures:
+def _overload_pipeline(run: PairRun, way: FlowWay, lasting_us: int) -> PipelineMeasures:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
     side = "wrong" if way == "unbounded" else "right"
     cluster = PairCluster(run, side, 3, replace(QUIET, observe=observe))
-    world, seen = cluster.world, PipelineMeasures()
+    world, measures = cluster.world, PipelineMeasures()
     began = world.now
 
-    def hear(fact: Fact) -> None:
-        told = fact.payload
-        if not isinstance(told, FlowMeasured):
+    def on_fact(fact: Fact) -> None:
+        payload = fact.payload
+        if not isinstance(payload, FlowMeasured):
             return
-        for row in told.rows:
-            seen.last[row.index] = row
-            seen.longest[row.index] = max(seen.longest.get(row.index, 0), row.longest)
-            seen.waiting = max(seen.waiting, row.waiting)
+        for row in payload.rows:
+            measures.last[row.index] = row
+            measures.longest[row.index] = max(measures.longest.get(row.index, 0), row.longest)
+            measures.waiting = max(measures.waiting, row.waiting)
             at = world.now - began
             if row.index == 1 and at <= lasting_us:
-                seen.queue.append((at, row.queue))
+                measures.queue.append((at, row.queue))
             if row.kind == "consumer" and row.p99_us and at <= lasting_us:
-                seen.ages.append((at, row.p99_us))
+                measures.ages.append((at, row.p99_us))
         if world.now - began <= lasting_us:
-            seen.pulse(world.now - began)
+            measures.pulse(world.now - began)
 
-    world.watchers.append(hear)
-    cluster.order("n2", FlowCommand(_spec(way, lasting_us)))
+    world.watchers.append(on_fact)
+    cluster.order("n2", FlowCommand(_pipeline_spec(way, lasting_us)))
     cluster.note(
         f"{way}: {OVERLOAD * SERVED_PER_S:,} items/s arrive, {SERVED_PER_S:,}/s can be done"
     )
     cluster.run(lasting_us + PULSE_US)
-    waits = f", {seen.last[0].waiting:,} wait at the source" if seen.last[0].waiting else ""
+    backlog_note = (
+        f", {measures.last[0].waiting:,} wait at the source" if measures.last[0].waiting else ""
+    )
     cluster.note(
-        f"the flood ends: n2 holds {seen.last[1].queue:,}, refused {seen.refused:,}{waits}"
+        f"the flood ends: n2 holds {measures.last[1].queue:,}, refused {measures.refused:,}{backlog_note}"
     )
 
-    def quiet() -> bool:
-        return not any(row.queue or row.waiting for row in seen.last.values())
+    def is_idle() -> bool:
+        return not any(row.queue or row.waiting for row in measures.last.values())
 
-    took = cluster.wait(quiet, DRAINED_WITHIN_US, "no stage holds an item, and none waits")
-    cluster.run(SECOND)  # what was on its way between two nodes then has arrived, or never will
-    cluster.note(f"all is done {took / SECOND:.1f} s later: {seen.last[2].left:,} came out")
-    return seen
+    elapsed_us = cluster.wait(is_idle, DRAINED_WITHIN_US, "no stage holds an item, and none waits")
+    cluster.run(SECOND)  # Let items in transit between nodes arrive.
+    cluster.note(
+        f"all is done {elapsed_us / SECOND:.1f} s later: {measures.last[2].left:,} came out"
+    )
+    return measures
 
 
 THREE_QUEUES: Final = Pair(

@@ -1,4 +1,4 @@
-"""Pairs about where keys are placed: what moves when a node joins, and how evenly nodes share."""
+"""Do/don't pairs about key placement: data movement when a node joins, and load balance."""
 
 from __future__ import annotations
 
@@ -18,58 +18,60 @@ from cluster.store.ring import Ring, build_ring, partition_of
 
 KEYS: Final = 10_000
 
-# --- pair 7: keys that move when a node is added, by hash modulo n and by the ring ----------------
+# --- pair 7: keys that move when a node is added, with modulo hashing and with the ring -----------
 #
-# Both ways are real clusters, and every key is really written and looked for on every disk before and
-# after. The wrong way is `primary`: a master and five workers, a key's place at worker number hash
-# modulo 5, then modulo 6. What stays is what leaves the same remainder by both, one in six. The right
-# way is the ring of `masterless`, five nodes and then six.
+# Both variants write every key to a simulated cluster, and inspect every disk before and after the
+# join. The wrong variant is the `primary` architecture, with a master and five workers. A key's
+# worker is its hash modulo 5, and then modulo 6, so only one key in six stays in place. The right
+# variant is the `masterless` ring, which grows from five nodes to six.
 #
-# Both have 1,024 partitions, so that shares are close to what the rules give. The ring's load cap
-# (`cluster.store.ring`) may shift a few places between old nodes to make room: of 1,024 partitions
-# with these names it shifts none, of the demo's 64 it does. The record says how many of those.
+# Both variants use 1,024 partitions, so that the results are close to the theoretical values. The
+# ring's load cap (`cluster.store.ring`) can move a few replicas between existing nodes. With these
+# node names, that happens with the demo's 64 partitions but not with 1,024. The record includes the
+# count for 64 partitions.
 
 PARTITIONS: Final = 1_024
 HOLDERS: Final = 5
-"""Nodes that hold keys before one more comes; the master of `primary` is none of them."""
+"""Number of nodes that store keys before the join. The master of a `primary` cluster stores none.
+"""
 ABOUT: Final = 2.0
-"""Percentage points that "about five in six" may be off."""
+"""Tolerance in percentage points for the claim that about five keys in six move."""
 RING_BOUND: Final = 1.15 / (HOLDERS + 1)
 AT_ONCE: Final = 32
-"""Writes under way: a `primary` refuses more than may wait for it."""
+"""Number of concurrent writes. It must not exceed the queue limit of a `primary` master."""
 MOVED_WITHIN_US: Final = 60 * SECOND
 
 
 class MovedCopies(Struct):
     copies: int
-    """Of all keys, after the newcomer."""
+    """Total number of replicas after the new node has joined."""
     moved: int
-    """Copies on disks that had none before."""
+    """Number of replicas on disks that didn't store the key before."""
     between: int
-    """Of them, on disks of old nodes."""
+    """Number of moved replicas that went to an existing node instead of the new one."""
     in_place: int
-    """Keys that are on the disks of exactly their owners."""
+    """Number of keys that are stored on all of their owners and on no other node."""
 
     @property
     def share(self) -> float:
-        """Of all copies, those that moved, in percent."""
+        """Percentage of all replicas that moved."""
         return round(100 * self.moved / self.copies, 2) if self.copies else 0.0
 
 
 def play_modulo(run: PairRun, keys: int = KEYS) -> PairOutcome:
-    """One more node, under both rules."""
+    """Compare the data that moves when a node joins, with modulo hashing and with the ring."""
     config = replace(QUIET, ring=replace(DEMO.ring, partitions=PARTITIONS))
     founders = tuple(f"n{number}" for number in range(1, HOLDERS + 2))
     primary = replace(config, architecture=ArchitectureConfig("primary", founders))
-    modulo = _one_more(PairCluster(run, "wrong", HOLDERS + 1, primary), run.seed, keys)
-    ring = _one_more(PairCluster(run, "right", HOLDERS, config), run.seed, keys)
+    modulo = _measure_join(PairCluster(run, "wrong", HOLDERS + 1, primary), run.seed, keys)
+    ring = _measure_join(PairCluster(run, "right", HOLDERS, config), run.seed, keys)
     return PairOutcome(
         wrong=_moved_figures(modulo),
         right=(
             *_moved_figures(ring),
             Figure(
                 "between old nodes with 64 partitions",
-                _between_with_few(),
+                _moves_on_small_ring(),
                 "of 192 places",
                 code="moved-with-few-partitions",
             ),
@@ -112,22 +114,22 @@ def _moved_figures(result: MovedCopies) -> tuple[Figure, ...]:
     )
 
 
-def _one_more(cluster: PairCluster, seed: int, keys: int) -> MovedCopies:
+def _measure_join(cluster: PairCluster, seed: int, keys: int) -> MovedCopies:
     rng = Random(f"{seed}/keys")
     names = [b"k%016x" % rng.getrandbits(64) for _ in range(keys)]
     size = len(cluster.expected)
     puts = ((f"n{i % size + 1}", PutRequest(key, b"v")) for i, key in enumerate(names))
     cluster.write(puts, AT_ONCE)
     cluster.run(SECOND)
-    before = _homes(cluster)
+    before = _key_locations(cluster)
     cluster.note(f"{keys:,} keys written, {sum(map(len, before.values())):,} copies on disks")
     newcomer = NodeId(f"n{size + 1}")
     cluster.start(newcomer)
     cluster.note(f"{newcomer} joins")
     cluster.settle()
-    dropped = lambda: not _misplaced(cluster)  # noqa: E731
+    dropped = lambda: not _has_misplaced_partitions(cluster)  # noqa: E731
     cluster.wait(dropped, MOVED_WITHIN_US, "copies nobody owns are dropped")
-    after = _homes(cluster)
+    after = _key_locations(cluster)
     gained = [after[key] - before[key] for key in names]
     owners = cluster.node("n1").placement.ring.owners
     moved = sum(map(len, gained))
@@ -135,31 +137,33 @@ def _one_more(cluster: PairCluster, seed: int, keys: int) -> MovedCopies:
     return MovedCopies(
         copies=sum(map(len, after.values())),
         moved=moved,
-        between=moved - sum(newcomer in homes for homes in gained),
+        between=moved - sum(newcomer in nodes for nodes in gained),
         in_place=sum(after[key] == set(owners[partition_of(key, PARTITIONS)]) for key in names),
     )
 
 
-def _homes(cluster: PairCluster) -> dict[bytes, set[NodeId]]:
-    """On whose disks each key is."""
-    found: dict[bytes, set[NodeId]] = {}
+def _key_locations(cluster: PairCluster) -> dict[bytes, set[NodeId]]:
+    """Return the set of nodes whose disks store each key."""
+    locations: dict[bytes, set[NodeId]] = {}
     for host in cluster.world.hosts.values():
         for _, key in host.disk.places():
-            found.setdefault(key, set()).add(host.name)
-    return found
+            locations.setdefault(key, set()).add(host.name)
+    return locations
 
 
-def _misplaced(cluster: PairCluster) -> bool:
-    """Whether a disk still holds a partition that its node does not own."""
+def _has_misplaced_partitions(cluster: PairCluster) -> bool:
+    """Return whether any node still stores a partition that it doesn't own."""
     return any(
-        held and not node.placement.owns(partition)
+        records and not node.placement.owns(partition)
         for node in cluster.running()
-        for partition, held in cluster.world.hosts[node.name].disk.durable.records.items()
+        for partition, records in cluster.world.hosts[node.name].disk.durable.records.items()
     )
 
 
-def _between_with_few() -> int:
-    """Places that the demo's own ring of 64 partitions moves from one old node to another."""
+def _moves_on_small_ring() -> int:
+    """Return the number of replicas that a join moves between existing nodes on the demo's
+    64-partition ring.
+    """
     names = tuple(NodeId(f"n{number}") for number in range(1, HOLDERS + 2))
     config = DEMO.ring
     few, more = (
@@ -179,105 +183,118 @@ MODULO: Final = Pair(
 )
 
 
-# --- pair 8: how evenly keys are shared, with one random token a node, with 128, and by the ring's table ---
+# --- pair 8: load balance with one random token per node, 128 tokens, and the ring's table --------
 #
-# A token is a random place on a circle; a node has the keys between the token before and its own
-# (Karger et al. 1997). With one token each, the largest of five arcs is 2.28 times the mean on
-# average (the harmonic number H5). With 128 tokens each, chance evens that out; the cluster's own partitions do so by rule (a load cap, `cluster.store.ring`).
+# A token is a random position on a circle, and a node owns the keys between the previous token and
+# its own (Karger et al. 1997). With one token each, the largest of five arcs averages 2.28 times
+# the mean (the harmonic number H5). With 128 tokens each, the differences average out. The
+# cluster's own ring enforces balance with a load cap (`cluster.store.ring`).
 #
-# All three share the same keys. The tokens are drawn many times over, because one draw proves
-# nothing; the cluster's own table is the one that five running nodes use, first with one copy of
-# each key, as tokens have it, then with the three that it keeps by default.
+# All three methods distribute the same keys. The random tokens are sampled many times, because one
+# sample isn't representative. The ring's table comes from five running nodes. It is measured with
+# one replica per key, like the tokens, and then with the default of three.
 
 NODES: Final = 5
 DRAWS: Final = 100
 MANY: Final = 128
-"""Tokens a node, for history's sake."""
+"""Number of tokens per node in the virtual-node variant, which is included for comparison."""
 CIRCLE: Final = 1 << 32
 TYPICAL_BOUND: Final = 1.5
 OWN_BOUND: Final = 1.25
 
 
 def play_one_token(run: PairRun, keys: int = KEYS) -> PairOutcome:
-    """Share the same keys by tokens and by the cluster's own table."""
+    """Compare how evenly random tokens and the cluster's ring distribute the same keys."""
     run.note("wrong", 0, f"one random token for each of {NODES} nodes, drawn {DRAWS} times")
     run.note("wrong", 0, f"{keys:,} random places on the circle counted for each draw")
     cluster = PairCluster(run, "right", NODES, replace(QUIET, ring=replace(DEMO.ring, replicas=1)))
     cluster.note(f"the same {keys:,} places counted by the nodes' table")
     rng = Random(f"{run.seed}/keys and tokens")  # verbatim
     hashes = sorted(rng.randrange(CIRCLE) for _ in range(keys))
-    one = [_by_tokens(hashes, 1, rng) for _ in range(DRAWS)]
-    many = [_by_tokens(hashes, MANY, rng) for _ in range(DRAWS)]
+    one_token = [_token_imbalance(hashes, 1, rng) for _ in range(DRAWS)]
+    many_tokens = [_token_imbalance(hashes, MANY, rng) for _ in range(DRAWS)]
     copies, single = DEMO.ring.replicas, cluster.node("n1").placement.ring
     several = build_ring(single.members, single.partitions, copies, DEMO.ring.load_slack)
-    own, own_copies = round(_by_ring(hashes, single), 2), round(_by_ring(hashes, several), 2)
-    question = "most keys at one node, in means"
+    ring_load, replicated_load = (
+        round(_ring_imbalance(hashes, single), 2),
+        round(_ring_imbalance(hashes, several), 2),
+    )
+    label = "most keys at one node, in means"
     return PairOutcome(
         wrong=(
-            Figure(question, round(sum(one) / DRAWS, 2), code="max-load"),
-            Figure("worst of all draws", round(max(one), 2), code="worst-draw"),
-            Figure("best of all draws", round(min(one), 2), code="best-draw"),
+            Figure(label, round(sum(one_token) / DRAWS, 2), code="max-load"),
+            Figure("worst of all draws", round(max(one_token), 2), code="worst-draw"),
+            Figure("best of all draws", round(min(one_token), 2), code="best-draw"),
         ),
         right=(
-            Figure(question, own, code="max-load"),
+            Figure(label, ring_load, code="max-load"),
             Figure(
-                f"the same with {copies} copies of each key", own_copies, code="max-load-replicated"
+                f"the same with {copies} copies of each key",
+                replicated_load,
+                code="max-load-replicated",
             ),
             Figure(
                 f"{MANY} random tokens a node, mean",
-                round(sum(many) / DRAWS, 2),
+                round(sum(many_tokens) / DRAWS, 2),
                 code="many-tokens-mean",
             ),
             Figure(
                 f"{MANY} random tokens a node, worst of all draws",
-                round(max(many), 2),
+                round(max(many_tokens), 2),
                 code="many-tokens-worst",
             ),
         ),
         claims=(
             check(
                 "with one token each, the busiest of five typically has 1.5 times the mean or more",
-                (round(sorted(one)[DRAWS // 2], 2), ">=", TYPICAL_BOUND, "of the mean"),
+                (round(sorted(one_token)[DRAWS // 2], 2), ">=", TYPICAL_BOUND, "of the mean"),
                 of=(DRAWS, "draws"),
             ),
             check(
                 "with the cluster's own partitions it has at most 1.25 times the mean",
-                (own, "<=", OWN_BOUND, "of the mean"),
+                (ring_load, "<=", OWN_BOUND, "of the mean"),
                 of=(keys, "keys"),
             ),
             check(
                 "and with three copies of each key too",
-                (own_copies, "<=", OWN_BOUND, "of the mean"),
+                (replicated_load, "<=", OWN_BOUND, "of the mean"),
                 of=(keys * copies, "copies"),
             ),
         ),
     )
 
 
-def _by_tokens(hashes: list[int], tokens: int, rng: Random) -> float:
-    """The busiest node's keys, in means, after one draw. `hashes` are sorted."""
+def _token_imbalance(hashes: list[int], tokens: int, rng: Random) -> float:
+    """Assign random tokens, and return the busiest node's load relative to the mean. `hashes` must
+    be sorted.
+    """
     circle = sorted((rng.randrange(CIRCLE), node) for node in range(NODES) for _ in range(tokens))
-    held = [0] * NODES
+    key_counts = [0] * NODES
     before = 0
     for token, node in circle:
         upto = bisect_right(hashes, token)
-        held[node] += upto - before
+        key_counts[node] += upto - before
         before = upto
-    held[circle[0][1]] += len(hashes) - before  # past the last token the circle begins again
-    return _busiest(held)
+    key_counts[circle[0][1]] += (
+        len(hashes) - before
+    )  # Keys past the last token wrap around to the first.
+    return _max_over_mean(key_counts)
 
 
-def _by_ring(hashes: list[int], ring: Ring) -> float:
-    """The same by an ownership table, counting every copy."""
-    held = dict.fromkeys(ring.members, 0)
-    for place in hashes:
-        for owner in ring.owners[place * ring.partitions >> 32]:  # as `partition_of` has it
-            held[owner] += 1
-    return _busiest(list(held.values()))
+def _ring_imbalance(hashes: list[int], ring: Ring) -> float:
+    """Return the busiest node's load relative to the mean under a ring's table, counting every
+    replica.
+    """
+    key_counts = dict.fromkeys(ring.members, 0)
+    for key_hash in hashes:
+        # This matches the calculation in `partition_of`.
+        for owner in ring.owners[key_hash * ring.partitions >> 32]:
+            key_counts[owner] += 1
+    return _max_over_mean(list(key_counts.values()))
 
 
-def _busiest(held: list[int]) -> float:
-    return max(held) * len(held) / sum(held)
+def _max_over_mean(key_counts: list[int]) -> float:
+    return max(key_counts) * len(key_counts) / sum(key_counts)
 
 
 ONE_TOKEN: Final = Pair(

@@ -1,4 +1,4 @@
-"""Pairs about rooms: one that ran on both sides of a split, and all in a rolling restart."""
+"""Do/don't pairs about rooms: merging after a network partition, and rolling restarts."""
 
 from __future__ import annotations
 
@@ -28,96 +28,97 @@ from cluster.rooms.quiz import BEHAVIOURS, Quiz, QuizBehaviour, encode_quiz, mer
 
 NODES: Final = 5
 
-# --- pair 13: a room that ran on both sides of a split, with one state discarded and with both merged ---
+# --- pair 13: a room runs on both sides of a network partition ------------------------------------
 #
-# The wrong way is a registry that keeps one of two processes, whatever they know, and ends the other.
-# Erlang's `global` does so by default: it keeps the one whose node's name sorts first. Here the same
-# nodes play it: only the room's `merge` is another, which keeps one side's state and forgets the
-# other's. The states' checksums decide, which know as little of what was answered as a node's name.
+# The wrong variant acts like a registry that keeps one of two processes and kills the other,
+# regardless of their state. Erlang's `global` does this by default, and keeps the process whose
+# node name sorts first. Here, the room's `merge` keeps one side's state and discards the other. It
+# chooses by checksum, which is as arbitrary as a node name.
 #
-# The right way is the bundled quiz: the winner is decided by rule on every node, and what the loser
-# had counted is merged into it.
+# The right variant is the bundled quiz. Every node selects the same winner, and the loser's state
+# is merged into it.
 
 ROOM: Final = "room-7"
 COIN: Final = "coin"
 PLAYERS: Final = 12
-"""On each side."""
+"""Number of players on each side of the partition."""
 SPLIT_WITHIN_US: Final = 15 * SECOND
 ONE_WITHIN_US: Final = 5 * SECOND
 SETTLED_WITHIN_US: Final = 30 * SECOND
 
 
 class CoinBehaviour(QuizBehaviour):
-    """A quiz that keeps one of two states, whatever is in them."""
+    """A quiz whose merge keeps one of two conflicting states arbitrarily and discards the other."""
 
     name: str = COIN
 
     def merge(self, a: Quiz, b: Quiz) -> Quiz:
-        """Whichever knows all that the other knows; else one of them, and the other is gone."""
-        both = merge_quizzes(a, b)
-        if both in (a, b):
-            return both
+        """Return the state that includes the other one. If neither does, choose one by checksum."""
+        merged = merge_quizzes(a, b)
+        if merged in (a, b):
+            return merged
         return max(a, b, key=lambda game: crc32(encode_quiz(game)))
 
 
 class MergeResult(Struct):
-    """The room after the split: its points and its processes."""
+    """The points and the process counts of a room after a network partition has healed."""
 
     acknowledged: int
-    """Points that clients of both sides were told of."""
+    """Total points that were acknowledged to clients on both sides."""
     shown: int
-    """Points that the room has in the end."""
+    """Total points that the room reports at the end."""
     twins: int
-    """Processes that served during the split."""
+    """Number of instances of the room during the partition."""
     copies: int
-    """Processes in the end."""
+    """Number of instances of the room at the end."""
     took_us: int
-    """From the heal until there was one, at its home."""
+    """Microseconds from healing the partition until a single instance was serving on its home node.
+    """
     winners: int
-    """Different processes that the nodes' clients were answered by in the end."""
+    """Number of distinct instances that responded to the final queries through all nodes."""
 
     @property
     def lost(self) -> int:
-        """Points that were acknowledged and are gone."""
+        """Number of acknowledged points that are missing at the end."""
         return self.acknowledged - self.shown
 
 
 def play_random_twin(run: PairRun) -> PairOutcome:
-    """The same split and the same answers: one side is kept, or both are merged."""
-    with _coins():
-        coin = _split(run, "wrong", COIN)
-    rule = _split(run, "right", "quiz")
+    """Compare discarding one side's room state with merging both sides after a partition."""
+    with _register_coin_behaviour():
+        discarding = _run_partition(run, "wrong", COIN)
+    merging = _run_partition(run, "right", "quiz")
     return PairOutcome(
-        wrong=_merge_figures(coin),
-        right=_merge_figures(rule),
+        wrong=_merge_figures(discarding),
+        right=_merge_figures(merging),
         claims=(
             check(
                 "one is killed: the points that it had promised are gone",
-                (coin.lost, ">", 0, "points lost"),
-                of=(coin.acknowledged, "acknowledged"),
+                (discarding.lost, ">", 0, "points lost"),
+                of=(discarding.acknowledged, "acknowledged"),
             ),
             check(
                 "merged: one copy is left within 5 s of the heal",
-                (in_seconds(rule.took_us), "<=", in_seconds(ONE_WITHIN_US), "s"),
-                of=(rule.twins, "copies during the split"),
+                (in_seconds(merging.took_us), "<=", in_seconds(ONE_WITHIN_US), "s"),
+                of=(merging.twins, "copies during the split"),
             ),
             check(
                 "merged: all nodes agree which one",
-                (rule.winners, "==", 1, "winner"),
+                (merging.winners, "==", 1, "winner"),
                 of=(NODES, "nodes asked"),
             ),
             check(
                 "merged: it has the points of both sides",
-                (rule.lost, "==", 0, "points missing"),
-                of=(rule.acknowledged, "acknowledged"),
+                (merging.lost, "==", 0, "points missing"),
+                of=(merging.acknowledged, "acknowledged"),
             ),
         ),
     )
 
 
 @contextmanager
-def _coins() -> Generator[None]:
-    """All nodes of this process know the naive behaviour, for as long as it is played."""
+def _register_coin_behaviour() -> Generator[None]:
+    """Register `CoinBehaviour` for all nodes in this process, for the duration of the context."""
     BEHAVIOURS[COIN] = CoinBehaviour()
     try:
         yield
@@ -140,24 +141,26 @@ def _merge_figures(result: MergeResult) -> tuple[Figure, ...]:
     )
 
 
-def _split(run: PairRun, way: Way, behaviour: str) -> MergeResult:
+def _run_partition(run: PairRun, way: Way, behaviour: str) -> MergeResult:
     cluster = PairCluster(run, way, NODES)
     quiz, network = QuizRooms(cluster), cluster.world.network
     quiz.open(ROOM, "checkpoint", behaviour)
     cluster.note(f"{ROOM} is open, at {quiz.processes(ROOM)[0][0]}")
 
     def serves(side: tuple[str, ...]) -> bool:
-        found = quiz.processes(ROOM)
-        return any(node in side and process.status == "serving" for node, process in found)
+        instances = quiz.processes(ROOM)
+        return any(node in side and process.status == "serving" for node, process in instances)
 
     rng = Random(f"{run.seed}/random twin")  # verbatim
-    few = _some_of_its_owners(cluster, rng)
-    many = tuple(name for name in cluster.expected if name not in few)
-    network.partition(tuple(map(NodeId, few)), tuple(map(NodeId, many)))
-    cluster.note(f"{' '.join(few)} are cut off from {' '.join(many)}")
-    cluster.wait(lambda: serves(few) and serves(many), SPLIT_WITHIN_US, "both sides run it")
-    twins = len(quiz.processes(ROOM))
-    quiz.answer([(rng.choice(side), ROOM) for side in (few, many) for _ in range(PLAYERS)])
+    minority = _choose_minority(cluster, rng)
+    majority = tuple(name for name in cluster.expected if name not in minority)
+    network.partition(tuple(map(NodeId, minority)), tuple(map(NodeId, majority)))
+    cluster.note(f"{' '.join(minority)} are cut off from {' '.join(majority)}")
+    cluster.wait(
+        lambda: serves(minority) and serves(majority), SPLIT_WITHIN_US, "both sides run it"
+    )
+    instances_during = len(quiz.processes(ROOM))
+    quiz.answer([(rng.choice(side), ROOM) for side in (minority, majority) for _ in range(PLAYERS)])
     acknowledged = quiz.acknowledged[ROOM]
     cluster.note(f"each side runs it; {acknowledged // POINTS} answers on both are right")
 
@@ -169,27 +172,31 @@ def _split(run: PairRun, way: Way, behaviour: str) -> MergeResult:
     cluster.settle()
     cluster.run(SECOND)
     copies = len(quiz.processes(ROOM))
-    told = [quiz.shown(name, ROOM) for name in cluster.expected]
-    shown = min(points for points, _ in told)
-    cluster.note(f"one copy, at {told[0][1].node}; its players have {shown} points together")
+    readings = [quiz.shown(name, ROOM) for name in cluster.expected]
+    final_points = min(points for points, _ in readings)
+    cluster.note(
+        f"one copy, at {readings[0][1].node}; its players have {final_points} points together"
+    )
     return MergeResult(
         acknowledged=acknowledged,
-        shown=shown,
-        twins=twins,
+        shown=final_points,
+        twins=instances_during,
         copies=copies,
         took_us=took_us,
-        winners=len({response.token for _, response in told}),
+        winners=len({response.token for _, response in readings}),
     )
 
 
-def _some_of_its_owners(cluster: PairCluster, rng: Random) -> tuple[str, ...]:
-    """Two nodes, of which one or both own the room's record: so that both sides know the name."""
+def _choose_minority(cluster: PairCluster, rng: Random) -> tuple[str, ...]:
+    """Choose two nodes that include an owner of the room's record, so that both sides know the
+    room.
+    """
     node = cluster.node("n1")
     owners = set(node.placement.ring.owners[node.rooms.homes.partition(ROOM)])
     while True:
-        few = tuple(sorted(rng.sample(cluster.expected, 2)))
-        if owners & set(map(NodeId, few)):
-            return few
+        minority = tuple(sorted(rng.sample(cluster.expected, 2)))
+        if owners & set(map(NodeId, minority)):
+            return minority
 
 
 RANDOM_TWIN: Final = Pair(
@@ -201,38 +208,39 @@ RANDOM_TWIN: Final = Pair(
 )
 
 
-# --- pair 14: what rooms lose in a rolling restart of five nodes, by SIGKILL and by draining ------
+# --- pair 14: the state that rooms lose in a rolling restart of five nodes ------------------------
 #
-# The wrong way stops each node with SIGKILL, the right one asks it to leave: it gives its rooms away
-# alive, with their state, and goes only then. Half of the rooms keep their state in memory alone
-# ("replication off"), the other half has checkpoints in the store: those outlive the kill as well, so
-# what a drain saves is the first half, and the time until somebody notices the death.
+# The wrong variant stops each node with SIGKILL. The right variant drains each node, which migrates
+# its rooms with their state before it exits. Half of the rooms keep their state only in memory, and
+# the other half write checkpoints to the store. Checkpoints also survive a kill, so draining saves
+# the in-memory state and the time needed to detect the failure.
 
 EACH: Final = 20
-"""Rooms of either keep."""
+"""Number of rooms for each persistence mode."""
 KEEPS: Final[tuple[Keep, ...]] = ("memory", "checkpoint")
 DOWN_US: Final = 2 * SECOND
-"""What a new version takes to start."""
+"""Microseconds for which each node stays down, which represents the startup time of a new version.
+"""
 GONE_WITHIN_US: Final = 20 * SECOND
 SERVING_WITHIN_US: Final = 20 * SECOND
 
 
 class DeployResult(Struct):
     ran: int = 0
-    """Rooms that ran on nodes when those were stopped."""
+    """Number of rooms that were running on a node when it was stopped."""
     handed: int = 0
-    """Of them, those that moved alive."""
+    """Number of rooms that migrated with their state."""
     slowest_us: int = 0
-    """The longest that a room was without service during its move."""
+    """Longest time for which a room was unavailable during its migration, in microseconds."""
     acknowledged: dict[Keep, int] = field(default_factory=lambda: dict.fromkeys(KEEPS, 0))
-    """Points that clients were told of."""
+    """Points that were acknowledged to clients, by persistence mode."""
     lost: dict[Keep, int] = field(default_factory=lambda: dict.fromkeys(KEEPS, 0))
 
 
 def play_kill_deploy(run: PairRun) -> PairOutcome:
-    """The same deploy, once by kill and once by drain."""
-    kill = _Deploy(run, "wrong").result
-    drain = _Deploy(run, "right").result
+    """Compare a rolling restart that kills each node with one that drains each node."""
+    kill = _DeployRun(run, "wrong").result
+    drain = _DeployRun(run, "right").result
     return PairOutcome(
         wrong=_deploy_figures(kill),
         right=_deploy_figures(drain),
@@ -287,65 +295,69 @@ def _deploy_figures(result: DeployResult) -> tuple[Figure, ...]:
     )
 
 
-class _Deploy:
-    """One way, from the first room to the last restart."""
+class _DeployRun:
+    """One run of the rolling restart experiment, which either kills or drains the nodes."""
 
     def __init__(self, run: PairRun, way: Way) -> None:
         self.result = DeployResult()
         self._stopping = ""
         self._cluster = cluster = PairCluster(run, way, NODES)
-        cluster.world.watchers.append(self._hear)
+        cluster.world.watchers.append(self._on_fact)
         self._quiz = QuizRooms(cluster)
         self._rooms = {f"{keep}-{n}": keep for n in range(1, EACH + 1) for keep in KEEPS}
         for room, keep in self._rooms.items():
             self._quiz.open(room, keep)
-        self._answer()
+        self._submit_answers()
         cluster.note(f"{2 * EACH} rooms are open, half of them in memory only, and score")
         for name in list(cluster.expected):
             self._restart(name)
-            self._answer()
-        self._judge()
+            self._submit_answers()
+        self._count_losses()
 
-    def _hear(self, fact: Fact) -> None:
+    def _on_fact(self, fact: Fact) -> None:
         if isinstance(fact.payload, RoomMoved) and fact.node == self._stopping:
             self.result.handed += 1
             self.result.slowest_us = max(self.result.slowest_us, fact.payload.lost_us)
 
-    def _answer(self) -> None:
-        """One player more in every room, through any node."""
+    def _submit_answers(self) -> None:
+        """Submit an answer from a new player to every room, spreading the requests over the nodes."""
         names = self._cluster.expected
         self._quiz.answer([(names[i % len(names)], room) for i, room in enumerate(self._rooms)])
 
     def _restart(self, name: str) -> None:
         cluster = self._cluster
-        ran = len(cluster.node(name).rooms.running)
-        self.result.ran += ran
+        room_count = len(cluster.node(name).rooms.running)
+        self.result.ran += room_count
         if cluster.way == "wrong":
             cluster.kill(name)
-            cluster.note(f"{name}, which ran {ran} rooms, is killed")
+            cluster.note(f"{name}, which ran {room_count} rooms, is killed")
         else:
             cluster.expected.remove(name)
             self._stopping = name
             cluster.world.leave(name)
-            gone = lambda: cluster.world.host(name).node is None  # noqa: E731
-            took = cluster.wait(gone, GONE_WITHIN_US, f"{name} has given everything away")
+            has_exited = lambda: cluster.world.host(name).node is None  # noqa: E731
+            elapsed_us = cluster.wait(
+                has_exited, GONE_WITHIN_US, f"{name} has given everything away"
+            )
             self._stopping = ""
-            cluster.note(f"{name} gave {ran} rooms away and left after {took / SECOND:.1f} s")
+            cluster.note(
+                f"{name} gave {room_count} rooms away and left after {elapsed_us / SECOND:.1f} s"
+            )
         cluster.run(DOWN_US)
         cluster.start(name, tuple(cluster.expected))
         cluster.settle()
-        cluster.wait(self._serving, SERVING_WITHIN_US, "every room serves at its home")
+        cluster.wait(self._all_rooms_serving, SERVING_WITHIN_US, "every room serves at its home")
         cluster.note(f"{name} is back, every room serves")
 
-    def _serving(self) -> bool:
+    def _all_rooms_serving(self) -> bool:
         return all(map(self._quiz.serves_once, self._rooms))
 
-    def _judge(self) -> None:
-        result, at = self.result, self._cluster.expected[0]
+    def _count_losses(self) -> None:
+        result, node = self.result, self._cluster.expected[0]
         for room, keep in self._rooms.items():
             acknowledged = self._quiz.acknowledged[room]
             result.acknowledged[keep] += acknowledged
-            result.lost[keep] += acknowledged - self._quiz.shown(at, room)[0]
+            result.lost[keep] += acknowledged - self._quiz.shown(node, room)[0]
         answers = sum(result.acknowledged.values()) // POINTS
         self._cluster.note(f"{answers} answers were acknowledged in all")
 

@@ -1,13 +1,16 @@
-"""Pair 16: one quiz room that many write to, as an actor, with channels, in transactions, and unguarded.
+"""Pair 16: concurrent updates to a quiz room with an actor, channels, transactions or no
+synchronization.
 
-Six players give their answers and one onlooker reads the scores, each a step at a time in an order
-that is drawn. With nothing between them, two read one score and both write: answers are lost, and
-the onlooker reads a total that is not the sum. An actor, channels and transactional memory all end
-with the right scores and never show torn ones. They differ in where it waits: in the actor's mailbox,
-with those who give, or nowhere, at the price of work that is thrown away and done again.
+Six players submit answers and one spectator reads the scores, interleaved one step at a time in
+random order. Without synchronization, concurrent updates are lost, and the spectator can read a
+total that differs from the sum of the scores (a torn read).
 
-These rooms are a page long each and no part of the cluster, whose rooms are actors
-(`cluster.rooms.runner`). The talk shows the `heart` of each as it stands here.
+An actor, channels and transactional memory all produce correct scores and no torn reads. They
+differ in how they handle contention: messages queue in the actor's mailbox, senders block on a
+channel, and transactions retry.
+
+These rooms are small models that are separate from the cluster's rooms, which are actors
+(`cluster.rooms.runner`). A slide shows the source of each `heart` method.
 """
 
 from __future__ import annotations
@@ -24,26 +27,26 @@ from cluster.config import MS
 from cluster.experiments.pair_record import Figure, Pair, PairOutcome, PairRun, Way, check
 
 Ready = Callable[[], bool]
-"""Whether a task may take its next step."""
+"""Function that returns whether a task can take its next step."""
 Task = Generator[Ready, None, None]
 STEPS_MAX: Final = 20_000
-"""A history that is longer is an error of who wrote the tasks."""
+"""Maximum number of steps in one run. Exceeding it indicates a bug in the tasks."""
 
 
 class EndlessError(Exception):
-    """The tasks did not come to rest."""
+    """The tasks did not finish within `STEPS_MAX` steps."""
 
 
 def go() -> bool:
-    """Yielded by a task that waits for nothing: others may have their turn."""
+    """Return True. A task yields this function to let other tasks run without waiting for anything."""
     return True
 
 
 class StepScheduler:
-    """Runs many tasks one step at a time. Who takes the next step is drawn: a seed gives one history.
+    """A cooperative scheduler that interleaves tasks in a random order, which the seed determines.
 
-    A task is a generator; what it yields says when it may go on. What it does between two yields is a
-    step, and nobody else does anything meanwhile.
+    A task is a generator that yields the condition for its next step. The code between two yields
+    runs atomically.
     """
 
     def __init__(self, rng: Random) -> None:
@@ -52,96 +55,101 @@ class StepScheduler:
         self._tasks: list[tuple[Task, Ready]] = []
 
     def spawn(self, task: Task) -> None:
-        """One more task, which may begin."""
+        """Add a task that is immediately ready to run."""
         self._tasks.append((task, go))
 
     def run(self, look: Callable[[], None]) -> None:
-        """Until nobody may take a step; `look` is called after each. Raises EndlessError."""
-        while ready := [place for place, (_, may) in enumerate(self._tasks) if may()]:
+        """Run tasks until none is ready, and call `look` after each step.
+
+        Raises EndlessError if the number of steps exceeds `STEPS_MAX`.
+        """
+        while ready := [index for index, (_, is_ready) in enumerate(self._tasks) if is_ready()]:
             if self.taken >= STEPS_MAX:
                 raise EndlessError(f"not at rest after {STEPS_MAX:,} steps")
             self.taken += 1
-            place = self._rng.choice(ready)
-            task, _ = self._tasks[place]
+            index = self._rng.choice(ready)
+            task, _ = self._tasks[index]
             try:
-                self._tasks[place] = (task, next(task))
+                self._tasks[index] = (task, next(task))
             except StopIteration:
-                del self._tasks[place]
+                del self._tasks[index]
             look()
 
 
 TEAMS: Final = 3
 PLAYERS: Final = 6
 ANSWERS: Final = 8
-"""Of each player."""
+"""Number of answers that each player submits."""
 LOOKS: Final = 20
-"""Of the onlooker."""
+"""Number of times that the spectator reads the scores."""
 POINTS_MAX: Final = 5
 
 
 class Answer(Struct, frozen=True):
-    """So many points for a team."""
+    """A player's answer, which adds points to a team's score."""
 
     team: int
     points: int
 
 
 class ScoreReading(Struct, frozen=True):
-    """An onlooker's reading: the teams' scores, and the total."""
+    """The result of reading a room: each team's score, and the total."""
 
     scores: tuple[int, ...]
     total: int
 
     @property
     def torn(self) -> bool:
-        """Whether this never was the state of the room."""
+        """Whether the reading is inconsistent, because the total differs from the sum of the
+        scores.
+        """
         return sum(self.scores) != self.total
 
 
 class RoomVariant(ABC):
-    """One way of writing the room: a score for each team, and their total.
+    """Base class for the implementations of a room that stores a score per team and their total.
 
-    An answer adds to both in more than one step, and an onlooker reads them all in more than one step.
-    The ways differ in what may happen between these steps.
+    Both an update and a read take several steps. The implementations differ in which operations can
+    interleave with those steps.
     """
 
     title: str
 
     def __init__(self) -> None:
         self.retries = 0
-        """Transactions that had to begin again."""
+        """Number of transactions that had to be retried."""
         self.looks: list[ScoreReading] = []
 
     def serve(self) -> tuple[Task, ...]:
-        """Tasks of the room itself; none where its players do all."""
+        """Return the room's own background tasks. By default, there are none."""
         return ()
 
     @abstractmethod
     def answer(self, answer: Answer) -> Task:
-        """Of a player: have it counted."""
+        """Return a player's task that adds an answer to the scores."""
 
     @abstractmethod
     def look(self) -> Task:
-        """Of an onlooker: add to `looks`."""
+        """Return a spectator's task that reads the scores and appends the reading to `looks`."""
 
     @property
     @abstractmethod
     def board(self) -> ScoreReading:
-        """The truth, for who counts afterwards."""
+        """The actual current scores, read without synchronization for use in measurements."""
 
     @property
     def held(self) -> int:
-        """Answers and questions that wait inside the room."""
+        """Number of messages that are buffered inside the room."""
         return 0
 
     @property
     def blocked(self) -> int:
-        """Players and onlookers who wait at its door."""
+        """Number of players and spectators that are blocked waiting for the room."""
         return 0
 
 
 class PlainScoresRoom(RoomVariant):
-    """With plain numbers for scores."""
+    """Base class for rooms that store their scores as plain integers."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -149,12 +157,12 @@ class PlainScoresRoom(RoomVariant):
 
     @property
     def board(self) -> ScoreReading:
-        """The truth."""
+        """The actual current scores."""
         return ScoreReading(tuple(self.scores), self.total)
 
 
 def drawn_answers(seed: int) -> tuple[tuple[Answer, ...], ...]:
-    """Each player's answers."""
+    """Generate each player's random answers from a seed."""
     rng = Random(f"{seed}/answers")
     return tuple(
         tuple(Answer(rng.randrange(TEAMS), rng.randint(1, POINTS_MAX)) for _ in range(ANSWERS))
@@ -163,12 +171,12 @@ def drawn_answers(seed: int) -> tuple[tuple[Answer, ...], ...]:
 
 
 class UnguardedRoom(PlainScoresRoom):
-    """Variables that all share: everybody reads, thinks, and writes."""
+    """A room whose scores are shared variables without any synchronization."""
 
     title = "nothing between them"
 
     def answer(self, answer: Answer) -> Task:
-        """Read, think, write; twice."""
+        """Update the team's score and then the total, each with a non-atomic read and write."""
         score = self.scores[answer.team]
         yield go
         self.scores[answer.team] = score + answer.points
@@ -177,20 +185,20 @@ class UnguardedRoom(PlainScoresRoom):
         self.total = total + answer.points
 
     def look(self) -> Task:
-        """The teams, then the total."""
+        """Read the teams' scores, and then read the total in a separate step."""
         scores = tuple(self.scores)
         yield go
         self.looks.append(ScoreReading(scores, self.total))
 
 
 Asked = list[ScoreReading]
-"""A question: where its reply is put."""
+"""A request to read the scores, represented by the list to which the reply is appended."""
 
 
 class ActorRoom(PlainScoresRoom):
-    """A process with state of its own and a mailbox, which takes one message at a time.
+    """A room implemented as an actor, which owns its state and processes one message at a time.
 
-    Who sends does not wait; what is too much waits in the mailbox (Hewitt, Bishop, Steiger 1973).
+    Senders don't block, so excess messages queue in the mailbox (Hewitt, Bishop and Steiger 1973).
     """
 
     title = "actor"
@@ -201,11 +209,11 @@ class ActorRoom(PlainScoresRoom):
         self.asking = 0
 
     def serve(self) -> tuple[Task, ...]:
-        """The task of that process."""
+        """Return the task that processes the actor's mailbox."""
         return (self.heart(),)
 
     def heart(self) -> Task:
-        """One message at a time."""
+        """Process the mailbox forever, one message at a time."""
         while True:
             yield self.has_mail
             match self.mail.popleft():
@@ -217,16 +225,16 @@ class ActorRoom(PlainScoresRoom):
                     asked.append(self.board)
 
     def has_mail(self) -> bool:
-        """Whether there is a message."""
+        """Return whether the mailbox contains a message."""
         return bool(self.mail)
 
     def answer(self, answer: Answer) -> Task:
-        """Send it, and do not wait."""
+        """Put an answer in the mailbox without waiting for it to be processed."""
         self.mail.append(answer)
         yield go
 
     def look(self) -> Task:
-        """Ask, and wait for the reply."""
+        """Send a request for the scores, and wait for the reply."""
         asked: Asked = []
         self.mail.append(asked)
         self.asking += 1
@@ -236,12 +244,12 @@ class ActorRoom(PlainScoresRoom):
 
     @property
     def held(self) -> int:
-        """The mailbox."""
+        """Number of messages in the mailbox."""
         return len(self.mail)
 
     @property
     def blocked(self) -> int:
-        """The processes that wait for a reply."""
+        """Number of tasks that are waiting for a reply."""
         return self.asking
 
 
@@ -249,20 +257,20 @@ T = TypeVar("T")
 
 
 class Channel(Generic[T]):
-    """A value passes when one gives and another takes, and both wait for that moment.
+    """An unbuffered channel, on which the sender and the receiver wait for each other.
 
-    Nothing is kept between them (Hoare 1978, "Communicating Sequential Processes").
+    See Hoare 1978, "Communicating Sequential Processes".
     """
 
     def __init__(self) -> None:
         self.offers: deque[T] = deque()
         self.passed = 0
-        """How many values have been taken."""
+        """Number of values that have been received."""
         self.givers = 0
-        """Who waits for that."""
+        """Number of senders that are currently blocked."""
 
     def give(self, value: T) -> Task:
-        """Stand there until it was taken."""
+        """Send a value, and block until a receiver has taken it."""
         self.offers.append(value)
         turn = self.passed + len(self.offers)
         self.givers += 1
@@ -270,20 +278,20 @@ class Channel(Generic[T]):
         self.givers -= 1
 
     def take(self) -> Generator[Ready, None, T]:
-        """The first who stands there."""
+        """Block until a sender is waiting, and return the first sender's value."""
         yield self.offered
         self.passed += 1
         return self.offers.popleft()
 
     def offered(self) -> bool:
-        """Whether anybody does."""
+        """Return whether any sender is waiting."""
         return bool(self.offers)
 
 
 class ChannelRoom(PlainScoresRoom):
-    """A process between two channels, of answers and of questions.
+    """A room implemented as a process that receives from an answer channel and a request channel.
 
-    It takes whatever is offered, one at a time, and who offers waits until then.
+    It handles one message at a time, and each sender blocks until its message is received.
     """
 
     title = "channels"
@@ -294,11 +302,11 @@ class ChannelRoom(PlainScoresRoom):
         self.asked: Channel[Channel[ScoreReading]] = Channel()
 
     def serve(self) -> tuple[Task, ...]:
-        """The task of that process."""
+        """Return the task that receives from the room's channels."""
         return (self.heart(),)
 
     def heart(self) -> Task:
-        """Whatever is offered."""
+        """Receive and process messages from both channels forever, one at a time."""
         while True:
             yield self.offered
             if self.given.offered():
@@ -311,43 +319,43 @@ class ChannelRoom(PlainScoresRoom):
                 yield from back.give(self.board)
 
     def offered(self) -> bool:
-        """At either channel."""
+        """Return whether a sender is waiting on either channel."""
         return self.given.offered() or self.asked.offered()
 
     def answer(self, answer: Answer) -> Task:
-        """Wait until it is taken."""
+        """Return a task that sends an answer and blocks until the room receives it."""
         return self.given.give(answer)
 
     def look(self) -> Task:
-        """Ask, and wait for the reply."""
-        back: Channel[ScoreReading] = Channel()
-        yield from self.asked.give(back)
-        self.looks.append((yield from back.take()))
+        """Send a request for the scores, and wait for the reply."""
+        reply_channel: Channel[ScoreReading] = Channel()
+        yield from self.asked.give(reply_channel)
+        self.looks.append((yield from reply_channel.take()))
 
     @property
     def held(self) -> int:
-        """The messages that lie in a channel although nobody stands there."""
+        """Number of messages in the channels that have no blocked sender."""
         return max(0, len(self.given.offers) + len(self.asked.offers) - self.blocked)
 
     @property
     def blocked(self) -> int:
-        """The processes that stand there."""
+        """Number of senders that are blocked on the room's channels."""
         return self.given.givers + self.asked.givers
 
 
 class VersionedNumber:
-    """A number and how often it has changed."""
+    """An integer with a version number that increases on every write."""
 
     def __init__(self) -> None:
         self.value = self.version = 0
 
 
 class Transaction:
-    """Software transactional memory in small: what one attempt has read, and what it would write.
+    """One attempt at a transaction in a minimal software transactional memory.
 
-    What it has read is compared when it is done: if any of it has changed, nothing is written
-    (optimistic; Harris, Marlow, Peyton Jones, Herlihy 2005). A doomed attempt may have read what never
-    was true together, and finds out at its end.
+    Concurrency control is optimistic (Harris, Marlow, Peyton Jones and Herlihy 2005). The commit
+    fails if any value that was read has changed. An attempt can read inconsistent values, but its
+    commit then fails.
     """
 
     def __init__(self) -> None:
@@ -355,18 +363,22 @@ class Transaction:
         self._written: dict[VersionedNumber, int] = {}
 
     def get(self, ref: VersionedNumber) -> int:
-        """The value as this attempt sees it."""
+        """Return a variable's value as this transaction sees it, and record the version that was
+        read.
+        """
         if ref in self._written:
             return self._written[ref]
         self._read.setdefault(ref, ref.version)
         return ref.value
 
     def add(self, ref: VersionedNumber, points: int) -> None:
-        """Write, for when it commits."""
+        """Add `points` to a variable. The write takes effect when the transaction commits."""
         self._written[ref] = self.get(ref) + points
 
     def commit(self) -> bool:
-        """All of it at once, if nothing that was read is another by now."""
+        """Apply all writes atomically and return True, or return False if a value that was read has
+        changed.
+        """
         if any(ref.version != version for ref, version in self._read.items()):
             return False
         for ref, value in self._written.items():
@@ -376,7 +388,9 @@ class Transaction:
 
 
 class TransactionRoom(RoomVariant):
-    """Whoever has an answer adds it as if alone, and begins again if another was there meanwhile."""
+    """A room in which each player updates the scores in a transaction, and retries after a
+    conflict.
+    """
 
     title = "transactions"
 
@@ -386,7 +400,7 @@ class TransactionRoom(RoomVariant):
         self.total = VersionedNumber()
 
     def atomically(self, work: Callable[[Transaction], Task]) -> Task:
-        """Until it was alone."""
+        """Run `work` in a transaction, and retry until the transaction commits."""
         while True:
             attempt = Transaction()
             yield from work(attempt)
@@ -395,7 +409,7 @@ class TransactionRoom(RoomVariant):
             self.retries += 1
 
     def heart(self, team: int, points: int) -> Task:
-        """Of each player: both, or neither."""
+        """Add points to a team's score and to the total in one transaction."""
 
         def add(t: Transaction) -> Task:
             t.add(self.scores[team], points)
@@ -405,130 +419,135 @@ class TransactionRoom(RoomVariant):
         yield from self.atomically(add)
 
     def answer(self, answer: Answer) -> Task:
-        """Count it oneself."""
+        """Return a task that adds an answer to the scores in a transaction."""
         return self.heart(answer.team, answer.points)
 
     def look(self) -> Task:
-        """Read in a transaction too."""
-        found: list[ScoreReading] = []
+        """Read all scores in one transaction, and append the reading to `looks`."""
+        readings: list[ScoreReading] = []
 
         def read(t: Transaction) -> Task:
             scores = tuple(map(t.get, self.scores))
             yield go
-            found.append(ScoreReading(scores, t.get(self.total)))
+            readings.append(ScoreReading(scores, t.get(self.total)))
 
         yield from self.atomically(read)
-        self.looks.append(found[-1])
+        self.looks.append(readings[-1])
 
     @property
     def board(self) -> ScoreReading:
-        """The truth."""
+        """The current committed scores."""
         return ScoreReading(tuple(ref.value for ref in self.scores), self.total.value)
 
 
 STEP_US: Final = MS
-"""A step has no length; in the record each is written as so much."""
+"""Nominal duration of one step in the experiment's record, in microseconds."""
 WAYS: Final[tuple[Callable[[], RoomVariant], ...]] = (ActorRoom, ChannelRoom, TransactionRoom)
 
 
 class RoomMoment(Struct, frozen=True):
-    """The room after one step."""
+    """The state of a room after one scheduler step."""
 
     board: ScoreReading
     held: int
     blocked: int
     retries: int
     torn: int
-    """Looks so far that were torn."""
+    """Number of torn reads so far."""
 
 
 class RoomHistory(Struct, frozen=True):
-    """One way under the load, step by step."""
+    """The step-by-step history of one room implementation under the workload."""
 
     title: str
     given: int
-    """Points in all answers."""
+    """Total points of all submitted answers."""
     answers: int
     looks: int
     moments: tuple[RoomMoment, ...]
 
     @property
     def last(self) -> RoomMoment:
-        """The way it ended."""
+        """The room's state after the final step."""
         return self.moments[-1]
 
     @property
     def lost(self) -> int:
-        """Points of the total or of a team's score that are missing."""
+        """Number of points missing from the total or from the teams' scores, whichever is larger."""
         board = self.last.board
         return max(self.given - board.total, self.given - sum(board.scores))
 
     @property
     def held(self) -> int:
-        """The most answers and questions that waited in the room."""
+        """Maximum number of messages that were buffered in the room at any time."""
         return max(moment.held for moment in self.moments)
 
     @property
     def blocked(self) -> int:
-        """The most players and onlookers who waited at its door."""
+        """Maximum number of tasks that were blocked on the room at any time."""
         return max(moment.blocked for moment in self.moments)
 
 
 def play_room(make: Callable[[], RoomVariant], seed: int) -> RoomHistory:
-    """Have one way bear the load."""
+    """Run the workload against one room implementation, and return its history."""
     room, answers = make(), drawn_answers(seed)
-    steps = StepScheduler(Random(f"{seed}/steps"))
+    scheduler = StepScheduler(Random(f"{seed}/steps"))
     for task in room.serve():
-        steps.spawn(task)
-    for mine in answers:
-        steps.spawn(_each(room.answer(answer) for answer in mine))
-    steps.spawn(_each(room.look() for _ in range(LOOKS)))
+        scheduler.spawn(task)
+    for player_answers in answers:
+        scheduler.spawn(_run_in_sequence(room.answer(answer) for answer in player_answers))
+    scheduler.spawn(_run_in_sequence(room.look() for _ in range(LOOKS)))
     moments: list[RoomMoment] = []
 
-    def look() -> None:
-        torn = sum(seen.torn for seen in room.looks)
+    def record_moment() -> None:
+        torn = sum(reading.torn for reading in room.looks)
         moments.append(RoomMoment(room.board, room.held, room.blocked, room.retries, torn))
 
-    steps.run(look)
-    given = sum(answer.points for mine in answers for answer in mine)
+    scheduler.run(record_moment)
+    given = sum(answer.points for player_answers in answers for answer in player_answers)
     count = sum(map(len, answers))
     return RoomHistory(room.title, given, count, len(room.looks), tuple(moments))
 
 
-def _each(tasks: Iterable[Task]) -> Task:
-    """One after another."""
+def _run_in_sequence(tasks: Iterable[Task]) -> Task:
+    """Run tasks in sequence, and let other tasks run before each one."""
     for task in tasks:
         yield go
         yield from task
 
 
 def play(run: PairRun) -> PairOutcome:
-    """The four rooms."""
-    bare = play_room(UnguardedRoom, run.seed)
-    actor, channels, memory = right = [play_room(make, run.seed) for make in WAYS]
+    """Compare an unsynchronized room with the actor, channel and transaction implementations."""
+    unguarded = play_room(UnguardedRoom, run.seed)
+    actor, channels, transactional = right = [play_room(make, run.seed) for make in WAYS]
 
-    def note(way: Way, told: RoomHistory) -> None:
-        said = f"{told.title}: {told.last.board.total} of {told.given} points, {told.lost} lost"
-        run.note(way, len(told.moments) * STEP_US, said)
+    def note(way: Way, history: RoomHistory) -> None:
+        summary = f"{history.title}: {history.last.board.total} of {history.given} points, {history.lost} lost"
+        run.note(way, len(history.moments) * STEP_US, summary)
 
-    note("wrong", bare)
-    for told in right:
-        note("right", told)
+    note("wrong", unguarded)
+    for history in right:
+        note("right", history)
     return PairOutcome(
         wrong=(
-            Figure("points lost", bare.lost, f"of {bare.given}", code="points-lost"),
-            Figure("torn scores seen", bare.last.torn, f"of {bare.looks} looks", code="torn-reads"),
+            Figure("points lost", unguarded.lost, f"of {unguarded.given}", code="points-lost"),
+            Figure(
+                "torn scores seen",
+                unguarded.last.torn,
+                f"of {unguarded.looks} looks",
+                code="torn-reads",
+            ),
         ),
         right=(
             Figure(
                 "points lost",
-                max(told.lost for told in right),
-                f"of {bare.given}",
+                max(history.lost for history in right),
+                f"of {unguarded.given}",
                 code="points-lost",
             ),
             Figure(
                 "torn scores seen",
-                sum(told.last.torn for told in right),
+                sum(history.last.torn for history in right),
                 "in all three",
                 code="torn-reads",
             ),
@@ -540,30 +559,32 @@ def play(run: PairRun) -> PairOutcome:
             ),
             Figure(
                 "attempts begun again",
-                memory.last.retries,
-                f"for {memory.answers} answers",
+                transactional.last.retries,
+                f"for {transactional.answers} answers",
                 code="retries",
             ),
             *(
-                Figure(f"steps, {told.title}", len(told.moments), code=f"steps-{variant}")
-                for variant, told in zip(("actor", "channels", "transactions"), right, strict=True)
+                Figure(f"steps, {history.title}", len(history.moments), code=f"steps-{variant}")
+                for variant, history in zip(
+                    ("actor", "channels", "transactions"), right, strict=True
+                )
             ),
         ),
         claims=(
             check(
                 "nothing between them: points are lost",
-                (bare.lost, ">", 0, "points"),
-                of=(bare.given, "points given"),
+                (unguarded.lost, ">", 0, "points"),
+                of=(unguarded.given, "points given"),
             ),
             check(
                 "actor, channels, transactions: no point is lost",
-                (sum(told.lost for told in right), "==", 0, "points"),
-                of=(sum(told.given for told in right), "points given"),
+                (sum(history.lost for history in right), "==", 0, "points"),
+                of=(sum(history.given for history in right), "points given"),
             ),
             check(
                 "in all three, nobody ever sees a total that is not the sum",
-                (sum(told.last.torn for told in right), "==", 0, "torn"),
-                of=(sum(told.looks for told in right), "looks"),
+                (sum(history.last.torn for history in right), "==", 0, "torn"),
+                of=(sum(history.looks for history in right), "looks"),
             ),
             check(
                 "actor: what is too much waits in its mailbox",
@@ -577,8 +598,8 @@ def play(run: PairRun) -> PairOutcome:
             ),
             check(
                 "transactions: nobody waits; who was not alone begins again",
-                (memory.last.retries, ">", 0, "retries"),
-                of=(memory.answers, "answers"),
+                (transactional.last.retries, ">", 0, "retries"),
+                of=(transactional.answers, "answers"),
             ),
         ),
     )

@@ -1,13 +1,19 @@
-"""Pair 4: the master is cut off with one other node while clients write on both sides.
+"""Pair 4: failover on a timer compared with election by a majority.
 
-`failover` trusts a timer: the rest hear nothing, and the lowest name among them makes itself master.
-Both masters acknowledge what they have on their own disks. When the split heals the lower name stays
-and the other copies it, and throws its own acknowledged writes away. `majority` asks: a master that
-cannot hear a majority acknowledges nothing, and the rest elect one in a new term.
+A network partition isolates the master and one other node while clients write on both sides.
 
-Every write has a key of its own, so that a lost one is plainly lost: nothing can have replaced it.
-Losses are counted as for every cluster (`cluster.analysis.history`). Who was master is what nodes say
-of themselves; who committed in which term is in each acknowledgement.
+With `failover`, the remaining nodes stop receiving heartbeats, and the node with the lowest name
+promotes itself after a timeout. Both masters then acknowledge writes that are only on their own
+disks. When the partition heals, the master with the lower name remains master. The other master
+copies its data and discards the writes that it had acknowledged.
+
+With `majority`, a master that cannot reach a majority acknowledges nothing, and the remaining nodes
+elect a master in a new term.
+
+Every write uses a separate key, so a missing value cannot have been overwritten and counts as lost.
+`cluster.analysis.history` counts the losses, as it does for any cluster. The periods of leadership
+come from the nodes' own reports. Each acknowledgement identifies the master and the term that
+committed the write.
 """
 
 from __future__ import annotations
@@ -40,45 +46,47 @@ from cluster.sim.cluster import ANSWERED_WITHIN_US
 
 NODES: Final = 5
 BEFORE_US: Final = SECOND
-"""Clients write this long before the split."""
+"""Microseconds for which clients write before the network partition starts."""
 SPLIT_US: Final = 6 * SECOND
 AFTER_US: Final = 2 * SECOND
-"""And this long after it has healed."""
+"""Microseconds for which clients keep writing after the network partition heals."""
 EVERY_US: Final = 20 * MS
-"""On each side one write begins this often."""
+"""Interval between two writes on each side of the partition, in microseconds."""
 
 
 class SideWrites(Struct):
-    """The fate of the writes that one side was given during the split, before it healed."""
+    """Counts of the writes that one side attempted and acknowledged during the partition."""
 
     tried: int = 0
     acknowledged: int = 0
 
 
 class SplitResult(Struct):
+    """Measurements from one run of the network partition experiment."""
+
     measures: Measures
     discarded: int
-    """Acknowledged writes that nodes say they threw away."""
+    """Number of acknowledged writes that the nodes reported as discarded."""
     committers: int
-    """The most masters that committed in one term."""
+    """Largest number of masters that committed writes in a single term."""
     committed: int
-    """Acknowledgements that said which master in which term had committed."""
+    """Number of acknowledgements that identify the committing master and its term."""
     small: SideWrites = field(default_factory=SideWrites)
     large: SideWrites = field(default_factory=SideWrites)
 
     @property
     def lost(self) -> int:
-        """Acknowledged writes that cannot be read in the end."""
+        """Number of acknowledged writes that cannot be read at the end of the run."""
         return self.measures.lost_count + self.measures.unread
 
 
 def play(run: PairRun) -> PairOutcome:
-    """The same split and the same writes, decided by a timer and by a majority."""
-    timer = _Split(run, "wrong", "failover").result
-    majority = _Split(run, "right", "majority").result
+    """Run the same partition and workload with timer-based failover and with majority elections."""
+    timer = _SplitRun(run, "wrong", "failover").result
+    majority = _SplitRun(run, "right", "majority").result
     return PairOutcome(
         wrong=(
-            *_figures(timer),
+            *_build_figures(timer),
             Figure(
                 "acknowledged by a master that then threw them away",
                 timer.discarded,
@@ -86,7 +94,7 @@ def play(run: PairRun) -> PairOutcome:
                 code="discarded-writes",
             ),
         ),
-        right=_figures(majority),
+        right=_build_figures(majority),
         claims=(
             check(
                 "on a timer: for some time there are two masters",
@@ -122,7 +130,7 @@ def play(run: PairRun) -> PairOutcome:
     )
 
 
-def _figures(result: SplitResult) -> tuple[Figure, ...]:
+def _build_figures(result: SplitResult) -> tuple[Figure, ...]:
     small, large, measures = result.small, result.large, result.measures
     return (
         Figure("acknowledged writes lost", result.lost, "writes", code="lost-writes"),
@@ -153,8 +161,8 @@ def _figures(result: SplitResult) -> tuple[Figure, ...]:
     )
 
 
-class _Split:
-    """One way, from the founding to the verdict."""
+class _SplitRun:
+    """One run of the experiment with one architecture, from cluster startup to the result."""
 
     def __init__(self, run: PairRun, way: Way, kind: ArchitectureName) -> None:
         founders = tuple(f"n{number}" for number in range(1, NODES + 1))
@@ -163,7 +171,7 @@ class _Split:
         self._masters = MasterHistory()
         self._operations: dict[int, ClientOperation] = {}
         self._terms: dict[int, set[str]] = {}
-        """Of each term, the masters that committed in it, as the acknowledgements say."""
+        """Masters that committed writes in each term, according to the acknowledgements."""
         self._committed = 0
         self._writing = True
         self._cluster = cluster = PairCluster(run, way, NODES, config, self._masters.hear)
@@ -172,39 +180,39 @@ class _Split:
         cluster.note(f"{master} is master, everybody follows it")
         self._rng = Random(f"{run.seed}/split and clients")  # verbatim
         others = [name for name in founders if name != master]
-        few = (master, self._rng.choice(others))
-        self._sides = (few, tuple(name for name in others if name not in few))
-        split_us = self._split()
-        self.result = self._judge(split_us)
+        minority = (master, self._rng.choice(others))
+        self._sides = (minority, tuple(name for name in others if name not in minority))
+        split_us = self._split_and_heal()
+        self.result = self._measure_result(split_us)
 
-    def _split(self) -> tuple[int, int]:
-        """Split the cluster and heal it while clients write; returns when each was."""
+    def _split_and_heal(self) -> tuple[int, int]:
+        """Partition the cluster and heal it while clients write. Return the times of both events."""
         cluster, world = self._cluster, self._cluster.world
         for side in range(len(self._sides)):
             self._write(side)
         cluster.run(BEFORE_US)
-        few, many = self._sides
-        world.network.partition(tuple(map(NodeId, few)), tuple(map(NodeId, many)))
+        minority, majority = self._sides
+        world.network.partition(tuple(map(NodeId, minority)), tuple(map(NodeId, majority)))
         split_at = world.now
         cluster.note(
-            f"{' '.join(few)} are cut off from {' '.join(many)}, clients write on both sides"
+            f"{' '.join(minority)} are cut off from {' '.join(majority)}, clients write on both sides"
         )
         cluster.run(SPLIT_US)
-        leads = [node.name for node in cluster.running() if node.policy.rule().leads]
-        cluster.note(f"who acts as master after {SPLIT_US / SECOND:g} s: {' '.join(leads)}")
+        leaders = [node.name for node in cluster.running() if node.policy.rule().leads]
+        cluster.note(f"who acts as master after {SPLIT_US / SECOND:g} s: {' '.join(leaders)}")
         world.network.heal()
         healed_at = world.now
         cluster.run(AFTER_US)
         self._writing = False
-        ended = lambda: all(each.ended for each in self._operations.values())  # noqa: E731
-        cluster.wait(ended, ANSWERED_WITHIN_US, "every write is answered")
+        all_ended = lambda: all(operation.ended for operation in self._operations.values())  # noqa: E731
+        cluster.wait(all_ended, ANSWERED_WITHIN_US, "every write is answered")
         cluster.wait(cluster.one_master, AGREED_WITHIN_US, "everybody follows one master again")
         cluster.settle()
         cluster.note("the split has healed, everybody follows one master again")
         return split_at, healed_at
 
     def _write(self, side: int) -> None:
-        """A client of that side writes a key of its own, and another will soon."""
+        """Write a new key from a client on the given side, and schedule that client's next write."""
         world = self._cluster.world
         if not self._writing:
             return
@@ -216,14 +224,16 @@ class _Split:
             number, side, "write", key, world.now, value=value, node=NodeId(node)
         )
         request = PutRequest(key.encode(), value.encode())
-        world.ask(node, request, lambda response: self._answered(number, response))
+        world.ask(node, request, lambda response: self._on_response(number, response))
 
-    def _answered(self, number: int, response: Response) -> None:
+    def _on_response(self, number: int, response: Response) -> None:
         outcome: OperationOutcome = "maybe"
         match response:
             case WriteResponse(outcome="ok", context=context):
                 outcome = "ok"
-                for actor in context:  # "n1.2.0": written by n1 as master of term 2 (`WriteStamp`)
+                # An actor such as "n1.2.0" means that n1 wrote as master of term 2 (see
+                # `WriteStamp`).
+                for actor in context:
                     master, term, _ = actor.rsplit(".", 2)
                     self._terms.setdefault(int(term, 16), set()).add(master)
                     self._committed += 1
@@ -232,30 +242,33 @@ class _Split:
             case _:
                 pass
         operation = self._operations[number]
-        ended = self._cluster.world.now
-        self._operations[number] = replace(operation, ended=ended, outcome=outcome)
+        ended_at = self._cluster.world.now
+        self._operations[number] = replace(operation, ended=ended_at, outcome=outcome)
 
-    def _judge(self, split_us: tuple[int, int]) -> SplitResult:
+    def _measure_result(self, split_us: tuple[int, int]) -> SplitResult:
+        """Read every key back, and measure the losses and the availability of each side."""
         cluster, operations = self._cluster, tuple(self._operations.values())
-        asks = (("n1", GetRequest(each.key.encode())) for each in operations)
+        requests = (("n1", GetRequest(operation.key.encode())) for operation in operations)
         final = {
-            each.key: answer.values
-            for each, answer in zip(operations, cluster.load(asks, "keys read"), strict=True)
-            if answer.values is not None
+            operation.key: response.values
+            for operation, response in zip(
+                operations, cluster.load(requests, "keys read"), strict=True
+            )
+            if response.values is not None
         }
         cluster.note(f"{len(final):,} of {len(operations):,} keys are asked for and answered")
         result = SplitResult(
             measures=measure(RunHistory(operations, self._masters.spans, final)),
-            discarded=sum(each.count for each in self._masters.discards),
+            discarded=sum(operation.count for operation in self._masters.discards),
             committers=max(map(len, self._terms.values()), default=0),
             committed=self._committed,
         )
         split_at, healed_at = split_us
-        for each in operations:
-            if split_at <= each.invoked < healed_at:
-                side = result.large if each.client else result.small
+        for operation in operations:
+            if split_at <= operation.invoked < healed_at:
+                side = result.large if operation.client else result.small
                 side.tried += 1
-                side.acknowledged += each.outcome == "ok" and each.ended < healed_at
+                side.acknowledged += operation.outcome == "ok" and operation.ended < healed_at
         return result
 
 
