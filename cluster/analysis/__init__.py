@@ -1,1 +1,1 @@
-"""Judges facts and clients' histories: incidents, losses, linearizability. Pure."""
+"""Pure analysis of facts and client histories: incidents, lost writes and linearizability."""

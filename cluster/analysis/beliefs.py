@@ -1,8 +1,9 @@
-"""Each node's state and its opinions of the others, folded from facts for the incidents.
+"""Each node's state and its opinions of the other nodes, as input for incident tracking.
 
-A small immutable picture of the cluster, brought up to date by facts in the order in which they arrive.
-Facts of one node are in order, those of different nodes may be slightly mixed: moments are taken from
-the facts themselves. Messages, client operations and whatever else no incident needs are left out.
+`ObservedCluster` is a small immutable model of the cluster that is updated with facts in arrival
+order. The facts of one node arrive in order, but those of different nodes can be slightly
+reordered, so all times are taken from the facts themselves. The model omits messages, client
+operations and other data that incidents don't need.
 """
 
 from __future__ import annotations
@@ -41,10 +42,12 @@ from cluster.membership.members import Claim, MemberState, NodeId
 from cluster.snapshot import RingTable, TreeComparison
 
 RECENT_US: Final = 3_000_000
-"""The view of a node that has said nothing for this long does not count."""
+"""Microseconds without a fact from a node, after which the node's opinions are ignored."""
 FAULTS_MAX: Final = 64
 MISSES_MAX: Final = 4
-"""Per observer and subject: the probes of one suspicion, and a few more."""
+"""Maximum number of missed probes that are stored per observer and target. This is slightly more
+than the number of probes that lead to one suspicion.
+"""
 
 FromNode = (
     NodeStarted
@@ -61,35 +64,38 @@ FromNode = (
     | HintsDelivered
 )
 ObservedPayload = FromNode | FaultInjected | FaultHealed | ProcessObserved | WindowClosed
-"""The facts that incidents are made of. All others change nothing here."""
+"""The payload types that incident tracking uses. All other facts are ignored."""
 OBSERVED_KINDS: Final = frozenset(get_args(ObservedPayload))
 
 
 _SUSPECT: Final = MemberState.SUSPECT
 _REMOVED: Final = MemberState.REMOVED
-# Constants, because an enum's member is slow to look up and this is done a thousand times a fact.
+# These aliases avoid enum member lookups, which are slow and can occur a thousand times per fact.
 
 
 class Opinion(NamedTuple):
-    """One node's belief about another, as far as a failure's stages are judged by it.
+    """One node's opinion of another member, with the details that incident tracking needs.
 
-    It remembers an earlier doubt, and of a forgotten member that it is gone, so that its failure ends. Screens show
-    `tui.view.model.Belief`, which has more of the present and neither of these.
+    Unlike `tui.view.model.Belief`, which the screens display, an opinion records when a dead member
+    was first suspected. It also treats a forgotten member as removed, so that the member's incident
+    can end.
     """
 
     state: MemberState
     epoch: int
     since: int
     due: int = 0
-    """For a suspect: when it will be declared dead."""
+    """Time at which a suspect member will be declared dead, in microseconds."""
     accuser: NodeId = NodeId("")
-    """Who first said it, for an accusation heard from others."""
+    """Node that first made the accusation, if this node learned of it through gossip."""
     doubted: int = 0
-    """For the dead: since when it was suspect before that; 0 if it was not."""
+    """Time at which a dead member was first suspected, or 0 if it was never suspected."""
 
     @property
     def accuses(self) -> bool:
-        """Suspect, dead or removed; a farewell is no accusation."""
+        """Whether the member is considered suspect, dead or removed. A graceful leave doesn't
+        count.
+        """
         return _SUSPECT <= self.state <= _REMOVED
 
 
@@ -99,22 +105,22 @@ class MissedProbe(NamedTuple):
 
 
 class ObservedNode(Struct, frozen=True):
-    """One node's own reports in its present life, and what is seen of its process."""
+    """The state that a node has reported since it last started, and the state of its process."""
 
     epoch: int = 0
     started_at: int = 0
     at: int = 0
-    """When its latest fact happened that is taken in here."""
+    """Time of the latest fact from this node that has been applied, in microseconds."""
     present: bool = True
-    """False: the lab saw its process gone or paused."""
+    """False if the launcher observed that the node's process has exited or is paused."""
     present_since: int = 0
-    """When the lab last saw its process return; 0 if it never went."""
+    """Time at which the launcher last saw the process running again, or 0 if it never stopped."""
     reachable: bool = True
-    """Whether the connection to its window stands."""
+    """Whether the connection to the node's HTTP API is open."""
     answered: int = 0
-    """When it last answered, where that connection is lost and it was asked again and again."""
+    """Time of the node's last response, if the node is polled and has become unreachable."""
     departed: bool = False
-    """It left on purpose."""
+    """Whether the node left the cluster gracefully."""
     opinions: dict[NodeId, Opinion] = {}
     heard: dict[NodeId, int] = {}
     hints: dict[NodeId, int] = {}
@@ -122,23 +128,23 @@ class ObservedNode(Struct, frozen=True):
     view: str = ""
     ring: str = ""
     table: RingTable | None = None
-    """Who owns which partition, where partitions have masters; the next two follow from it."""
+    """The partition table, if partitions have masters. `leads` and `heirs` are derived from it."""
     leads: dict[NodeId, int] = {}
-    """How many partitions each member leads."""
+    """Number of partitions of which each member is the master."""
     heirs: dict[NodeId, NodeId] = {}
-    """Of each member that leads nothing any more: who leads most of what it led."""
+    """Successor of each former master: the member that took over most of its partitions."""
     pulsed: int = 0
     trees: tuple[TreeComparison, ...] = ()
-    """How its hash trees compare with those of others."""
+    """Results of comparing this node's hash trees with those of its peers."""
     missed: dict[NodeId, tuple[MissedProbe, ...]] = {}
-    """Its latest unanswered probes, by whom it probed."""
+    """This node's most recent unanswered probes, by target."""
 
 
 _UNKNOWN: Final = ObservedNode()
 
 
 class ActiveFault(Struct, frozen=True):
-    """An injected fault that has not healed."""
+    """An injected fault that is still in effect."""
 
     kind: FaultKind
     subject: NodeId
@@ -148,19 +154,22 @@ class ActiveFault(Struct, frozen=True):
 
 
 class ObservedCluster(Struct, frozen=True, dict=True):
-    """All nodes and faults, as far as facts have told."""
+    """The state of all nodes and faults, according to the facts that have been applied so far."""
 
     at: int = 0
     nodes: dict[NodeId, ObservedNode] = {}
     faults: tuple[ActiveFault, ...] = ()
     living: frozenset[NodeId] = frozenset()
-    """The live nodes: they run, and have been heard within `RECENT_US`. Kept because every stage asks for
-    it; the same object as long as it holds the same names."""
+    """Names of the nodes that are running and have reported within `RECENT_US`. The set is stored
+    because every stage reads it. It remains the same object until its contents change.
+    """
     oldest: int = 0
-    """No live node was last heard before this. Saves looking for silent ones after every fact."""
+    """Lower bound on the time of each live node's latest fact. It avoids a scan for silent nodes
+    after every fact.
+    """
 
     def node(self, name: NodeId) -> ObservedNode:
-        """A node, also one that was never heard of."""
+        """Return the state of the named node, or a default state if the node is unknown."""
         return self.nodes.get(name) or _UNKNOWN
 
     def live(self, name: NodeId) -> bool:
@@ -168,24 +177,30 @@ class ObservedCluster(Struct, frozen=True, dict=True):
 
     @cached_property
     def by_subject(self) -> OpinionIndex:
-        """Not a field: it is neither compared nor recorded."""
+        """An index of opinions by subject. It isn't a field, so it is neither compared nor
+        recorded.
+        """
         return OpinionIndex(self.nodes, self.living)
 
-    def _handing(self, after: ObservedCluster) -> ObservedCluster:
-        """Hand the index on to the picture after this one, which has to bring it up to date."""
+    def _move_index_to(self, after: ObservedCluster) -> ObservedCluster:
+        """Move the cached opinion index to the next cluster state, `after`, and return that state.
+        The caller must update the index.
+        """
         if "by_subject" in vars(self):
             vars(after)["by_subject"] = vars(self).pop("by_subject")
         return after
 
     def observers(self, subject: NodeId) -> Mapping[NodeId, Opinion]:
-        """The opinions of the other live nodes about `subject`. Valid until the next fact is observed."""
-        column = self.by_subject.opinions.get(subject, {})
-        if subject in column:
-            return {name: opinion for name, opinion in column.items() if name != subject}
-        return column
+        """Return the opinions that the other live nodes have of `subject`. The result is valid only
+        until the next fact is applied.
+        """
+        opinions = self.by_subject.opinions.get(subject, {})
+        if subject in opinions:
+            return {name: opinion for name, opinion in opinions.items() if name != subject}
+        return opinions
 
     def hints_for(self, subject: NodeId) -> dict[NodeId, int]:
-        """The number of hints that each live node keeps for it."""
+        """Return the number of hints that each live node stores for `subject`."""
         keepers = self.by_subject.keepers & self.living
         if not any(self.nodes[name].hints.get(subject) for name in keepers):
             return {}
@@ -196,63 +211,73 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         }
 
     def missed(self, subject: NodeId) -> list[MissedProbe]:
-        """The latest probes that it did not answer, from all nodes."""
+        """Return the most recent probes, from all nodes, to which `subject` didn't respond."""
         if not any(subject in self.nodes[name].missed for name in self.by_subject.waiters):
             return []
         return [m for node in self.nodes.values() for m in node.missed.get(subject, ())]
 
     def fault_on(self, subject: NodeId) -> ActiveFault | None:
-        """The active fault that best explains why a node is not heard.
+        """Return the active fault that best explains why `subject` isn't responding.
 
-        A fault of the node itself comes before one around it, and an isolation or a split before the
-        single cuts that it consists of.
+        A fault of the node itself takes precedence over a fault that involves its peers. An
+        isolation or a network partition takes precedence over the individual link cuts that
+        implement it.
         """
-        touching = [
+        related = [
             f for f in self.faults
             if subject == f.subject or subject in f.peers or f.kind == "partition"
         ]  # fmt: skip
-        own = [f for f in touching if f.subject == subject and f.kind != "cut"]
-        named = [f for f in touching if f.kind == "partition"]
-        return max(own or named or touching, key=lambda f: f.at, default=None)
+        own_faults = [f for f in related if f.subject == subject and f.kind != "cut"]
+        partition_faults = [f for f in related if f.kind == "partition"]
+        return max(own_faults or partition_faults or related, key=lambda f: f.at, default=None)
 
     def last_sign(self, subject: NodeId, observer: NodeId, before: int) -> int:
-        """The last time that `observer` or we heard `subject`, at most `before`; `before` if neither ever did."""
+        """Return the last time at which `observer` or the poller heard from `subject`.
+
+        The result is at most `before`. If neither has ever heard from the subject, return `before`.
+        """
         node = self.node(subject)
-        ours = node.answered if not node.reachable else 0
-        heard = max(self.node(observer).heard.get(subject, 0), ours)
+        last_polled = node.answered if not node.reachable else 0
+        heard = max(self.node(observer).heard.get(subject, 0), last_polled)
         return min(heard, before) if heard else before
 
     def with_node(
         self, name: NodeId, node: ObservedNode, about: NodeId | None = None
     ) -> ObservedCluster:
-        """With one node changed. `about`: the only subject on which it has a new opinion; None: any."""
+        """Return a copy of the cluster state in which one node is replaced.
+
+        `about` is the only member of which the node's opinion has changed. If it is None, any
+        opinion may have changed.
+        """
         living, oldest = self.living, self.oldest
-        counts = (
+        is_live = (
             node.at >= self.at - RECENT_US
             and node.present
             and node.reachable
             and not node.departed
             and node.epoch > 0
         )
-        if counts:
+        if is_live:
             oldest = min(oldest, node.at)
-        if counts != (name in living):
-            living = living | {name} if counts else living - {name}
+        if is_live != (name in living):
+            living = living | {name} if is_live else living - {name}
         after = ObservedCluster(self.at, {**self.nodes, name: node}, self.faults, living, oldest)
-        if "by_subject" in vars(self._handing(after)):
+        if "by_subject" in vars(self._move_index_to(after)):
             old = self.nodes.get(name) if name in self.living else None
-            after.by_subject.put(name, old, node, about, counts=counts)
+            after.by_subject.put(name, old, node, about, counts=is_live)
         return after
 
     def later(self, at: int) -> ObservedCluster:
-        """At a later time: nodes that have been silent for too long are live no more."""
+        """Return the cluster state at the later time `at`. Nodes that haven't reported within
+        `RECENT_US` are no longer live.
+        """
         recent, living, oldest = at - RECENT_US, self.living, self.oldest
         if oldest < recent:
-            spoke = {name: self.nodes[name].at for name in living}
-            oldest = min((since for since in spoke.values() if since >= recent), default=at)
-            silent = {name for name, since in spoke.items() if since < recent}
+            last_fact_at = {name: self.nodes[name].at for name in living}
+            oldest = min((since for since in last_fact_at.values() if since >= recent), default=at)
+            silent = {name for name, since in last_fact_at.items() if since < recent}
             living = living - silent if silent else living
-        after = self._handing(ObservedCluster(at, self.nodes, self.faults, living, oldest))
+        after = self._move_index_to(ObservedCluster(at, self.nodes, self.faults, living, oldest))
         if "by_subject" in vars(after) and living is not self.living:
             for name in self.living - living:
                 node = self.nodes[name]
@@ -260,18 +285,22 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         return after
 
     def with_faults(self, faults: tuple[ActiveFault, ...]) -> ObservedCluster:
-        return self._handing(ObservedCluster(self.at, self.nodes, faults, self.living, self.oldest))
+        return self._move_index_to(
+            ObservedCluster(self.at, self.nodes, faults, self.living, self.oldest)
+        )
 
 
 def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> ObservedCluster:
-    """The cluster after one more fact. A fact from an earlier life of its node changes nothing."""
+    """Return the cluster state after applying one fact. A fact from an earlier epoch of its node is
+    ignored.
+    """
     if fact.at > cluster.at:
         cluster = cluster.later(fact.at)
     match payload:
         case ProcessObserved() | WindowClosed():
-            return _from_outside(cluster, fact, payload)
+            return _apply_external_fact(cluster, fact, payload)
         case FaultInjected() if not FAULTS[payload.kind].silencing:
-            return cluster  # a damaged record or a slow disk explains no silence
+            return cluster  # A corrupt record or a slow disk can't make a node unresponsive.
         case FaultInjected():
             fault = ActiveFault(payload.kind, payload.subject, payload.peers, fact.at, fact.id)
             return cluster.with_faults((*cluster.faults, fault)[-FAULTS_MAX:])
@@ -284,11 +313,13 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
                 )
             )
         case _:
-            return _from_node(cluster, fact, payload)
+            return _apply_node_fact(cluster, fact, payload)
 
 
 def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
-    """Whether a heal ends a fault. "heal" without peers mends every cut of its subject."""
+    """Return whether the `FaultHealed` fact ends `fault`. The kind "heal" ends every link fault
+    that involves its subject.
+    """
     if heal.kind != "heal":
         return heal.kind in (fault.kind, FAULTS[fault.kind].inverse) and heal.subject in (
             "",
@@ -300,17 +331,20 @@ def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
 
 
 def _is_part_of(fault: ActiveFault, heal: FaultHealed) -> bool:
-    """Whether a node told this of its own links, as part of a cut that is mended now. It will say so itself a
-    moment later."""
+    """Return whether `fault` is a link cut that a node reported as part of the larger fault that is
+    being healed. The node reports the end of the cut itself shortly afterwards.
+    """
     if fault.kind != "cut" or fault.id.node != fault.subject:
         return False
     if heal.kind == "isolate":
         return heal.subject in (fault.subject, *fault.peers)
-    there = fault.subject in heal.peers
-    return heal.kind == "partition" and any((peer in heal.peers) != there for peer in fault.peers)
+    on_listed_side = fault.subject in heal.peers
+    return heal.kind == "partition" and any(
+        (peer in heal.peers) != on_listed_side for peer in fault.peers
+    )
 
 
-def _from_outside(
+def _apply_external_fact(
     cluster: ObservedCluster, fact: Fact, payload: ProcessObserved | WindowClosed
 ) -> ObservedCluster:
     node = cluster.node(payload.subject)
@@ -320,7 +354,7 @@ def _from_outside(
             return cluster.with_node(payload.subject, node)
         case ProcessObserved(state="gone" | "paused"):
             return cluster.with_node(payload.subject, replace(node, present=False))
-        case ProcessObserved(state="starting"):  # it counts once it has said something
+        case ProcessObserved(state="starting"):  # The node is live only after its first fact.
             return cluster
         case ProcessObserved():
             since = node.present_since if node.present else fact.at
@@ -328,7 +362,7 @@ def _from_outside(
             return cluster.with_node(payload.subject, node)
 
 
-def _from_node(cluster: ObservedCluster, fact: Fact, payload: FromNode) -> ObservedCluster:
+def _apply_node_fact(cluster: ObservedCluster, fact: Fact, payload: FromNode) -> ObservedCluster:
     node = cluster.node(fact.node)
     if fact.epoch < node.epoch:
         return cluster
@@ -357,9 +391,9 @@ def _from_node(cluster: ObservedCluster, fact: Fact, payload: FromNode) -> Obser
                 trees=payload.trees,
             )
         case SnapshotTaken():
-            node = _snapshot(node, fact, payload)
+            node = _apply_snapshot(node, fact, payload)
         case RingChanged():
-            node = _placed(node, payload)
+            node = _apply_ring_change(node, payload)
         case PartitionFilled():
             node = replace(node, filling=payload.remaining)
         case HintStored() | HintsDelivered():
@@ -370,22 +404,28 @@ def _from_node(cluster: ObservedCluster, fact: Fact, payload: FromNode) -> Obser
             missed = {**node.missed, payload.target: misses[-MISSES_MAX:]}
             node = replace(node, missed=missed)
         case MemberChanged() | SuspicionRaised() | SuspicionConfirmed():
-            node = _opinion(node, fact, payload)
+            node = _apply_opinion(node, fact, payload)
     return cluster.with_node(fact.node, node, about)
 
 
-def _state(claim: Claim) -> MemberState:
-    """A member's state. One that was forgotten did not leave: its failure ends as if it was taken off the ring."""
+def _member_state(claim: Claim) -> MemberState:
+    """Return the member state to record for `claim`. A forgotten member didn't leave gracefully, so
+    it is treated as removed from the ring.
+    """
     return MemberState.REMOVED if claim.forgotten else claim.state
 
 
-def _snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> ObservedNode:
+def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> ObservedNode:
     opinions = {
-        fate.claim.name: Opinion(
-            _state(fate.claim), fate.claim.epoch, fate.since or fact.at, 0, fate.claim.accuser
+        member.claim.name: Opinion(
+            _member_state(member.claim),
+            member.claim.epoch,
+            member.since or fact.at,
+            0,
+            member.claim.accuser,
         )
-        for fate in payload.members
-        if fate.claim.name != fact.node
+        for member in payload.members
+        if member.claim.name != fact.node
     }
     for name, opinion in opinions.items():
         old = node.opinions.get(name)
@@ -405,24 +445,26 @@ def _snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> Observe
 
 
 def leading(table: RingTable) -> Counter[NodeId]:
-    """The number of partitions that each member leads, without those that lead none."""
+    """Return the number of partitions of which each member is the master, omitting zero counts."""
     return Counter(table.members[owners[0]] for owners in table.owners if owners)
 
 
 def inherited(before: RingTable | None, after: RingTable) -> dict[NodeId, NodeId]:
-    """Of each member that led partitions and leads none now: who leads most of them."""
+    """Return the successor of each member that was a master in `before` and isn't in `after`. The
+    successor is the member that took over most of its partitions.
+    """
     if before is None:
         return {}
     leaders = leading(after)
-    taken: dict[NodeId, Counter[NodeId]] = {}
+    successor_counts: dict[NodeId, Counter[NodeId]] = {}
     for old, new in zip(before.owners, after.owners, strict=False):
         name = before.members[old[0]] if old else None
         if name is not None and new and name not in leaders:
-            taken.setdefault(name, Counter())[after.members[new[0]]] += 1
-    return {name: counts.most_common(1)[0][0] for name, counts in taken.items()}
+            successor_counts.setdefault(name, Counter())[after.members[new[0]]] += 1
+    return {name: counts.most_common(1)[0][0] for name, counts in successor_counts.items()}
 
 
-def _placed(node: ObservedNode, payload: RingChanged) -> ObservedNode:
+def _apply_ring_change(node: ObservedNode, payload: RingChanged) -> ObservedNode:
     ring = payload.ring
     node = replace(node, ring=ring.digest, filling=node.filling + payload.gained)
     if not ring.led:
@@ -431,7 +473,7 @@ def _placed(node: ObservedNode, payload: RingChanged) -> ObservedNode:
     return replace(node, table=ring, leads=leading(ring), heirs=heirs)
 
 
-def _opinion(
+def _apply_opinion(
     node: ObservedNode, fact: Fact, payload: MemberChanged | SuspicionRaised | SuspicionConfirmed
 ) -> ObservedNode:
     match payload:
@@ -439,17 +481,17 @@ def _opinion(
             if claim.name == fact.node:
                 return replace(node, departed=claim.state is MemberState.LEFT)
             name = claim.name
-            new = Opinion(_state(claim), claim.epoch, fact.at, 0, claim.accuser)
+            new = Opinion(_member_state(claim), claim.epoch, fact.at, 0, claim.accuser)
         case SuspicionRaised():
             name = payload.subject
             epoch, due, accuser = payload.subject_epoch, payload.deadline, payload.accuser
             new = Opinion(MemberState.SUSPECT, epoch, fact.at, due, accuser)
         case SuspicionConfirmed():
             name = payload.subject
-            held = node.opinions.get(name)
-            if held is None or held.state is not MemberState.SUSPECT:
+            suspicion = node.opinions.get(name)
+            if suspicion is None or suspicion.state is not MemberState.SUSPECT:
                 return node
-            new = held._replace(due=payload.deadline)
+            new = suspicion._replace(due=payload.deadline)
     old = node.opinions.get(name)
     if old is not None and old[:2] == new[:2]:
         new = new._replace(since=old.since, due=new.due or old.due, doubted=old.doubted)
@@ -459,24 +501,27 @@ def _opinion(
 
 
 class OpinionIndex:
-    """The same picture by subject: who believes what of one node.
+    """An index of the nodes' opinions, by the member that they concern.
 
-    Every stage of an incident asks for that after every fact. To collect it from hundreds of nodes took
-    most of the time that a fact of a large cluster cost, so the index is handed on from one picture to
-    the next and brought up to date. An older picture makes its own again when it is asked.
+    Every stage of an incident reads the opinions of one member after every fact. In a cluster of
+    hundreds of nodes, collecting them each time would dominate the cost of a fact. The index is
+    therefore moved from one `ObservedCluster` to the next and updated incrementally. An older
+    `ObservedCluster` rebuilds its index on demand.
     """
 
     def __init__(self, nodes: Mapping[NodeId, ObservedNode], living: Iterable[NodeId]) -> None:
         self.opinions: dict[NodeId, dict[NodeId, Opinion]] = {}
-        """By subject, then by observer; live observers only. The sets below name silent nodes too."""
+        """Opinions of live nodes, by subject and then by observer. The sets below also include
+        nodes that aren't live.
+        """
         self.keepers: set[NodeId] = set()
-        """Who keeps hints for anybody."""
+        """Nodes that store hints for any member."""
         self.waiters: set[NodeId] = set()
-        """Whose probes were not answered."""
+        """Nodes that have sent probes that went unanswered."""
         self.tables: set[NodeId] = set()
-        """Who holds a table whose partitions have masters."""
+        """Nodes that have a partition table with masters."""
         for name, node in nodes.items():
-            self._note(name, node)
+            self._update_sets(name, node)
         for name in living:
             self.put(name, None, nodes[name], counts=True)
 
@@ -489,41 +534,47 @@ class OpinionIndex:
         *,
         counts: bool,
     ) -> None:
-        """A node has changed. `old`: what it said before, None if it did not count as live. `about`: the
-        only subject on which its opinion may have changed; None: any."""
-        self._note(name, new)
+        """Update the index after the state of a node has changed.
+
+        `old` is the node's previous state, or None if the node wasn't live. `counts` is whether the
+        node is live now. `about` is the only member of which its opinion may have changed, or None
+        if any opinion may have changed.
+        """
+        self._update_sets(name, new)
         before = old.opinions if old is not None else {}
         after = new.opinions if counts else {}
-        known = about is not None and old is not None and about in after
-        for subject in (about,) if known and about is not None else changed_names(before, after):
+        only_one_changed = about is not None and old is not None and about in after
+        for subject in (
+            (about,) if only_one_changed and about is not None else changed_names(before, after)
+        ):
             opinion = after.get(subject)
             if opinion is None:
                 del self.opinions[subject][name]
             else:
                 self.opinions.setdefault(subject, {})[name] = opinion
 
-    def _note(self, name: NodeId, node: ObservedNode) -> None:
-        for names, holds in (
+    def _update_sets(self, name: NodeId, node: ObservedNode) -> None:
+        for names, value in (
             (self.keepers, node.hints),
             (self.waiters, node.missed),
             (self.tables, node.table),
         ):
-            (names.add if holds else names.discard)(name)
+            (names.add if value else names.discard)(name)
 
 
 def changed_names(before: Mapping[NodeId, object], after: Mapping[NodeId, object]) -> list[NodeId]:
-    """The names under which two mappings do not hold the same object."""
+    """Return the keys that don't map to the identical object in both mappings."""
     if before is after:
         return []
     names = [name for name, value in after.items() if before.get(name) is not value]
-    known = len(after) - sum(1 for name in names if name not in before)
-    if known != len(before):
+    shared_count = len(after) - sum(1 for name in names if name not in before)
+    if shared_count != len(before):
         names += before.keys() - after.keys()
     return names
 
 
 def subject_of(payload: Payload) -> NodeId | None:
-    """The member that a fact is an opinion of, where it is one."""
+    """Return the member whose state the fact reports, or None if the fact isn't an opinion."""
     match payload:
         case MemberChanged(claim=claim):
             return claim.name

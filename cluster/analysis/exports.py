@@ -1,17 +1,20 @@
-"""Exports for other tools: histories for elle-cli (Jepsen's checkers), message traces for ShiViz.
+"""Export histories for elle-cli (Jepsen's checkers) and message traces for ShiViz.
 
-**elle-cli** (github.com/ligurio/elle-cli) reads a JSON list of maps with type, f, value, process, time
-(nanoseconds since the first) and index. Each of its models has another idea of a value, so a history becomes
-several files: one of all registers (`--model rw-register`), one a set (`set-full`), one a counter (`counter`).
-Values become whole numbers in the order in which they appear, as its checkers want them unique. What a model
-cannot express is left out and counted: registers with several values or deletes, counters that went down, sets
-from which something was removed.
+**elle-cli** (github.com/ligurio/elle-cli) reads a JSON list of maps with the keys type, f, value,
+process, time (nanoseconds since the first entry) and index. Each of its models has a different
+value format, so a history is exported as several files: one for all registers (`--model
+rw-register`), one per set (`set-full`) and one per counter (`counter`). The checkers require unique
+values, so values are replaced by integers in order of appearance. Operations that a model can't
+express are omitted and counted. These are operations on registers with siblings or deletes, on
+counters that were decremented, and on sets from which an element was removed.
 
-**ShiViz** (bestchai.bitbucket.io/shiviz) reads a text file. Its first line is a regular expression that parses
-events, the second (empty here) would separate executions. Then each event takes two lines: the host and its
-vector clock as JSON, and what happened. The clocks follow from facts: those of one node are in order, and a
-`MessageReceived` comes after the `MessageSent` of the same sender, boot epoch and number (Fidge 1988, Mattern
-1989). If the sending was not traced the receipt stands alone: no order is drawn that facts do not prove.
+**ShiViz** (bestchai.bitbucket.io/shiviz) reads a text file. The first line is a regular expression
+that parses events. The second line, which is empty here, would separate executions. Each event then
+takes two lines: the host with its vector clock as JSON, and a description. The vector clocks are
+derived from facts (Fidge 1988, Mattern 1989). The facts of one node are ordered, and a
+`MessageReceived` follows the `MessageSent` that has the same sender, boot epoch and number. If the
+send wasn't traced, the receipt has no incoming edge, so the log shows only orderings that the facts
+prove.
 """
 
 from __future__ import annotations
@@ -28,49 +31,53 @@ from msgspec import Struct
 from cluster.facts import Fact, MessageReceived, MessageSent
 
 JepsenEnd = Literal["ok", "fail", "info"]
-"""`ok`: done. `fail`: certainly not done. `info`: nobody knows."""
+"""Outcome of an operation: `ok` if it took effect, `fail` if it didn't, and `info` if unknown."""
 JepsenKind = Literal["invoke", "ok", "fail", "info"]
 
 
 class JepsenOp(Struct, frozen=True):
-    """One line of a history: an invocation, or how one ended.
+    """One entry of a Jepsen history: the invocation or the completion of an operation.
 
-    A process does one thing at a time, and does nothing more after an end that nobody knows.
+    A process runs one operation at a time. It runs no further operations after one whose outcome is
+    unknown.
     """
 
     index: int
-    """Lines count from 0."""
+    """Position of the entry in the history, starting at 0."""
     process: int
     kind: JepsenKind
     f: str
-    """What was asked: "add", "read", "write", "broadcast", "generate", "echo"."""
+    """Name of the operation: "add", "read", "write", "broadcast", "generate" or "echo"."""
     value: object
-    """What was written or, at the `ok` of a read, what was read."""
+    """The value that was written or, in the `ok` entry of a read, the value that was read."""
     at: int
-    """Microseconds."""
+    """Time of the entry, in microseconds."""
     key: str = ""
-    """For stores of many keys."""
+    """Key that the operation accesses, if the store has more than one key."""
     final: bool = False
-    """A read made after all faults had healed."""
+    """Whether this is a read that was made after all faults had been healed."""
 
 
 class OpInterval(Struct, frozen=True):
-    """One operation from its invocation to its end, not yet assigned to a process."""
+    """One operation from invocation to completion, before it is assigned to a process."""
 
     f: str
     key: str
     asked: object
+    """Argument of the operation, such as the value to write."""
     told: object
-    """What a successful "read" returned. All other ends show what was asked."""
+    """Value that a successful read returned. All other completions repeat the argument."""
     begun: int
-    """Microseconds."""
+    """Time of the invocation, in microseconds."""
     ended: int | None
-    """None: nobody knows."""
+    """Time of the completion in microseconds, or None if it is unknown."""
     end: JepsenEnd = "ok"
 
 
 def pairs(history: list[JepsenOp]) -> list[tuple[JepsenOp, JepsenOp | None]]:
-    """Each invocation with its end; None: the history ends first."""
+    """Return each invocation with its completion, or with None if the history contains no
+    completion.
+    """
     ended: dict[int, JepsenOp] = {}
     open_at: dict[int, int] = {}
     for op in history:
@@ -82,10 +89,10 @@ def pairs(history: list[JepsenOp]) -> list[tuple[JepsenOp, JepsenOp | None]]:
 
 
 def history_of(spans: Iterable[OpInterval]) -> list[JepsenOp]:
-    """The history of these operations, with as few processes as possible.
+    """Build a Jepsen history from operation intervals, using as few processes as possible.
 
-    At the same microsecond invocations come before ends: operations that touch count as concurrent, so that no
-    order is claimed that was not seen.
+    Within one microsecond, invocations are sorted before completions. Adjacent operations therefore
+    count as concurrent, and the history implies no ordering that wasn't observed.
     """
     rows: list[tuple[int, bool, int, int, OpInterval]] = []
     free: list[int] = []
@@ -105,14 +112,14 @@ def history_of(spans: Iterable[OpInterval]) -> list[JepsenOp]:
                 heappush(busy, (max(span.begun, span.ended), process))
     rows.sort(key=lambda row: row[:3])
     return [
-        JepsenOp(index, process, span.end, span.f, _shown(span), at, span.key)
+        JepsenOp(index, process, span.end, span.f, _completion_value(span), at, span.key)
         if is_end
         else JepsenOp(index, process, "invoke", span.f, span.asked, at, span.key)
         for index, (at, is_end, _, process, span) in enumerate(rows)
     ]
 
 
-def _shown(span: OpInterval) -> object:
+def _completion_value(span: OpInterval) -> object:
     return span.told if span.f == "read" and span.end == "ok" else span.asked
 
 
@@ -123,44 +130,47 @@ _encode: Final = msgspec.json.Encoder().encode
 
 class ElleFile(Struct, frozen=True):
     name: str
-    """Without a folder; safe in any file system."""
+    """File name without a directory. It contains only characters that are safe on any file system.
+    """
     model: ElleModel
     text: str
     operations: int
     left_out: int
-    """Operations that the model cannot express."""
+    """Number of operations that were omitted because the model can't express them."""
 
 
-class _Numbers:
-    """Numbers values from 1 in the order in which they appear."""
+class _ValueNumbering:
+    """Assigns consecutive integers to values in order of first appearance, starting at 1."""
 
     def __init__(self) -> None:
-        self._of: dict[object, int] = {}
+        self._numbers: dict[object, int] = {}
 
     def of(self, value: object) -> int:
-        return self._of.setdefault(_frozen(value), len(self._of) + 1)
+        return self._numbers.setdefault(_to_hashable(value), len(self._numbers) + 1)
 
 
-def _frozen(value: object) -> object:
+def _to_hashable(value: object) -> object:
     if isinstance(value, (list, tuple)):
-        return tuple(map(_frozen, cast("list[object]", value)))
+        return tuple(map(_to_hashable, cast("list[object]", value)))
     return value
 
 
 def elle_files(history: list[JepsenOp]) -> list[ElleFile]:
-    """All files of a history. What was done to a key tells which kind it is."""
+    """Return all elle-cli files for a history. The data type of each key is inferred from its
+    operations.
+    """
     keys = list(dict.fromkeys(op.key for op in history))
-    done = {key: {op.f for op in history if op.key == key} for key in keys}
+    functions = {key: {op.f for op in history if op.key == key} for key in keys}
     files: list[ElleFile] = []
-    registers = [key for key in keys if done[key] <= {"write", "read", "delete"}]
-    if any("write" in done[key] for key in registers):
+    registers = [key for key in keys if functions[key] <= {"write", "read", "delete"}]
+    if any("write" in functions[key] for key in registers):
         files.append(register_export([op for op in history if op.key in set(registers)]))
     for key in keys:
         ops = [op for op in history if op.key == key]
         values = [op.value for op in ops if op.f == "read" and op.kind == "ok"]
-        if "count" in done[key]:
+        if "count" in functions[key]:
             files.append(counter_export(ops, key))
-        elif done[key] & {"add", "remove"} and all(
+        elif functions[key] & {"add", "remove"} and all(
             v is None or isinstance(v, list) for v in values
         ):
             files.append(set_export(ops, key))
@@ -168,92 +178,116 @@ def elle_files(history: list[JepsenOp]) -> list[ElleFile]:
 
 
 def register_export(history: list[JepsenOp]) -> ElleFile:
-    """Each read or write is a transaction of one step."""
-    numbers = _Numbers()
-    gone = {op.key for op in history if op.f not in ("write", "read")}
-    vague = _of_reads(history, lambda seen: isinstance(seen, list))
+    """Export register operations for the `rw-register` model, with one transaction per read or
+    write.
+    """
+    numbers = _ValueNumbering()
+    excluded_keys = {op.key for op in history if op.f not in ("write", "read")}
+    sibling_reads = _find_reads(history, lambda value: isinstance(value, list))
 
-    def step(op: JepsenOp) -> object:
+    def encode_value(op: JepsenOp) -> object:
         if op.f == "write":
             return [["w", op.key, numbers.of(op.value)]]
-        seen = op.value if op.kind == "ok" else NOTHING
-        return [["r", op.key, NOTHING if seen is NOTHING else numbers.of(seen)]]
+        value = op.value if op.kind == "ok" else NOTHING
+        return [["r", op.key, NOTHING if value is NOTHING else numbers.of(value)]]
 
-    kept = [op for op in history if op.key not in gone and op.index not in vague]
-    return _export("rw-register", "rw-register", history, kept, lambda _op: "txn", step)
+    included = [
+        op for op in history if op.key not in excluded_keys and op.index not in sibling_reads
+    ]
+    return _export("rw-register", "rw-register", history, included, lambda _op: "txn", encode_value)
 
 
 def set_export(history: list[JepsenOp], key: str) -> ElleFile:
-    numbers = _Numbers()
+    numbers = _ValueNumbering()
 
-    def step(op: JepsenOp) -> object:
+    def encode_value(op: JepsenOp) -> object:
         if op.f == "add":
             return numbers.of(op.value)
         if op.kind != "ok":
             return NOTHING
         return [numbers.of(element) for element in cast("list[object]", op.value or [])]
 
-    shrinks = any(op.f == "remove" for op in history)
-    kept = [] if shrinks else [op for op in history if op.f in ("add", "read")]
-    return _export(f"set-full{_safe(key)}", "set-full", history, kept, lambda op: op.f, step)
+    has_removals = any(op.f == "remove" for op in history)
+    included = [] if has_removals else [op for op in history if op.f in ("add", "read")]
+    return _export(
+        f"set-full{_file_name_suffix(key)}",
+        "set-full",
+        history,
+        included,
+        lambda op: op.f,
+        encode_value,
+    )
 
 
 def counter_export(history: list[JepsenOp], key: str) -> ElleFile:
-    falls = any(op.f == "count" and cast("int", op.value) < 0 for op in history)
-    kept = [] if falls else [op for op in history if op.f in ("count", "read")]
+    has_decrements = any(op.f == "count" and cast("int", op.value) < 0 for op in history)
+    included = [] if has_decrements else [op for op in history if op.f in ("count", "read")]
 
-    def step(op: JepsenOp) -> object:
+    def encode_value(op: JepsenOp) -> object:
         if op.f == "count":
             return op.value
         return (op.value or 0) if op.kind == "ok" else NOTHING
 
-    name = f"counter{_safe(key)}"
+    name = f"counter{_file_name_suffix(key)}"
     return _export(
-        name, "counter", history, kept, lambda op: "add" if op.f == "count" else "read", step
+        name,
+        "counter",
+        history,
+        included,
+        lambda op: "add" if op.f == "count" else "read",
+        encode_value,
     )
 
 
-def _of_reads(history: list[JepsenOp], vague: Callable[[object], bool]) -> frozenset[int]:
-    """The lines (invocation and end) of reads whose answer is `vague`."""
-    found: set[int] = set()
+def _find_reads(history: list[JepsenOp], predicate: Callable[[object], bool]) -> frozenset[int]:
+    """Return the indexes of the invocation and the completion of each read whose result satisfies
+    `predicate`.
+    """
+    indexes: set[int] = set()
     open_at: dict[int, int] = {}
     for op in history:
         if op.kind == "invoke":
             open_at[op.process] = op.index
-        elif op.f == "read" and op.kind == "ok" and vague(op.value):
-            found |= {open_at[op.process], op.index}
-    return frozenset(found)
+        elif op.f == "read" and op.kind == "ok" and predicate(op.value):
+            indexes |= {open_at[op.process], op.index}
+    return frozenset(indexes)
 
 
 def _export(
     name: str,
     model: ElleModel,
     history: list[JepsenOp],
-    kept: list[JepsenOp],
-    word: Callable[[JepsenOp], str],
-    step: Callable[[JepsenOp], object],
+    included: list[JepsenOp],
+    function_name: Callable[[JepsenOp], str],
+    encode_value: Callable[[JepsenOp], object],
 ) -> ElleFile:
     start = history[0].at if history else 0
     rows = [
         {
             "type": op.kind,
-            "f": word(op),
-            "value": step(op),
+            "f": function_name(op),
+            "value": encode_value(op),
             "process": op.process,
             "time": (op.at - start) * 1_000,
             "index": index,
         }
-        for index, op in enumerate(kept)
+        for index, op in enumerate(included)
     ]
     text = "[" + ",\n".join(_encode(row).decode() for row in rows) + "]\n"
-    return ElleFile(name + ".json", model, text, _asked(kept), _asked(history) - _asked(kept))
+    return ElleFile(
+        name + ".json",
+        model,
+        text,
+        _count_invocations(included),
+        _count_invocations(history) - _count_invocations(included),
+    )
 
 
-def _asked(history: Iterable[JepsenOp]) -> int:
+def _count_invocations(history: Iterable[JepsenOp]) -> int:
     return sum(1 for op in history if op.kind == "invoke")
 
 
-def _safe(key: str) -> str:
+def _file_name_suffix(key: str) -> str:
     return "-" + re.sub(r"[^A-Za-z0-9_-]", "_", key)[:60] if key else ""
 
 
@@ -262,25 +296,29 @@ MessageId = tuple[str, int, int]
 
 
 def shiviz_log(facts: Iterable[Fact], *, messages_only: bool = True) -> str:
-    """The log of these facts. `messages_only`: without what happened inside nodes."""
-    told = {fact.id: fact for fact in facts}
+    """Return a ShiViz log of the facts. If `messages_only` is true, omit events that are internal
+    to a node.
+    """
+    facts_by_id = {fact.id: fact for fact in facts}
     rows: dict[str, deque[Fact]] = {}
-    for fact in sorted(told.values(), key=lambda fact: (fact.node, fact.epoch, fact.seq)):
+    for fact in sorted(facts_by_id.values(), key=lambda fact: (fact.node, fact.epoch, fact.seq)):
         if not messages_only or isinstance(fact.payload, MessageSent | MessageReceived):
             rows.setdefault(fact.node, deque()).append(fact)
     lines = [PARSER, ""]
     clocks: dict[str, dict[str, int]] = {node: {} for node in rows}
     sent: dict[MessageId, dict[str, int]] = {}
-    awaited = {_name(fact) for row in rows.values() for fact in row if _is_sent(fact)}
+    awaited = {_message_id(fact) for row in rows.values() for fact in row if _is_sent(fact)}
     for fact in _in_causal_order(rows, awaited):
         clock = clocks[fact.node]
         if isinstance(fact.payload, MessageReceived):
-            for node, count in sent.get(_name(fact), {}).items():
+            for node, count in sent.get(_message_id(fact), {}).items():
                 clock[node] = max(clock.get(node, 0), count)
         clock[fact.node] = clock.get(fact.node, 0) + 1
         if _is_sent(fact):
-            sent[_name(fact)] = dict(clock)
-        lines.append(f"{fact.node} {_encode(dict(sorted(clock.items()))).decode()}\n{_words(fact)}")
+            sent[_message_id(fact)] = dict(clock)
+        lines.append(
+            f"{fact.node} {_encode(dict(sorted(clock.items()))).decode()}\n{_describe_event(fact)}"
+        )
     return "\n".join(lines) + "\n"
 
 
@@ -288,7 +326,7 @@ def _is_sent(fact: Fact) -> bool:
     return isinstance(fact.payload, MessageSent)
 
 
-def _name(fact: Fact) -> MessageId:
+def _message_id(fact: Fact) -> MessageId:
     payload = fact.payload
     if isinstance(payload, MessageReceived):
         return (payload.sender, payload.sender_epoch, payload.number)
@@ -297,38 +335,38 @@ def _name(fact: Fact) -> MessageId:
 
 
 def _in_causal_order(rows: dict[str, deque[Fact]], awaited: set[MessageId]) -> Iterable[Fact]:
-    """All facts, those of each node in order, and none received before it was sent.
+    """Yield all facts so that each node's facts stay in order and every send precedes its receipt.
 
-    The clocks of different nodes only decide between facts that may both come next.
+    Timestamps from different nodes are used only to choose between facts that could both come next.
     """
     while rows:
-        ready = [node for node, row in rows.items() if not _waits(row[0], awaited)]
-        # If facts contradict each other (a message sent after it was received), go on all the same.
+        ready = [node for node, row in rows.items() if not _awaits_send(row[0], awaited)]
+        # If the facts are contradictory (a message is received before it is sent), continue anyway.
         node = min(ready or rows, key=lambda node: (rows[node][0].at, node))
         fact = rows[node].popleft()
         if not rows[node]:
             del rows[node]
         if _is_sent(fact):
-            awaited.discard(_name(fact))
+            awaited.discard(_message_id(fact))
         yield fact
 
 
-def _waits(fact: Fact, awaited: set[MessageId]) -> bool:
-    return isinstance(fact.payload, MessageReceived) and _name(fact) in awaited
+def _awaits_send(fact: Fact, awaited: set[MessageId]) -> bool:
+    return isinstance(fact.payload, MessageReceived) and _message_id(fact) in awaited
 
 
-def _words(fact: Fact) -> str:
+def _describe_event(fact: Fact) -> str:
     payload = fact.payload
     match payload:
         case MessageSent(number, to, kind, key=key, about=about):
-            whom = to or "an address"
-            more = (f" of {key}" if key else "") + (f" about {about}" if about else "")
-            return _line(f"sends {kind} {number} to {whom}{more}")
+            recipient = to or "an address"
+            details = (f" of {key}" if key else "") + (f" about {about}" if about else "")
+            return _to_single_line(f"sends {kind} {number} to {recipient}{details}")
         case MessageReceived(sender, _, number, kind):
             return f"receives {kind} {number} from {sender}"
         case _:
-            return _line(f"{payload.__struct_config__.tag} {_encode(payload).decode()}")
+            return _to_single_line(f"{payload.__struct_config__.tag} {_encode(payload).decode()}")
 
 
-def _line(text: str) -> str:
+def _to_single_line(text: str) -> str:
     return text.replace("\n", " ").replace("\r", " ")

@@ -1,10 +1,9 @@
-"""The history of one run: client operations, who was master, and what was left in the end.
+"""The history of one run: client operations, leadership periods and final values.
 
-Simulated clients (`cluster.sim.clients`) and real ones (`cluster.lab.quiz_load`) both write it. Times are
-microseconds of the clients' clock. One operation came before another only if it had ended before the other
-began (Herlihy and Wing, "Linearizability", 1990).
-
-`cluster.analysis.losses` judges it.
+Both simulated clients (`cluster.sim.clients`) and real clients (`cluster.lab.quiz_load`) record a
+history, and `cluster.analysis.losses` checks it. Times are in microseconds on the clients' clock.
+One operation precedes another only if it ended before the other began (Herlihy and Wing,
+"Linearizability", 1990).
 """
 
 from __future__ import annotations
@@ -19,41 +18,48 @@ from cluster.analysis.masters import MasterSpan
 from cluster.membership.members import NOBODY, NodeId
 
 OperationKind = Literal["write", "read", "delete", "count", "add", "remove", "call"]
-"""`write`, `read` and `delete` are for registers. `count` adds to a counter, `add` and `remove` change a set:
-these are judged only for availability, and counters for what is missing. `call` is a message to a room, whose
-key is the room's name."""
+"""Type of a client operation. `write`, `read` and `delete` apply to registers. `count` increments a
+counter, and `add` and `remove` modify a set. These three are checked only for availability and, for
+counters, for lost increments. `call` sends a message to the room that the key names.
+"""
 OperationOutcome = Literal["ok", "failed", "maybe"]
-"""`ok`: done. `failed`: certainly not done. `maybe`: nobody knows."""
+"""Outcome of an operation: `ok` if it took effect, `failed` if it didn't, and `maybe` if unknown.
+"""
 NEVER: Final = 2**62
-"""The end of an operation whose end nobody knows. Later than all times."""
+"""Sentinel end time for an operation that might still take effect. It is later than any real time.
+"""
 
 
 class ClientOperation(Struct):
-    """One thing that a client wanted, however often it had to try."""
+    """One client operation, including all of its retries."""
 
     number: int
-    """Unique in the history."""
+    """Identifier of the operation, unique within the history."""
     client: int
-    """A client does one thing at a time."""
+    """Identifier of the client. Each client runs one operation at a time."""
     kind: OperationKind
     key: str
     invoked: int
     ended: int = 0
-    """When the client knew the outcome, or gave up. 0: never."""
+    """Time at which the client learned the outcome or gave up, or 0 if the operation is pending."""
     outcome: OperationOutcome = "maybe"
     value: str = ""
-    """What a write wrote; unique among the writes of its key, or some anomalies cannot be found. What a
-    `count` added, as a whole number."""
+    """The value of a write, or the increment of a `count` as a decimal integer. The values that are
+    written to one key must be unique, or some anomalies can't be detected.
+    """
     told: tuple[str, ...] = ()
-    """What a successful read returned: the values of all siblings. Empty: the key was absent."""
+    """Values of all siblings that a successful read returned. Empty if the key didn't exist."""
     node: NodeId = NOBODY
-    """Which node was asked last."""
+    """Node that received the last attempt."""
     saw: tuple[int, ...] = ()
-    """With siblings: the numbers of the writes and deletes that the client had read before it wrote. What
-    those had seen need not be repeated."""
+    """Numbers of the writes and deletes that the client had read before this write, if the cluster
+    keeps siblings. The dependencies of those operations don't need to be repeated.
+    """
 
     again: bool = False
-    """It was tried more than once, and an earlier try may still take effect after the acknowledgement."""
+    """Whether the operation was retried, so that an earlier attempt might take effect after the
+    acknowledgement.
+    """
 
     @property
     def changes(self) -> bool:
@@ -61,16 +67,20 @@ class ClientOperation(Struct):
 
     @property
     def possible(self) -> bool:
-        """Whether it may have been done."""
+        """Whether the operation might have taken effect."""
         return self.outcome != "failed"
 
     def plain(self) -> ClientOperation:
-        """A copy without what only its client needs: for results, which are kept and sent."""
+        """Return a copy without the client-specific fields of a subclass, for storage or
+        transmission.
+        """
         return ClientOperation(*(getattr(self, name) for name in ClientOperation.__struct_fields__))
 
     @property
     def surely_over(self) -> int:
-        """The time after which it cannot take effect any more. `NEVER`: it may still happen."""
+        """Time after which the operation can no longer take effect, or `NEVER` if there is no such
+        time.
+        """
         return self.ended if self.outcome == "ok" and not self.again else NEVER
 
 
@@ -78,33 +88,37 @@ Recorded = TypeVar("Recorded", bound=ClientOperation)
 
 
 class OperationLog(Generic[Recorded]):
-    """All operations of one run's clients with their answers, noted while they happen.
+    """A log of all client operations of one run and their results.
 
-    A client begins an operation and ends it; who judges reads the same objects, then or later.
+    Clients call `begin` and `end` as the operations happen. Checkers read the same operation
+    objects, either during the run or afterwards.
     """
 
     def __init__(self, kept_max: int | None = None) -> None:
-        """`kept_max`: past so many ended operations the first of them are forgotten. None: never."""
+        """Create a log that retains the latest `kept_max` completed operations, or all of them if
+        it is None.
+        """
         self.operations: dict[int, Recorded] = {}
-        """By number, in the order in which they began."""
+        """Operations by number, in order of invocation."""
         self.changes: dict[str, list[Recorded]] = {}
-        """Of each key, those that are no reads, in the same order."""
+        """Operations other than reads, by key and in order of invocation."""
         self.complete = True
-        """Nothing was forgotten."""
+        """Whether the log still contains every operation."""
         self._kept_max = kept_max
-        self._last = 0
-        self._open: dict[int, Recorded] = {}
+        self._last_number = 0
+        self._pending: dict[int, Recorded] = {}
         self._ended: deque[Recorded] = deque()
         self._writers: dict[tuple[str, str], Recorded] = {}
 
     def begin(self, operation: Recorded) -> Recorded:
-        """A client wants something. It is numbered; what is written or added without a value gets one
-        that is unique."""
-        self._last += 1
-        operation.number = self._last
+        """Record the start of an operation and assign its number. A write or an add that has no
+        value is given a unique one.
+        """
+        self._last_number += 1
+        operation.number = self._last_number
         if not operation.value and operation.kind in ("write", "add"):
             operation.value = f"w{operation.number}"
-        self.operations[operation.number] = self._open[operation.number] = operation
+        self.operations[operation.number] = self._pending[operation.number] = operation
         if operation.changes:
             self.changes.setdefault(operation.key, []).append(operation)
         if operation.kind == "write":
@@ -114,10 +128,11 @@ class OperationLog(Generic[Recorded]):
     def end(
         self, operation: Recorded, outcome: OperationOutcome, at: int, told: tuple[str, ...] = ()
     ) -> None:
-        """Its client knows how it ended, or gave up. One that was given up may end once more, when
-        its acknowledgement comes after all."""
+        """Record the outcome of an operation. If the client gave up and the acknowledgement arrives
+        later, this method can be called a second time.
+        """
         operation.outcome, operation.ended, operation.told = outcome, at, told
-        if self._open.pop(operation.number, None) is not None and self._kept_max is not None:
+        if self._pending.pop(operation.number, None) is not None and self._kept_max is not None:
             self._ended.append(operation)
             while len(self._ended) > self._kept_max:
                 self._forget(self._ended.popleft())
@@ -127,42 +142,44 @@ class OperationLog(Generic[Recorded]):
         del self.operations[operation.number]
         self._writers.pop((operation.key, operation.value), None)
         if operation.changes:
-            left = self.changes[operation.key]
-            left.remove(operation)
-            if not left:
+            key_changes = self.changes[operation.key]
+            key_changes.remove(operation)
+            if not key_changes:
                 del self.changes[operation.key]
 
     def writer(self, key: str, value: str) -> Recorded | None:
-        """The operation that wrote a value, if there is one."""
+        """Return the operation that wrote `value` to `key`, or None if there is none."""
         return self._writers.get((key, value))
 
     def seen(self, key: str, values: Iterable[str], *, deleted: bool = False) -> tuple[int, ...]:
-        """The numbers of the writes that a client knows after it was told these values.
+        """Return the numbers of the writes that a client has observed after reading `values`.
 
-        `deleted`: it was told of a tombstone, which does not say which delete made it. It stands for
-        every delete of the key so far.
+        Set `deleted` if the read returned a tombstone. A tombstone doesn't identify the delete that
+        created it, so every delete of the key so far is included.
         """
         writers = (self.writer(key, value) for value in values)
-        found = [write.number for write in writers if write is not None]
+        numbers = [write.number for write in writers if write is not None]
         if deleted:
-            found += [op.number for op in self.changes.get(key, ()) if op.kind == "delete"]
-        return tuple(found)
+            numbers += [op.number for op in self.changes.get(key, ()) if op.kind == "delete"]
+        return tuple(numbers)
 
     def waiting_since(self, *, changes: bool = False) -> int | None:
-        """The time at which the oldest operation began that is still under way; `changes`: that is no read."""
-        open_ones = self._open.values()
-        return next((op.invoked for op in open_ones if op.changes or not changes), None)
+        """Return the start time of the oldest pending operation, or None. If `changes` is true,
+        ignore reads.
+        """
+        pending = self._pending.values()
+        return next((op.invoked for op in pending if op.changes or not changes), None)
 
     def counts(self) -> dict[str, int]:
-        """The number of operations by the way they ended."""
-        found = {"ok": 0, "maybe": 0, "failed": 0, "pending": 0}
+        """Return the number of operations with each outcome, and the number that are pending."""
+        counts = {"ok": 0, "maybe": 0, "failed": 0, "pending": 0}
         for operation in self.operations.values():
-            found[operation.outcome if operation.ended else "pending"] += 1
-        return found
+            counts[operation.outcome if operation.ended else "pending"] += 1
+        return counts
 
 
 def text_of(blob: bytes) -> str:
-    """A key or a value as it stands in a history: bytes that are no text become escapes."""
+    """Decode a key or a value for use in a history. Bytes that aren't valid UTF-8 are escaped."""
     return blob.decode("utf-8", "backslashreplace")
 
 
@@ -170,30 +187,34 @@ class RunHistory(Struct, frozen=True):
     operations: tuple[ClientOperation, ...]
     reigns: tuple[MasterSpan, ...] = ()
     final: dict[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
-    """The values of each key once all faults had healed. Empty: the key was absent. Keys that nobody could
-    read are missing here."""
+    """Values of each key after all faults were healed. An empty tuple means that the key didn't
+    exist. Keys that couldn't be read are omitted.
+    """
     totals: dict[str, int] = field(default_factory=dict[str, int])
-    """What each counter showed then."""
+    """Value of each counter after all faults were healed."""
     owners_before: dict[str, tuple[NodeId, ...]] = field(
         default_factory=dict[str, tuple[NodeId, ...]]
     )
-    """Which nodes held each key before the members changed."""
+    """Nodes that stored each key before the membership change."""
     owners_after: dict[str, tuple[NodeId, ...]] = field(
         default_factory=dict[str, tuple[NodeId, ...]]
     )
     siblings: bool = False
-    """Whether the cluster keeps siblings: a write replaces only what its client had read. Otherwise the last
-    write wins."""
+    """Whether the cluster keeps siblings, so that a write replaces only the versions that its
+    client has read. Otherwise, the last write wins.
+    """
     complete: bool = True
-    """Whether the history has all operations. If not, a value of unknown origin is no anomaly."""
+    """Whether the history contains every operation. If it doesn't, a value of unknown origin isn't
+    an anomaly.
+    """
     began: int = 0
-    """0: with the first operation."""
+    """Start time of the run in microseconds, or 0 to use the time of the first operation."""
     until: int = 0
-    """0: with the last operation."""
+    """End time of the run in microseconds, or 0 to use the time of the last operation."""
 
 
 def by_key(operations: tuple[ClientOperation, ...]) -> dict[str, list[ClientOperation]]:
-    """The operations on each key; keys in the order in which they were first used."""
+    """Group operations by key, with the keys in order of first use."""
     keys: dict[str, list[ClientOperation]] = {}
     for op in operations:
         keys.setdefault(op.key, []).append(op)

@@ -1,13 +1,14 @@
-"""The stages of an incident: when each begins and ends, and what it waits for.
+"""The stages of an incident: when each stage begins and ends, and what it waits for.
 
-An incident is one failure of one member, from its last sign of life until the cluster is whole again.
-`advance_stages` applies the rules below in order, after each fact. A rule looks at everything that the
-nodes have said (`beliefs.ObservedCluster`), never at one fact alone, so it does not matter whose word
-arrived first. "Every live view" means the nodes that run and whose facts reach us: what silent nodes
-believe, nobody knows.
+An incident is one failure of one member, called the subject. It lasts from the subject's last sign
+of life until the cluster has fully recovered. `advance_stages` applies the rules in this module in
+order after each fact. A rule examines the combined state that the nodes have reported
+(`beliefs.ObservedCluster`) instead of a single fact, so the arrival order of facts doesn't matter.
+A live node is a running node whose facts are being received. The opinions of other nodes are
+unknown.
 
-To add a stage: a name in `StageName`, a rule here, and its place in `advance_stages`. To let a stage
-use a new kind of fact: see `incidents`.
+To add a stage, add its name to `StageName`, write a rule here, and call the rule from
+`advance_stages`. To use a new kind of fact in a stage, see `incidents`.
 """
 
 from __future__ import annotations
@@ -33,36 +34,36 @@ from cluster.faults import FAULTS
 from cluster.membership.members import MemberState, NodeId
 
 StageName = Literal[
-    "silent",  # from the fault, or the last sign of life, until somebody suspects it
-    "suspected",  # until somebody declares it dead
-    "dead",  # until every live view has it dead
-    "promoted",  # until a replica is master of what it led, in some live view
-    "covered",  # until every live view sends clients there
-    "hints",  # writes are kept for it, until it is back or removed from the ring
-    "rebuilt",  # removed from the ring, until other owners have its copies
-    "back",  # its process has returned, until every live view has it alive
-    "returned",  # until it has been given its hints, and has filled its partitions again
-    "trees clean",  # until its hash tree equals that of each node it shares partitions with
-    "one view",  # until all live nodes agree on members and ring; goes on beside "trees clean"
+    "silent",  # From the fault or the last sign of life until a node suspects the subject.
+    "suspected",  # Until a node declares the subject dead.
+    "dead",  # Until every live node considers the subject dead.
+    "promoted",  # Until a live node reports that a replica has replaced the subject as master.
+    "covered",  # Until every live node routes clients to the new master.
+    "hints",  # Hints are stored for the subject until it returns or is removed from the ring.
+    "rebuilt",  # From the removal from the ring until other owners have the subject's data.
+    "back",  # From the subject's return until every live node considers it alive.
+    "returned",  # Until the subject has received its hints and partitions.
+    "trees clean",  # Until the subject's hash trees match those of the other replicas.
+    "one view",  # Until all live nodes agree on the members and the ring. Overlaps "trees clean".
 ]
 
 ALL_STAGES: Final[tuple[StageName, ...]] = get_args(StageName)
 PROMOTION: Final[tuple[StageName, ...]] = ("promoted", "covered")
-"""Only where partitions have masters (`RingTable.led`), as in Redis Cluster."""
+"""Stages that occur only if partitions have masters (`RingTable.led`), as in Redis Cluster."""
 STAGES: Final[tuple[StageName, ...]] = tuple(name for name in ALL_STAGES if name not in PROMOTION)
 MASTERED_STAGES: Final[tuple[StageName, ...]] = (
     *("silent", "suspected", "dead", "promoted", "covered", "back", "one view"),
 )
-"""The stages shown for such a cluster: it keeps no hints and compares no trees."""
+"""Stages that are displayed for a cluster with masters, which has no hints or hash trees."""
 
 
 MilestoneName = Literal[
-    "fault",  # somebody told of the injected fault
-    "missed probe",  # the first probe that it did not answer
-    "confirmed",  # the first time that a second accuser confirmed a suspicion
-    "fallback write",  # the first write that another node kept for it
+    "fault",  # The injected fault was reported.
+    "missed probe",  # The subject missed its first probe.
+    "confirmed",  # A second node confirmed a suspicion for the first time.
+    "fallback write",  # Another node stored the first hint for the subject.
 ]
-"""Single moments, beside the stages."""
+"""Name of a point in time that is recorded for an incident in addition to its stages."""
 
 MILESTONES: Final[tuple[MilestoneName, ...]] = get_args(MilestoneName)
 _STAGE_INDEX: Final = {name: index for index, name in enumerate(STAGES)}
@@ -70,24 +71,24 @@ _MILESTONE_INDEX: Final = {name: index for index, name in enumerate(MILESTONES)}
 
 
 WaitCode = Literal[
-    "",  # the stage is not waiting
-    "detection",  # for the first node to suspect the subject
-    "refutation",  # for the subject to answer a suspicion
-    "gossip",  # for nodes to learn that the subject is dead, or alive again
-    "hints-stored",  # for the subject to return, while other nodes store hints for it
-    "hints-delivered",  # for the stored hints to reach the subject
-    "ring-removal",  # for nodes to remove the subject from their rings
+    "",  # The stage isn't waiting.
+    "detection",  # Waiting for the first node to suspect the subject.
+    "refutation",  # Waiting for the subject to refute a suspicion.
+    "gossip",  # Waiting for nodes to learn that the subject is dead, or alive again.
+    "hints-stored",  # Waiting for the subject to return, while other nodes store its hints.
+    "hints-delivered",  # Waiting for the stored hints to reach the subject.
+    "ring-removal",  # Waiting for nodes to remove the subject from their rings.
     "same-ring",
     "same-members",
-    "transfers",  # for partitions to be copied
-    "reports",  # for newer reports from nodes
+    "transfers",  # Waiting for partitions to be copied.
+    "reports",  # Waiting for newer reports from nodes.
     "tree-comparison",
     "tree-repair",
-    "election",  # for a replica to become master
-    "routing",  # for nodes to send clients to the new master
-    "first-report",  # for the first report of the subject's new process
-    "reconnection",  # for the other nodes to reach a subject that is running
-    "response",  # for a subject that is running to respond
+    "election",  # Waiting for a replica to become master.
+    "routing",  # Waiting for nodes to route clients to the new master.
+    "first-report",  # Waiting for the first report of the subject's new process.
+    "reconnection",  # Waiting for the other nodes to reach a subject that is running.
+    "response",  # Waiting for a subject that is running to respond.
     "restart",
     "resume",
     "heal",
@@ -101,33 +102,44 @@ OPERATOR_WAITS: Final[tuple[WaitCode, ...]] = ("restart", "resume", "heal")
 class Milestone(Struct, frozen=True):
     name: MilestoneName
     at: int = 0
-    """0: it did not happen. A refused connection, for example, needs no missed probe."""
+    """Time of the milestone in microseconds, or 0 if it didn't occur. For example, a refused
+    connection raises a suspicion without a missed probe.
+    """
     witness: NodeId = NodeId("")
-    """Who noticed it."""
+    """Node that observed the milestone."""
     causes: tuple[FactId, ...] = ()
-    """The fact that told of it, and what caused that."""
+    """IDs of the fact that reported the milestone and of that fact's cause."""
     count: int = 0
-    """Probes missed, confirmations heard by one node at most; 0 where nothing is counted."""
+    """Number of missed probes, or the largest number of confirmations that one node received. It is
+    0 for other milestones.
+    """
 
 
 class IncidentStage(Struct, frozen=True):
     name: StageName
     began: int = 0
-    """0: not yet; the same for `ended`."""
+    """Start time in microseconds, or 0 if the stage hasn't begun. `ended` is likewise 0 until the
+    stage ends.
+    """
     ended: int = 0
     witness: NodeId = NodeId("")
-    """Who noticed its end (or its begin, while open)."""
+    """Node that observed the end of the stage, or its start if the stage is still open."""
     causes: tuple[FactId, ...] = ()
     waiting_on: str = ""
     skipped: bool = False
-    """It will not happen: nothing is rebuilt after a false alarm."""
+    """Whether the stage won't occur. For example, nothing is rebuilt after a false alarm."""
     count: int = 0
-    """Hints collected or returned, partitions rebuilt; 0 where nothing is counted."""
+    """Number of hints stored, hints delivered or partitions rebuilt, depending on the stage. It is
+    0 for other stages.
+    """
     overtaken: bool = False
-    """A later stage ended it, not what it waited for: the member came back before everybody had it
-    dead."""
+    """Whether a later stage ended this one before its own condition was met. For example, the
+    member returned before every node considered it dead.
+    """
     due: int = 0
-    """When it ends by itself, where that is known: a suspicion's first deadline."""
+    """Time at which the stage times out, such as the earliest deadline of a suspicion, or 0 if
+    unknown.
+    """
     wait_code: WaitCode = ""
     """The code for the text in `waiting_on`."""
     wait_nodes: tuple[NodeId, ...] = ()
@@ -143,40 +155,50 @@ class IncidentStage(Struct, frozen=True):
 
 
 class Incident(Struct, frozen=True):
-    """One failure of `subject` in its life `epoch`."""
+    """One failure of the member `subject` during its boot epoch `epoch`."""
 
     subject: NodeId
     epoch: int
     began: int
-    """The injected fault's time when known, else the last sign of life before the suspicion."""
+    """Time of the injected fault if it is known, and otherwise of the last sign of life before the
+    suspicion.
+    """
     fault: str
-    """"kill", "pause", "cut" ... or "" when nobody told us why."""
+    """Kind of the injected fault, such as "kill", "pause" or "cut". Empty if the cause is unknown.
+    """
     stages: tuple[IncidentStage, ...]
     ended: int = 0
-    """When the last stage ended; 0 while open. The incident of a removed member opens again when the
-    member comes back."""
+    """Time at which the last stage ended, or 0 while the incident is open. The incident of a
+    removed member is reopened if the member returns.
+    """
     false_alarm: bool = False
-    """The subject answered before anyone declared it dead."""
+    """Whether the subject responded before any node declared it dead."""
     confirmed: bool = False
-    """The fault was injected, or at some time more live nodes accused the subject than trusted it."""
+    """Whether the fault was injected, or more live nodes accused the subject than trusted it at
+    some point.
+    """
     milestones: tuple[Milestone, ...] = tuple(Milestone(name) for name in MILESTONES)
     interrupted: bool = False
-    """The subject had come back and failed again before all was whole. That is the next incident."""
+    """Whether the subject returned and failed again before recovery finished. The second failure is
+    a separate incident.
+    """
 
     def stage(self, name: StageName) -> IncidentStage:
-        """One of its stages. One that this cluster does not have counts as skipped."""
+        """Return the named stage. A stage that doesn't apply to this cluster is returned as
+        skipped.
+        """
         if len(self.stages) == len(STAGES) and name in _STAGE_INDEX:
             return self.stages[_STAGE_INDEX[name]]
         return next((s for s in self.stages if s.name == name), IncidentStage(name, skipped=True))
 
     @property
     def rows(self) -> tuple[StageName, ...]:
-        """The stages that are shown of it, in order."""
-        held = {stage.name for stage in self.stages}
-        if held.isdisjoint(PROMOTION):
+        """Names of the stages to display for this incident, in order."""
+        names = {stage.name for stage in self.stages}
+        if names.isdisjoint(PROMOTION):
             return STAGES
         return tuple(
-            n for n in ALL_STAGES if n in MASTERED_STAGES or (n in held and self.stage(n).began)
+            n for n in ALL_STAGES if n in MASTERED_STAGES or (n in names and self.stage(n).began)
         )
 
     def milestone(self, name: MilestoneName) -> Milestone:
@@ -184,12 +206,12 @@ class Incident(Struct, frozen=True):
 
     @property
     def removed(self) -> bool:
-        """The ring goes on without the subject."""
+        """Whether the subject has been removed from the ring."""
         return bool(self.stage("rebuilt").began)
 
     @property
     def returned(self) -> bool:
-        """The subject is back, and every live view knows it."""
+        """Whether the subject has returned and every live node considers it alive."""
         back = self.stage("back")
         return bool(back.ended) and not back.overtaken
 
@@ -202,7 +224,9 @@ REMOVED: Final = MemberState.REMOVED
 
 
 class IncidentUpdate:
-    """An incident while the rules bring it up to date. `stages` keeps their order."""
+    """A mutable working copy of an incident that the stage rules update. `stages` is in stage
+    order.
+    """
 
     def __init__(self, incident: Incident, cluster: ObservedCluster, fact: Fact) -> None:
         self.incident = incident
@@ -216,7 +240,7 @@ class IncidentUpdate:
         self.ended = incident.ended
         self.false_alarm = incident.false_alarm
         self.accusing = {n: o for n, o in self.views.items() if SUSPECT <= o.state <= REMOVED}
-        """The views that hold it suspect, dead or removed, of whichever life."""
+        """Opinions that consider the subject suspect, dead or removed, in any epoch."""
         accusers = len(self.accusing)
         self.confirmed = incident.confirmed or accusers > len(self.views) - accusers + 1
 
@@ -226,7 +250,9 @@ class IncidentUpdate:
     def begin(
         self, name: StageName, at: int, witness: NodeId, causes: tuple[FactId, ...] = ()
     ) -> None:
-        """Begin a stage that has not begun. Without `causes`, this fact is the cause if the witness told it."""
+        """Begin a stage, unless it has already begun or was skipped. If `causes` is empty and the
+        witness reported the current fact, that fact becomes the cause.
+        """
         if not self.stages[name].began and not self.stages[name].skipped:
             causes = causes or self._causes(witness)
             self._put(replace(self.stages[name], began=at, witness=witness, causes=causes))
@@ -252,12 +278,15 @@ class IncidentUpdate:
         )
 
     def restart(self, name: StageName) -> None:
-        """Resets the stage as if it had not begun: what it waited for no longer counts."""
+        """Reset a stage to its initial state, discarding its progress."""
         self._put(IncidentStage(name))
 
     def turned_earlier(self, before: StageName, name: StageName, at: int, witness: NodeId) -> None:
-        """An open stage began earlier than was heard first, and so the one before it ended then: facts of
-        different nodes arrive slightly out of order."""
+        """Move the transition from the stage `before` to the open stage `name` back to the time
+        `at`.
+
+        This is necessary because facts from different nodes can arrive slightly out of order.
+        """
         old, stage = self.stages[before], self.stages[name]
         if stage.open and old.began <= at < stage.began:
             causes = self._causes(witness)
@@ -265,7 +294,7 @@ class IncidentUpdate:
             self._put(replace(stage, began=at, witness=witness, causes=causes or stage.causes))
 
     def skip(self, *names: StageName) -> None:
-        """Marks those of these stages that have not begun: they will not happen."""
+        """Mark the named stages as skipped, except those that have already begun."""
         for name in names:
             if not self.stages[name].began:
                 self._put(
@@ -299,7 +328,7 @@ class IncidentUpdate:
             self._put(replace(self.stages[name], count=number))
 
     def finish(self, at: int, *, false_alarm: bool = False) -> None:
-        """Close the incident: open stages end, the others are skipped."""
+        """Close the incident by ending its open stages and skipping those that haven't begun."""
         for name in list(self.stages):
             self.end(name, at, overtaken=True)
             self.skip(name)
@@ -307,7 +336,7 @@ class IncidentUpdate:
         self.false_alarm = false_alarm
 
     def result(self) -> Incident:
-        """The incident as it is now; the same object if nothing changed."""
+        """Return the updated incident, or the original object if nothing has changed."""
         stages = tuple(self.stages.values())
         old = self.incident
         if (stages, self.ended, self.confirmed) == (old.stages, old.ended, old.confirmed):
@@ -330,128 +359,140 @@ class IncidentUpdate:
 
 
 def with_milestones(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
-    """The incident with the milestones that this fact adds, or that were observed before it opened.
+    """Return the incident with any milestones from this fact or from before the incident was
+    opened.
 
-    Facts of different nodes arrive slightly out of order, so an earlier moment replaces a later one.
+    Facts from different nodes can arrive slightly out of order, so an earlier time replaces a later
+    one.
     """
     payload = fact.payload
-    incident = _fault(incident, cluster)
+    incident = _record_fault(incident, cluster)
     match payload:
         case PulseReported():
-            return _held(incident, fact, payload)
+            return _record_oldest_hint(incident, fact, payload)
         case HintStored() if payload.target == incident.subject:
-            return _earliest(incident, "fallback write", fact.at, fact.id, fact.causes)
+            return _record_earliest(incident, "fallback write", fact.at, fact.id, fact.causes)
         case SuspicionConfirmed() if payload.subject == incident.subject:
-            incident = _earliest(incident, "confirmed", fact.at, fact.id, fact.causes)
-            return _counted(incident, "confirmed", payload.confirmations)
+            incident = _record_earliest(incident, "confirmed", fact.at, fact.id, fact.causes)
+            return _raise_count(incident, "confirmed", payload.confirmations)
         case ProbeMissed() if payload.target == incident.subject:
             known = incident.milestone("missed probe").count
-            return _counted(_missed(incident, cluster), "missed probe", known + 1)
+            return _raise_count(_record_missed_probes(incident, cluster), "missed probe", known + 1)
         case _:
             if incident.milestone("missed probe").at:
                 return incident
-            return _missed(incident, cluster)
+            return _record_missed_probes(incident, cluster)
 
 
-def _fault(incident: Incident, cluster: ObservedCluster) -> Incident:
+def _record_fault(incident: Incident, cluster: ObservedCluster) -> Incident:
     if not incident.fault or incident.milestone("fault").at:
         return incident
     fault = cluster.fault_on(incident.subject)
     if fault is None or fault.kind != incident.fault:
         return incident
-    return _earliest(incident, "fault", fault.at, fault.id)
+    return _record_earliest(incident, "fault", fault.at, fault.id)
 
 
-def _missed(incident: Incident, cluster: ObservedCluster) -> Incident:
-    """Probes missed before somebody suspected it count too, from the incident's beginning."""
+def _record_missed_probes(incident: Incident, cluster: ObservedCluster) -> Incident:
+    """Update the "missed probe" milestone from all probes that were missed since the incident
+    began, including those before the first suspicion.
+    """
     for miss in cluster.missed(incident.subject):
         if miss.at >= incident.began:
-            incident = _earliest(incident, "missed probe", miss.at, miss.id)
-            incident = _counted(incident, "missed probe", 1)
+            incident = _record_earliest(incident, "missed probe", miss.at, miss.id)
+            incident = _raise_count(incident, "missed probe", 1)
     return incident
 
 
-def _held(incident: Incident, fact: Fact, pulse: PulseReported) -> Incident:
-    """Not every hint is told as a fact; a pulse says since when the oldest one waits."""
+def _record_oldest_hint(incident: Incident, fact: Fact, pulse: PulseReported) -> Incident:
+    """Update the "fallback write" milestone from the time of the oldest hint in a periodic report.
+    Nodes don't emit a fact for every hint.
+    """
     for depth in pulse.hints:
         if depth.target == incident.subject and depth.count:
             if depth.oldest_at < incident.began:
-                return incident  # kept since an earlier failure
-            return _earliest(incident, "fallback write", depth.oldest_at, fact.id)
+                return incident  # The hint is left over from an earlier failure.
+            return _record_earliest(incident, "fallback write", depth.oldest_at, fact.id)
     return incident
 
 
-def _earliest(
+def _record_earliest(
     incident: Incident,
     name: MilestoneName,
     at: int,
     cause: FactId,
-    more: tuple[FactId, ...] = (),
+    further_causes: tuple[FactId, ...] = (),
 ) -> Incident:
     old = incident.milestone(name)
     if old.at and old.at <= at:
         return incident
     witness = NodeId(cause.node)
-    return _put(incident, replace(old, at=at, witness=witness, causes=(cause, *more[:1])))
+    return _put(incident, replace(old, at=at, witness=witness, causes=(cause, *further_causes[:1])))
 
 
-def _counted(incident: Incident, name: MilestoneName, count: int) -> Incident:
+def _raise_count(incident: Incident, name: MilestoneName, count: int) -> Incident:
     old = incident.milestone(name)
     return _put(incident, replace(old, count=count)) if old.at and count > old.count else incident
 
 
 def _put(incident: Incident, new: Milestone) -> Incident:
-    changed = tuple(new if each.name == new.name else each for each in incident.milestones)
+    changed = tuple(
+        new if milestone.name == new.name else milestone for milestone in incident.milestones
+    )
     return replace(incident, milestones=changed)
 
 
 UNNOTICED_US: Final = 1_000_000
-"""A fault that has ended and that nobody noticed for this long was never an alarm."""
+"""Microseconds after the end of an undetected fault at which its incident is closed as a false
+alarm.
+"""
 
 
 def advance_stages(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
-    """The incident after this fact, which `cluster` already contains."""
+    """Return the incident after applying the stage rules for `fact`. The fact must already have
+    been applied to `cluster`.
+    """
     update = IncidentUpdate(with_milestones(incident, cluster, fact), cluster, fact)
-    _recovery(update)
+    _update_recovery(update)
     after = update.result()
     if not cluster.by_subject.tables:
         return after
     promotion = IncidentUpdate(after, cluster, fact)
-    _promotion(promotion)
+    _update_promotion(promotion)
     return promotion.result()
 
 
-def _recovery(update: IncidentUpdate) -> None:
-    _counts(update)
-    _noticed(update)
-    _hints(update)
-    _rebuilt(update)
-    if _gone_for_good(update):
+def _update_recovery(update: IncidentUpdate) -> None:
+    _update_counts(update)
+    _update_detection(update)
+    _update_hints(update)
+    _update_rebuilt(update)
+    if _close_if_departed(update):
         return
-    _back(update)
-    if _false_alarm(update):
+    _update_back(update)
+    if _handle_false_alarm(update):
         return
-    _returned(update)
-    _trees(update)
-    _one_view(update)
+    _update_returned(update)
+    _update_trees_clean(update)
+    _update_one_view(update)
 
 
 def name_list(who: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:
-    """Names for a sentence: "n1 n2 n5", or "8 nodes" if there are more than five."""
+    """Format node names as "n1 n2 n5", or as a count such as "8 nodes" if there are more than five."""
     if len(who) > 5:
         return f"{len(who)} nodes"
     return " ".join(sorted(who, key=lambda name: (len(name), name)))
 
 
-def _verb(who: list[NodeId], one: str, many: str) -> str:
-    return f"{name_list(who)} {one if len(who) == 1 else many}"
+def _names_with_verb(nodes: list[NodeId], singular: str, plural: str) -> str:
+    return f"{name_list(nodes)} {singular if len(nodes) == 1 else plural}"
 
 
 def partitions(count: int) -> str:
     return "1 partition" if count == 1 else f"{count} partitions"
 
 
-def _counts(update: IncidentUpdate) -> None:
+def _update_counts(update: IncidentUpdate) -> None:
     payload = update.fact.payload
     if isinstance(payload, PartitionFilled) and update["rebuilt"].open:
         update.count("rebuilt", update["rebuilt"].count + 1)
@@ -460,23 +501,27 @@ def _counts(update: IncidentUpdate) -> None:
         and payload.target == update.subject
         and payload.delivered
     ):
-        if update["back"].began:  # else it is heard of in a moment: the links work again
+        if update["back"].began:  # Otherwise, the links work and the return is reported soon.
             update.begin("returned", update.fact.at, update.fact.node)
         update.count("returned", update["returned"].count + payload.delivered)
 
 
-def _noticed(update: IncidentUpdate) -> None:
-    """silent, suspected, dead: from what the others hold of this life of the subject."""
+def _update_detection(update: IncidentUpdate) -> None:
+    """Update the "silent", "suspected" and "dead" stages from the other nodes' opinions of the
+    subject's failed epoch.
+    """
     if update["dead"].settled and update["suspected"].settled and update["silent"].settled:
         return
     epoch = update.incident.epoch
-    told = update.incident.milestone("fault").causes
-    update.begin("silent", update.incident.began, NOBODY, told)
+    fault_causes = update.incident.milestone("fault").causes
+    update.begin("silent", update.incident.began, NOBODY, fault_causes)
     update.wait("silent", "a node to detect the failure", code="detection")
     accused = {n: o for n, o in update.accusing.items() if o.epoch == epoch}
-    if not accused or (len(accused) < len(update.views) and not _fresh(update, accused)):
+    if not accused or (
+        len(accused) < len(update.views) and not _current_accusations(update, accused)
+    ):
         return
-    first, since = _first(_fresh(update, accused) or accused)
+    first, since = _first_accusation(_current_accusations(update, accused) or accused)
     update.turned_earlier("silent", "suspected", since, first)
     if update["silent"].open or not update["suspected"].began:
         update.end("silent", since, first)
@@ -485,19 +530,19 @@ def _noticed(update: IncidentUpdate) -> None:
     dead = {n: o for n, o in accused.items() if o.state >= MemberState.DEAD}
     if not dead:
         due = min((o.due for o in accused.values() if o.due), default=0)
-        waiting = f"{update.subject} to respond; {_verb(list(accused), 'suspects', 'suspect')} it"
+        waiting = f"{update.subject} to respond; {_names_with_verb(list(accused), 'suspects', 'suspect')} it"
         update.wait("suspected", waiting, due, code="refutation", nodes=accused)
         return
-    killer = min(_fresh(update, dead) or dead, key=lambda n: (dead[n].since, n))
-    update.turned_earlier("suspected", "dead", dead[killer].since, killer)
+    declarer = min(_current_accusations(update, dead) or dead, key=lambda n: (dead[n].since, n))
+    update.turned_earlier("suspected", "dead", dead[declarer].since, declarer)
     if suspected.open or not update["dead"].began:
-        update.end("suspected", dead[killer].since, killer)
-        update.begin("dead", max(dead[killer].since, suspected.began), killer)
+        update.end("suspected", dead[declarer].since, declarer)
+        update.begin("dead", max(dead[declarer].since, suspected.began), declarer)
     unaware = [n for n in update.views if n not in dead]
     if unaware:
         update.wait(
             "dead",
-            f"{_verb(unaware, 'has', 'have')} not received the update yet",
+            f"{_names_with_verb(unaware, 'has', 'have')} not received the update yet",
             code="gossip",
             nodes=unaware,
         )
@@ -506,78 +551,94 @@ def _noticed(update: IncidentUpdate) -> None:
         update.end("dead", dead[last].since, last)
 
 
-def _fresh(update: IncidentUpdate, accused: dict[NodeId, Opinion]) -> dict[NodeId, Opinion]:
-    """Without accusations of an earlier failure in the same life, which some may still hold."""
+def _current_accusations(
+    update: IncidentUpdate, accused: dict[NodeId, Opinion]
+) -> dict[NodeId, Opinion]:
+    """Return the accusations that were made during this incident. Some nodes might still have an
+    accusation from an earlier failure in the same epoch.
+    """
     return {n: o for n, o in accused.items() if o.since >= update.incident.began}
 
 
-def _first(who: Mapping[NodeId, Opinion]) -> tuple[NodeId, int]:
-    """The holder of the oldest opinion, and since when it is held or was doubted before."""
-    since, name = min((opinion.doubted or opinion.since, name) for name, opinion in who.items())
+def _first_accusation(opinions: Mapping[NodeId, Opinion]) -> tuple[NodeId, int]:
+    """Return the node that accused the subject first and the time of that accusation, including any
+    preceding suspicion.
+    """
+    since, name = min(
+        (opinion.doubted or opinion.since, name) for name, opinion in opinions.items()
+    )
     return name, since
 
 
-def _hints(update: IncidentUpdate) -> None:
-    """hints: from the first write kept for the subject until it is back or off the ring.
+def _update_hints(update: IncidentUpdate) -> None:
+    """Update the "hints" stage, which lasts from the first hint for the subject until the subject
+    returns or is removed from the ring.
 
-    Counted are all that were ever kept. Once it is off the ring they go to the partitions' new owners, and
-    what is kept for it later is counted by `returned` alone.
+    The stage's count includes every hint that was stored. After a removal, the hints go to the
+    partitions' new owners, and later hints are counted only by the "returned" stage.
     """
     if update["rebuilt"].began:
         return
-    keepers = update.cluster.hints_for(update.subject)
-    total = sum(keepers.values())
+    hint_counts = update.cluster.hints_for(update.subject)
+    total = sum(hint_counts.values())
     if total and not update["back"].began:
         first = update.incident.milestone("fallback write")
-        most = max(keepers, key=lambda n: keepers[n])
-        update.begin("hints", first.at or update.fact.at, first.witness or most, first.causes)
+        largest_holder = max(hint_counts, key=lambda n: hint_counts[n])
+        update.begin(
+            "hints", first.at or update.fact.at, first.witness or largest_holder, first.causes
+        )
     if update["hints"].began:
         update.count("hints", max(update["hints"].count, total + update["returned"].count))
     if total:
         update.wait(
             "hints",
-            f"{total:,} stored for {update.subject} on {name_list(keepers)}",
+            f"{total:,} stored for {update.subject} on {name_list(hint_counts)}",
             code="hints-stored",
-            nodes=keepers,
+            nodes=hint_counts,
         )
 
 
 def to_deliver(hints: IncidentStage, returned: IncidentStage, left: int, *, removed: bool) -> int:
-    """The number of kept writes that a member gets in all, of which `left` still wait."""
-    all_ = left + returned.count
-    return all_ if removed else max(hints.count, all_)
+    """Return the total number of hints for a returning member, given that `left` hints are still
+    pending.
+    """
+    total = left + returned.count
+    return total if removed else max(hints.count, total)
 
 
-def _rebuilt(update: IncidentUpdate) -> None:
-    """rebuilt: the ring goes on without the subject, and others fill its partitions."""
+def _update_rebuilt(update: IncidentUpdate) -> None:
+    """Update the "rebuilt" stage, in which other nodes take over the partitions of a subject that
+    was removed from the ring.
+    """
     if update["rebuilt"].settled and not update["hints"].open:
         return
-    # Of this life: whoever has not heard of it yet may still hold an earlier one removed.
+    # Ignore earlier epochs, which a node that hasn't learned of this epoch might still list as
+    # removed.
     removed = {n: o for n, o in update.accusing.items() if o.state is MemberState.REMOVED}
-    off = {n: o for n, o in removed.items() if o.epoch >= update.incident.epoch}
-    if off:
-        first = min(off, key=lambda n: (off[n].since, n))
-        update.end("hints", off[first].since, first)
-        update.begin("rebuilt", off[first].since, first)
+    removed_in_epoch = {n: o for n, o in removed.items() if o.epoch >= update.incident.epoch}
+    if removed_in_epoch:
+        first = min(removed_in_epoch, key=lambda n: (removed_in_epoch[n].since, n))
+        update.end("hints", removed_in_epoch[first].since, first)
+        update.begin("rebuilt", removed_in_epoch[first].since, first)
     if not update["rebuilt"].open:
         return
     cluster = update.cluster
-    late = [n for n in update.views if n not in off]
+    lagging = [n for n in update.views if n not in removed_in_epoch]
     filling = {n: cluster.node(n).filling for n in update.views if cluster.node(n).filling}
     rings = {cluster.node(n).ring for n in update.views}
     stale = [n for n in update.views if cluster.node(n).pulsed <= update["rebuilt"].began]
-    if late:
+    if lagging:
         update.wait(
             "rebuilt",
-            f"{name_list(late)} to remove {update.subject} from the ring",
+            f"{name_list(lagging)} to remove {update.subject} from the ring",
             code="ring-removal",
-            nodes=late,
+            nodes=lagging,
         )
     elif filling:
-        left = sum(filling.values())
+        remaining = sum(filling.values())
         update.wait(
             "rebuilt",
-            f"{_verb(list(filling), 'is', 'are')} still receiving {partitions(left)}",
+            f"{_names_with_verb(list(filling), 'is', 'are')} still receiving {partitions(remaining)}",
             code="transfers",
             nodes=filling,
         )
@@ -587,8 +648,10 @@ def _rebuilt(update: IncidentUpdate) -> None:
         update.end("rebuilt", update.fact.at, update.fact.node)
 
 
-def _gone_for_good(update: IncidentUpdate) -> bool:
-    """It left on purpose and nobody heard its farewell: it will not return."""
+def _close_if_departed(update: IncidentUpdate) -> bool:
+    """Close the incident if the subject left gracefully but the other nodes missed its
+    announcement. Return whether the incident was closed.
+    """
     node = update.cluster.node(update.subject)
     if not node.departed or node.epoch != update.incident.epoch or not update["rebuilt"].ended:
         return False
@@ -596,36 +659,40 @@ def _gone_for_good(update: IncidentUpdate) -> bool:
     return True
 
 
-def _back(update: IncidentUpdate) -> None:
-    """back: from the return of its process until every live view has it alive."""
+def _update_back(update: IncidentUpdate) -> None:
+    """Update the "back" stage, which lasts from the return of the subject's process until every
+    live node considers it alive.
+    """
     incident, cluster = update.incident, update.cluster
     node = cluster.node(update.subject)
-    reborn = node.epoch > incident.epoch
+    restarted = node.epoch > incident.epoch
     if not update["back"].began:
-        at = _returned_at(update, reborn)
+        at = _returned_at(update, restarted)
         if not at:
-            code, text = _missing(update)
+            code, text = _describe_return_wait(update)
             update.wait("back", text, code=code)
             return
         update.begin("back", at, update.subject)
-    wanted = node.epoch if reborn else incident.epoch
-    well = {
-        n: o for n, o in update.views.items() if o.state is MemberState.ALIVE and o.epoch >= wanted
+    required_epoch = node.epoch if restarted else incident.epoch
+    alive_opinions = {
+        n: o
+        for n, o in update.views.items()
+        if o.state is MemberState.ALIVE and o.epoch >= required_epoch
     }
-    missing = [n for n in update.views if n not in well]
+    missing = [n for n in update.views if n not in alive_opinions]
     if not cluster.live(update.subject):
         update.wait("back", f"{update.subject} to report", code="reports")
     elif missing:
         update.wait(
             "back",
-            f"{_verb(missing, 'does', 'do')} not report it as alive yet",
+            f"{_names_with_verb(missing, 'does', 'do')} not report it as alive yet",
             code="gossip",
             nodes=missing,
         )
-    elif well and update["back"].open and _noticed_or_old(update):
-        last = max(well, key=lambda n: (well[n].since, n))
-        at = max(update["back"].began, well[last].since)
-        if reborn or update["dead"].began or not update["suspected"].began:
+    elif alive_opinions and update["back"].open and _is_detected_or_expired(update):
+        last = max(alive_opinions, key=lambda n: (alive_opinions[n].since, n))
+        at = max(update["back"].began, alive_opinions[last].since)
+        if restarted or update["dead"].began or not update["suspected"].began:
             for name in ("silent", "suspected", "dead"):
                 update.end(name, min(at, update["back"].began), overtaken=True)
         update.end("hints", at)
@@ -633,8 +700,10 @@ def _back(update: IncidentUpdate) -> None:
         update.end("back", at, last)
 
 
-def _noticed_or_old(update: IncidentUpdate) -> bool:
-    """A fault that nobody noticed is given a moment: a probe may still be about to fail."""
+def _is_detected_or_expired(update: IncidentUpdate) -> bool:
+    """Return whether the failure was detected, the subject restarted, or `UNNOTICED_US` has passed
+    since its return. Until then, a probe might still be about to fail.
+    """
     return bool(
         update["suspected"].began
         or update.cluster.node(update.subject).epoch > update.incident.epoch
@@ -642,38 +711,44 @@ def _noticed_or_old(update: IncidentUpdate) -> bool:
     )
 
 
-def _returned_at(update: IncidentUpdate, reborn: bool) -> int:
-    """The time at which the subject came back, 0 if it has not."""
+def _returned_at(update: IncidentUpdate, restarted: bool) -> int:
+    """Return the time at which the subject came back, or 0 if it hasn't."""
     cluster, incident = update.cluster, update.incident
     node = cluster.node(update.subject)
     accused = bool(update.accusing)
-    seen = [
+    alive_opinions = [
         opinion
         for name, opinion in update.views.items()
         if opinion.state is MemberState.ALIVE
-        # Who started since then remembers it alive, until it hears from those who saw it fail.
+        # A node that started after the failure considers the subject alive until gossip corrects
+        # it.
         and not (
             accused
             and opinion.epoch <= incident.epoch
             and cluster.node(name).started_at > incident.began
         )
     ]
-    again = [o.since for o in seen if o.epoch > incident.epoch]
+    alive_times = [o.since for o in alive_opinions if o.epoch > incident.epoch]
     if update["suspected"].began:
-        again += [o.since for o in seen if o.since > update["suspected"].began]
-    moments = [at for at in again if at > incident.began]
-    if reborn:
-        moments.append(node.started_at)
+        alive_times += [o.since for o in alive_opinions if o.since > update["suspected"].began]
+    return_times = [at for at in alive_times if at > incident.began]
+    if restarted:
+        return_times.append(node.started_at)
     if node.present and node.present_since > incident.began:
-        moments.append(node.present_since)
-    if not moments and incident.fault and node.present and cluster.fault_on(update.subject) is None:
-        moments.append(update.fact.at)
-    if not node.present or not moments:
+        return_times.append(node.present_since)
+    if (
+        not return_times
+        and incident.fault
+        and node.present
+        and cluster.fault_on(update.subject) is None
+    ):
+        return_times.append(update.fact.at)
+    if not node.present or not return_times:
         return 0
-    return max(incident.began, min(moments))
+    return max(incident.began, min(return_times))
 
 
-def _missing(update: IncidentUpdate) -> tuple[WaitCode, str]:
+def _describe_return_wait(update: IncidentUpdate) -> tuple[WaitCode, str]:
     node = update.cluster.node(update.subject)
     match update.incident.fault:
         case "kill" if not node.present and update.cluster.fault_on(update.subject) is None:
@@ -688,21 +763,23 @@ def _missing(update: IncidentUpdate) -> tuple[WaitCode, str]:
             return (
                 "reconnection",
                 "the other nodes to reach it again",
-            )  # it speaks, and not with them
+            )  # The subject reports facts, but its peers can't reach it.
         case _ if node.present:
             return "response", f"{update.subject} to respond"
         case _:
             return "restart", f"{update.subject} to be restarted"
 
 
-def _false_alarm(update: IncidentUpdate) -> bool:
-    """The subject answered in the same life before anyone declared it dead."""
+def _handle_false_alarm(update: IncidentUpdate) -> bool:
+    """Handle a false alarm, in which the subject responded in the same epoch before any node
+    declared it dead. Return whether the incident is a false alarm.
+    """
     node = update.cluster.node(update.subject)
-    doubted = bool(update.accusing)
+    accused = bool(update.accusing)
     if (
         not update["suspected"].began
         or update["dead"].began
-        or doubted
+        or accused
         or not update.views
         or not node.present
         or node.epoch > update.incident.epoch
@@ -710,8 +787,8 @@ def _false_alarm(update: IncidentUpdate) -> bool:
     ):
         unnoticed = update["back"].ended and update["suspected"].skipped
         if unnoticed and node.epoch == update.incident.epoch:
-            return _alarm_over(update, update["back"].ended)
-        if update.false_alarm:  # suspected again, or gone: that is another incident
+            return _close_false_alarm(update, update["back"].ended)
+        if update.false_alarm:  # A new suspicion or an exit belongs to a separate incident.
             update.finish(update.fact.at, false_alarm=True)
             return True
         return False
@@ -721,15 +798,17 @@ def _false_alarm(update: IncidentUpdate) -> bool:
     if update["hints"].began:
         update.begin("back", at, last)
     update.end("back", at, last)
-    return _alarm_over(update, at)
+    return _close_false_alarm(update, at)
 
 
-def _alarm_over(update: IncidentUpdate, at: int) -> bool:
-    """End a false alarm once the writes that were kept meanwhile have been handed over."""
+def _close_false_alarm(update: IncidentUpdate, at: int) -> bool:
+    """Close a false alarm as soon as the hints that were stored during it have been delivered.
+    Always return True.
+    """
     update.false_alarm = True
     if update["hints"].began:
         update.end("hints", max(at, update["hints"].began))
-        _returned(update)
+        _update_returned(update)
         if not update["returned"].settled:
             return True
         at = update["returned"].ended
@@ -737,8 +816,8 @@ def _alarm_over(update: IncidentUpdate, at: int) -> bool:
     return True
 
 
-def _returned(update: IncidentUpdate) -> None:
-    """returned: the subject gets its hints and fills its partitions again."""
+def _update_returned(update: IncidentUpdate) -> None:
+    """Update the "returned" stage, in which the subject receives its hints and partitions."""
     if not update["back"].ended or update["returned"].settled:
         return
     cluster, subject = update.cluster, update.subject
@@ -746,33 +825,39 @@ def _returned(update: IncidentUpdate) -> None:
         update.skip("returned")
         return
     update.begin("returned", update["back"].ended, update["back"].witness)
-    keepers = cluster.hints_for(subject)
-    left = sum(keepers.values())
+    hint_counts = cluster.hints_for(subject)
+    remaining = sum(hint_counts.values())
     removed = bool(update["rebuilt"].began)
-    total = to_deliver(update["hints"], update["returned"], left, removed=removed)
-    own = cluster.node(subject).filling
+    total = to_deliver(update["hints"], update["returned"], remaining, removed=removed)
+    pending_partitions = cluster.node(subject).filling
     fresh = all(
         cluster.node(n).pulsed > update["back"].ended
         for n in (*update.views, subject)
         if cluster.live(n)
     )
-    if left:
+    if remaining:
         update.wait(
             "returned",
-            f"hints: {left:,} of {total:,} on {name_list(keepers)}",
+            f"hints: {remaining:,} of {total:,} on {name_list(hint_counts)}",
             code="hints-delivered",
-            nodes=keepers,
+            nodes=hint_counts,
         )
-    elif own:
-        update.wait("returned", f"{subject} is still receiving {partitions(own)}", code="transfers")
+    elif pending_partitions:
+        update.wait(
+            "returned",
+            f"{subject} is still receiving {partitions(pending_partitions)}",
+            code="transfers",
+        )
     elif not fresh:
         update.wait("returned", "fresh reports", code="reports")
     else:
         update.end("returned", update.fact.at, update.fact.node)
 
 
-def _trees(update: IncidentUpdate) -> None:
-    """trees clean: its copies were compared with those of every other owner, and nothing differs."""
+def _update_trees_clean(update: IncidentUpdate) -> None:
+    """Update the "trees clean" stage, which ends when the subject's replicas have been compared
+    with those of every other owner and no differences remain.
+    """
     if not update["back"].ended or not update["returned"].settled or update["trees clean"].settled:
         return
     cluster, subject = update.cluster, update.subject
@@ -780,10 +865,12 @@ def _trees(update: IncidentUpdate) -> None:
     live = [name for name in cluster.nodes if name in cluster.living]
     stale = [n for n in live if cluster.node(n).pulsed <= since]
     pairs = [
-        (name, like)
+        (name, comparison)
         for name in live
-        for like in cluster.node(name).trees
-        if like.shared and subject in (name, like.peer) and cluster.live(like.peer)
+        for comparison in cluster.node(name).trees
+        if comparison.shared
+        and subject in (name, comparison.peer)
+        and cluster.live(comparison.peer)
     ]
     if not pairs:
         if stale:
@@ -794,26 +881,30 @@ def _trees(update: IncidentUpdate) -> None:
                 nodes=stale,
             )
         else:
-            update.skip("trees clean")  # nobody compares copies with it
+            update.skip("trees clean")  # No live node shares a hash tree with the subject.
         return
     update.begin("trees clean", since, update["back"].witness)
-    late = {n if n != subject else like.peer for n, like in pairs if like.at <= since}
-    unlike = {n if n != subject else like.peer for n, like in pairs if not like.clean}
-    if late:
+    lagging = {
+        n if n != subject else comparison.peer for n, comparison in pairs if comparison.at <= since
+    }
+    differing = {
+        n if n != subject else comparison.peer for n, comparison in pairs if not comparison.clean
+    }
+    if lagging:
         update.wait(
             "trees clean",
-            f"{name_list(late)} to compare its replicas with {subject}'s"
-            if len(late) == 1
-            else f"{name_list(late)} to compare their replicas with {subject}'s",
+            f"{name_list(lagging)} to compare its replicas with {subject}'s"
+            if len(lagging) == 1
+            else f"{name_list(lagging)} to compare their replicas with {subject}'s",
             code="tree-comparison",
-            nodes=late,
+            nodes=lagging,
         )
-    elif unlike:
+    elif differing:
         update.wait(
             "trees clean",
-            f"{subject} to repair replicas that differ from {name_list(unlike)}",
+            f"{subject} to repair replicas that differ from {name_list(differing)}",
             code="tree-repair",
-            nodes=unlike,
+            nodes=differing,
         )
     elif stale:
         update.wait(
@@ -823,34 +914,37 @@ def _trees(update: IncidentUpdate) -> None:
         update.end("trees clean", update.fact.at, update.fact.node)
 
 
-def _one_view(update: IncidentUpdate) -> None:
-    """one view: all live nodes agree on members and ring."""
+def _update_one_view(update: IncidentUpdate) -> None:
+    """Update the "one view" stage, which ends when all live nodes agree on the members and the
+    ring.
+    """
     cluster = update.cluster
-    home = bool(update["back"].ended) and update["returned"].settled
-    alone = (
+    rejoined = bool(update["back"].ended) and update["returned"].settled
+    replaced = (
         bool(update["rebuilt"].ended)
         and not update["back"].began
         and all(opinion.state is not ALIVE for opinion in update.views.values())
     )
-    if not home and not alone:
-        if update["one view"].open:  # of the ring without the subject, which is returning
+    if not rejoined and not replaced:
+        if update["one view"].open:  # The subject is returning, so the ring will change again.
             update.restart("one view")
         return
-    since = update["back"].ended if home else update["rebuilt"].ended
+    since = update["back"].ended if rejoined else update["rebuilt"].ended
     update.begin("one view", max(since, update["returned"].ended), update.fact.node)
     live = [name for name in cluster.nodes if name in cluster.living]
     views = {cluster.node(name).view for name in live}
     rings = {cluster.node(name).ring for name in live}
     stale = [n for n in live if cluster.node(n).pulsed < update["one view"].began]
-    own = cluster.node(update.subject)
+    subject_node = cluster.node(update.subject)
     if len(views) > 1:
         update.wait("one view", f"{len(live)} nodes to agree on the members", code="same-members")
     elif len(rings) > 1:
         update.wait("one view", f"{len(live)} nodes to use the same ring", code="same-ring")
-    elif home and own.table is not None and own.filling:  # it follows a master, and lacks its data
+    # The subject is a replica that is still syncing.
+    elif rejoined and subject_node.table is not None and subject_node.filling:
         update.wait(
             "one view",
-            f"{update.subject} to replicate {partitions(own.filling)} from its master",
+            f"{update.subject} to replicate {partitions(subject_node.filling)} from its master",
             code="transfers",
         )
     elif stale:
@@ -861,31 +955,34 @@ def _one_view(update: IncidentUpdate) -> None:
         update.end("one view", update.fact.at, update.fact.node)
     if not update["one view"].ended:
         return
-    if not home:
+    if not rejoined:
         update.ended = update["one view"].ended
     elif update["trees clean"].settled:
         update.finish(max(update["one view"].ended, update["trees clean"].ended))
 
 
-def _promotion(update: IncidentUpdate) -> None:
-    """promoted, covered: a replica takes over what the subject led, and every table follows.
+def _update_promotion(update: IncidentUpdate) -> None:
+    """Update the "promoted" and "covered" stages, in which a replica replaces the subject as master
+    and every node learns of the change.
 
-    Who was promoted is read off the tables that the observers hold. One whose table is old keeps the
-    last stage open: it still sends clients to the dead.
+    The new master is determined from the observers' partition tables. A node with an outdated table
+    keeps "covered" open, because it still routes clients to the failed master.
     """
     _insert_promotion(update)
     cluster, subject = update.cluster, update.subject
-    over = update.ended or update["back"].ended
-    if over:  # it leads them still, or another does and nobody had asked
+    ended_at = update.ended or update["back"].ended
+    if ended_at:  # The subject is still the master, or its replacement wasn't observed.
         for name in PROMOTION:
-            update.end(name, over, overtaken=True)
+            update.end(name, ended_at, overtaken=True)
         update.skip(*PROMOTION)
         return
     views = [n for n in cluster.nodes if n in update.views]
-    held = {n: cluster.node(n).leads for n in views if cluster.node(n).table is not None}
-    if not held or update["covered"].settled:
+    leads_by_observer = {
+        n: cluster.node(n).leads for n in views if cluster.node(n).table is not None
+    }
+    if not leads_by_observer or update["covered"].settled:
         return
-    led = max(leads.get(subject, 0) for leads in held.values())
+    led = max(leads.get(subject, 0) for leads in leads_by_observer.values())
     if led and not update["promoted"].settled:
         update.count("promoted", max(update["promoted"].count, led))
     if not update["dead"].began:
@@ -894,21 +991,25 @@ def _promotion(update: IncidentUpdate) -> None:
         update.skip(*PROMOTION)
         return
     update.begin("promoted", update["dead"].began, update["dead"].witness)
-    late = [n for n, leads in held.items() if leads.get(subject)]
-    heirs = {n: cluster.node(n).heirs.get(subject) for n in held if n not in late}
-    heir = next((heir for heir in heirs.values() if heir is not None), None)
-    if heir is None:
+    lagging = [n for n, leads in leads_by_observer.items() if leads.get(subject)]
+    successors = {
+        n: cluster.node(n).heirs.get(subject) for n in leads_by_observer if n not in lagging
+    }
+    successor = next(
+        (successor for successor in successors.values() if successor is not None), None
+    )
+    if successor is None:
         update.wait("promoted", f"a replica of {subject} to be elected", code="election")
         return
-    update.end("promoted", update.fact.at, heir)
-    update.begin("covered", update["promoted"].ended, heir)
-    if late:
-        verb = "routes" if len(late) == 1 else "route"
+    update.end("promoted", update.fact.at, successor)
+    update.begin("covered", update["promoted"].ended, successor)
+    if lagging:
+        verb = "routes" if len(lagging) == 1 else "route"
         update.wait(
             "covered",
-            f"{name_list(late)} still {verb} clients to {subject}",
+            f"{name_list(lagging)} still {verb} clients to {subject}",
             code="routing",
-            nodes=late,
+            nodes=lagging,
         )
     else:
         update.end("covered", update.fact.at, update.fact.node)

@@ -1,19 +1,26 @@
-"""All incidents of a cluster, kept up to date fact by fact: which open, go on, are merged or closed.
+"""Open, merge and close the incidents of a cluster as facts arrive.
 
-An incident opens with an injected kill, pause or isolation, with a process seen gone without a farewell,
-or with the first accusation. The incident of a removed member opens again when the member comes back. A
-member that is back and fails again before the cluster is whole has failed a second time: its first
-incident ends there, interrupted. What happens within one incident is in `incident_stages`.
+An incident opens when a kill, pause or isolation is injected, when a process disappears without
+leaving gracefully, or when a node first accuses a member. The incident of a removed member is
+reopened if the member returns. If a member returns and fails again before the cluster has
+recovered, its first incident ends as interrupted and a second one opens. `incident_stages` defines
+the progress within one incident.
 
-An *echo* is an accusation that is no failure: an isolated node soon accuses everybody, and when it is
-back, others hear of that. Those accused by nobody else have not failed, and get no incident.
+An *echo* is an accusation that doesn't indicate a failure. An isolated node soon accuses every
+other member, and spreads these accusations when it reconnects. A member that no other node accuses
+hasn't failed, and gets no incident.
 
-To let incidents use a new kind of fact:
-1. `beliefs`: name it in `FromNode` or `ObservedPayload`, and take it into the `ObservedCluster` in `observe`.
-2. `scope_of`: say whose incidents it may change. Without a line there it may change them all, which is
-   right, and slow where facts of the kind are many.
-3. `incident_stages`: let the rule of a stage, or `with_milestones`, read it.
-4. Only if it may open an incident: name it in `_OPENING`, and say when in `_opened`.
+To use a new kind of fact in incidents:
+
+1. In `beliefs`, add it to `FromNode` or `ObservedPayload`, and apply it to the `ObservedCluster` in
+   `observe`.
+
+2. In `scope_of`, specify which incidents it can affect. By default, a fact affects all incidents,
+   which is correct but slow for frequent facts.
+
+3. In `incident_stages`, read it in the rule of a stage or in `with_milestones`.
+
+4. If it can open an incident, add it to `_OPENING` and handle it in `_open_incidents`.
 """
 
 from __future__ import annotations
@@ -59,20 +66,23 @@ from cluster.membership.members import MemberState, NodeId
 
 INCIDENTS_MAX: Final = 50
 INJECTED: Final = ("kill", "pause", "isolate")
-"""Injected faults of one node: it has certainly failed."""
+"""Kinds of injected fault that are certain to make a single node fail."""
 SUSPECT: Final = MemberState.SUSPECT
 REMOVED: Final = MemberState.REMOVED
 LOOK_US: Final = 250_000
-"""A pulse that says nothing new makes the rules run again only this often: at most, somebody has been
-silent for too long meanwhile."""
+"""Minimum interval in microseconds between rule evaluations for periodic reports that contain no
+changes. Such a report can only reveal that a node has been silent for too long.
+"""
 
 
 class OpenSubjects(NamedTuple):
-    """The subjects with an open incident: what it takes to tell whether another one is an echo."""
+    """The members that have an open incident. They are used to decide whether another accusation is
+    an echo.
+    """
 
     failed: frozenset[NodeId] = frozenset()
     certain: frozenset[NodeId] = frozenset()
-    """Those whose incident is confirmed."""
+    """Members whose incident is confirmed."""
 
 
 def open_subjects(incidents: Sequence[Incident]) -> OpenSubjects:
@@ -82,82 +92,87 @@ def open_subjects(incidents: Sequence[Incident]) -> OpenSubjects:
 
 
 class IncidentLog(Struct, frozen=True):
-    """All incidents, oldest first, and what they are derived from."""
+    """All incidents, oldest first, and the cluster state from which they are derived."""
 
     incidents: tuple[Incident, ...] = ()
     lives: ObservedCluster = ObservedCluster()
     looked: int = 0
-    """When the rules were last applied to all open incidents."""
+    """Time at which the rules were last applied to all open incidents, in microseconds."""
     restless: frozenset[NodeId] = frozenset()
-    """Subjects of the incidents that the last fact changed: the next one may change them again."""
+    """Subjects of the incidents that the last fact changed. The next fact might change them again.
+    """
     weights: OpenSubjects = OpenSubjects()
-    """The open subjects when echoes were last looked for."""
+    """The subjects that had open incidents at the last check for echoes."""
 
     def open_for(self, subject: NodeId) -> Incident | None:
         return next((i for i in self.incidents if i.subject == subject and not i.ended), None)
 
 
 def advance(log: IncidentLog, fact: Fact) -> IncidentLog:
-    """The log after one more fact: as if the rules were applied to every open incident."""
+    """Return the incident log after applying one fact. The result is the same as if the rules were
+    applied to every open incident.
+    """
     payload = fact.payload
     if type(payload) not in OBSERVED_KINDS:
         return log
     cluster = observe(log.lives, fact, cast("ObservedPayload", payload))
     incidents = log.incidents
     if type(payload) in _OPENING:
-        incidents = _opened(incidents, cluster, fact)
+        incidents = _open_incidents(incidents, cluster, fact)
     open_ = [incident for incident in incidents if not incident.ended]
     if not open_:
-        return IncidentLog(_last(incidents), cluster, log.looked)
-    brief = (
+        return IncidentLog(_keep_latest(incidents), cluster, log.looked)
+    is_routine_report = (
         isinstance(payload, PulseReported)
         and fact.at < log.looked + LOOK_US
-        and not _news(log.lives.node(fact.node), cluster.node(fact.node))
+        and not _has_changes(log.lives.node(fact.node), cluster.node(fact.node))
     )
-    reached, restless = scope_of(log.lives, cluster, fact), log.restless
-    due = [i for i in open_ if i.subject in restless or reached.concerns(i)]
+    scope, changed = scope_of(log.lives, cluster, fact), log.restless
+    due = [i for i in open_ if i.subject in changed or scope.concerns(i)]
     if incidents is not log.incidents:
         known = set(map(id, log.incidents))
         due += [i for i in open_ if id(i) not in known]
-    looked = log.looked if brief else fact.at
+    evaluated_at = log.looked if is_routine_report else fact.at
     if not due and open_subjects(incidents) == log.weights:
-        return IncidentLog(_last(incidents), cluster, looked, frozenset(), log.weights)
+        return IncidentLog(_keep_latest(incidents), cluster, evaluated_at, frozenset(), log.weights)
     names = {incident.subject for incident in due}
-    seen = tuple(
+    updated = tuple(
         i
-        if i.ended or i.subject not in names or (brief and not _timely(i))
+        if i.ended or i.subject not in names or (is_routine_report and not _needs_every_report(i))
         else advance_stages(i, cluster, fact)
         for i in incidents
     )
-    restless = {
-        new.subject for old, new in zip(incidents, seen, strict=True) if progressed(old, new)
+    changed = {
+        new.subject for old, new in zip(incidents, updated, strict=True) if progressed(old, new)
     }
-    if brief:  # what was left out is for the next fact
-        return IncidentLog(_last(seen), cluster, looked, frozenset(restless | names), log.weights)
-    weights = open_subjects(seen)
-    every = weights != log.weights
-    left = tuple(
+    if is_routine_report:  # Incidents that were skipped are evaluated with the next fact.
+        return IncidentLog(
+            _keep_latest(updated), cluster, evaluated_at, frozenset(changed | names), log.weights
+        )
+    subjects = open_subjects(updated)
+    check_all = subjects != log.weights
+    remaining = tuple(
         i
-        for i in seen
+        for i in updated
         if i.ended
-        or not (every or i.subject in names)
-        or not _is_no_incident(i, seen, weights, cluster)
+        or not (check_all or i.subject in names)
+        or not _is_spurious(i, updated, subjects, cluster)
     )
-    return IncidentLog(_last(left), cluster, looked, frozenset(restless), weights)
+    return IncidentLog(_keep_latest(remaining), cluster, evaluated_at, frozenset(changed), subjects)
 
 
-def _last(incidents: tuple[Incident, ...]) -> tuple[Incident, ...]:
+def _keep_latest(incidents: tuple[Incident, ...]) -> tuple[Incident, ...]:
     return incidents[-INCIDENTS_MAX:] if len(incidents) > INCIDENTS_MAX else incidents
 
 
 _OPENING: Final = frozenset((
     FaultInjected, MemberChanged, NodeStarted, ProcessObserved, SnapshotTaken, SuspicionRaised,
 ))  # fmt: skip
-"""What may open an incident, or open one again."""
+"""Payload types that can open or reopen an incident."""
 
 
-def _news(before: ObservedNode, after: ObservedNode) -> bool:
-    """Whether a pulse said more than that the node is alive."""
+def _has_changes(before: ObservedNode, after: ObservedNode) -> bool:
+    """Return whether a periodic report changed any node state that the stage rules read."""
     return (
         before.hints != after.hints
         or before.filling != after.filling
@@ -168,48 +183,52 @@ def _news(before: ObservedNode, after: ObservedNode) -> bool:
     )
 
 
-def _timely(incident: Incident) -> bool:
-    """Whether a stage waits for fresh reports, so that each pulse counts."""
+def _needs_every_report(incident: Incident) -> bool:
+    """Return whether a stage of the incident waits for new reports, so that no periodic report may
+    be skipped.
+    """
     return bool(incident.stage("back").began) or incident.stage("rebuilt").open
 
 
-def _opened(
+def _open_incidents(
     incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact
 ) -> tuple[Incident, ...]:
-    incidents = _reopened(incidents, cluster)
+    incidents = _reopen_returned(incidents, cluster)
     payload = fact.payload
     match payload:
         case FaultInjected(kind="kill" | "pause" | "isolate"):
-            return _by_fault(incidents, cluster, fact, payload.subject, payload.kind)
+            return _open_for_fault(incidents, cluster, fact, payload.subject, payload.kind)
         case FaultInjected(kind="partition"):
             for subject in _smaller_side(cluster, payload.peers):
-                incidents = _by_fault(incidents, cluster, fact, subject, payload.kind)
+                incidents = _open_for_fault(incidents, cluster, fact, subject, payload.kind)
             return incidents
         case ProcessObserved(state="gone" | "paused"):
-            return _by_fault(incidents, cluster, fact, payload.subject, "")
+            return _open_for_fault(incidents, cluster, fact, payload.subject, "")
         case SuspicionRaised():
-            return _by_accusation(incidents, cluster, fact, payload.subject)
+            return _open_for_accusation(incidents, cluster, fact, payload.subject)
         case MemberChanged(claim=claim) if claim.name != fact.node and payload.via != "boot":
-            return _by_accusation(incidents, cluster, fact, claim.name)
+            return _open_for_accusation(incidents, cluster, fact, claim.name)
         case SnapshotTaken():
-            for fate in payload.members:
-                if fate.claim.state in (MemberState.SUSPECT, MemberState.DEAD):
-                    incidents = _by_accusation(incidents, cluster, fact, fate.claim.name)
+            for member in payload.members:
+                if member.claim.state in (MemberState.SUSPECT, MemberState.DEAD):
+                    incidents = _open_for_accusation(incidents, cluster, fact, member.claim.name)
             return incidents
         case _:
             return incidents
 
 
 def _smaller_side(cluster: ObservedCluster, side: tuple[NodeId, ...]) -> list[NodeId]:
-    """Whom a partition cuts off from most of the others; nobody where the sides are equal."""
-    here = [name for name in cluster.living if name in side]
-    there = [name for name in cluster.living if name not in side]
-    if len(here) == len(there):
+    """Return the live nodes on the minority side of a network partition, or no nodes if the sides
+    are equal.
+    """
+    listed = [name for name in cluster.living if name in side]
+    unlisted = [name for name in cluster.living if name not in side]
+    if len(listed) == len(unlisted):
         return []
-    return sorted(min(here, there, key=len))
+    return sorted(min(listed, unlisted, key=len))
 
 
-def _by_fault(
+def _open_for_fault(
     incidents: tuple[Incident, ...],
     cluster: ObservedCluster,
     fact: Fact,
@@ -222,25 +241,27 @@ def _by_fault(
             incident.subject == subject
             and not incident.ended
             and incident.epoch >= node.epoch
-            and not incident.stage("back").began  # else it fails again
+            and not incident.stage("back").began  # Otherwise, this is a second failure.
         ):
             if not fault or incident.fault == fault:
                 return incidents
             began = min(incident.began, fact.at)
-            told = replace(incident, fault=fault, began=began, confirmed=True)
-            return (*incidents[:index], told, *incidents[index + 1 :])
-    said_farewell = any(
+            updated = replace(incident, fault=fault, began=began, confirmed=True)
+            return (*incidents[:index], updated, *incidents[index + 1 :])
+    announced_leave = any(
         opinion.state is MemberState.LEFT for opinion in cluster.observers(subject).values()
     )
-    if not node.epoch or node.departed or (said_farewell and not fault):
+    if not node.epoch or node.departed or (announced_leave and not fault):
         return incidents
-    # Where an observer asks time and again, what it found gone fell silent after its last answer.
+    # For a polled node, the failure began after its last response.
     began = node.answered if not fault and not node.reachable and node.answered else fact.at
-    certain = bool(fault)  # somebody did it
-    return _new(incidents, cluster, fact, subject, node.epoch, began, fault, certain=certain)
+    certain = bool(fault)  # An injected fault is certain.
+    return _add_incident(
+        incidents, cluster, fact, subject, node.epoch, began, fault, certain=certain
+    )
 
 
-def _by_accusation(
+def _open_for_accusation(
     incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact, subject: NodeId
 ) -> tuple[Incident, ...]:
     opinion = cluster.node(fact.node).opinions.get(subject)
@@ -252,24 +273,28 @@ def _by_accusation(
     ):
         return incidents
     views = cluster.observers(subject)
-    known = next((i for i in incidents if i.subject == subject and not i.ended), None)
-    again = known is not None and _returned_at_least(known)
-    if known is not None and not (again and _fails_again(known, fact, opinion, views)):
+    existing = next((i for i in incidents if i.subject == subject and not i.ended), None)
+    has_returned = existing is not None and _return_time(existing)
+    if existing is not None and not (has_returned and _fails_again(existing, fact, opinion, views)):
         return incidents
     cause = cluster.fault_on(subject)
     began = cluster.last_sign(subject, fact.node, opinion.since)
     if cause is not None and cause.at <= opinion.since:
         began = cause.at
     began = min([began, *[o.doubted or o.since for o in views.values() if o.accuses]])
-    if known is not None:
-        began = max(began, _returned_at_least(known))
+    if existing is not None:
+        began = max(began, _return_time(existing))
     fault = cause.kind if cause is not None else ""
     certain = fault in INJECTED
-    return _new(incidents, cluster, fact, subject, opinion.epoch, began, fault, certain=certain)
+    return _add_incident(
+        incidents, cluster, fact, subject, opinion.epoch, began, fault, certain=certain
+    )
 
 
-def _returned_at_least(incident: Incident) -> int:
-    """The time at which everybody had it back, or else the first; 0 if it is not back."""
+def _return_time(incident: Incident) -> int:
+    """Return the time at which all nodes saw the subject return, or else the time at which its
+    return began. Return 0 if it hasn't returned.
+    """
     back = incident.stage("back")
     return back.ended or back.began
 
@@ -277,20 +302,20 @@ def _returned_at_least(incident: Incident) -> int:
 def _fails_again(
     incident: Incident, fact: Fact, opinion: Opinion, views: Mapping[NodeId, Opinion]
 ) -> bool:
-    """Whether this accusation is of a later failure than the one the member is back from.
+    """Return whether an accusation indicates a new failure of a member that has returned.
 
-    Not a mere suspicion, which may pass while the recovery goes on. Not what a node that just joined
-    remembers, nor an old belief that some still hold while others see the member alive.
+    A suspicion isn't enough, because it might be refuted during recovery. The initial snapshot of a
+    node is also ignored, and so is a stale opinion while other nodes consider the member alive.
     """
     return (
         opinion.state is MemberState.DEAD
-        and opinion.since > _returned_at_least(incident)
+        and opinion.since > _return_time(incident)
         and not isinstance(fact.payload, SnapshotTaken)
-        and (incident.returned or all(held.accuses for held in views.values()))
+        and (incident.returned or all(other.accuses for other in views.values()))
     )
 
 
-def _new(
+def _add_incident(
     incidents: tuple[Incident, ...],
     cluster: ObservedCluster,
     fact: Fact,
@@ -301,82 +326,91 @@ def _new(
     *,
     certain: bool,
 ) -> tuple[Incident, ...]:
-    """Open an incident, which ends an earlier one of the same member."""
+    """Open an incident unless it is an echo, and close any open incident of the same member."""
     stages = tuple(IncidentStage(name) for name in STAGES)
     incident = Incident(subject, epoch, began, fault, stages, confirmed=certain)
-    if _echo(incident, incidents, open_subjects(incidents), cluster.observers(subject)):
+    if _is_echo(incident, incidents, open_subjects(incidents), cluster.observers(subject)):
         return incidents
     closed = tuple(
-        _superseded(i, cluster, fact, epoch) if i.subject == subject and not i.ended else i
+        _close_superseded(i, cluster, fact, epoch) if i.subject == subject and not i.ended else i
         for i in incidents
     )
     return (*closed, incident)
 
 
-def _superseded(incident: Incident, cluster: ObservedCluster, fact: Fact, epoch: int) -> Incident:
-    """`epoch`: the life that fails now."""
-    case = IncidentUpdate(incident, cluster, fact)
+def _close_superseded(
+    incident: Incident, cluster: ObservedCluster, fact: Fact, epoch: int
+) -> Incident:
+    """Close an incident because its member has failed again, this time in the boot epoch `epoch`."""
+    update = IncidentUpdate(incident, cluster, fact)
     back = incident.stage("back")
     if back.open and incident.epoch < epoch > cluster.node(incident.subject).epoch:
-        # Nodes keep their records in memory: of the life between nothing is left but that others saw it alive.
-        case.end("back", back.began)
-        case.finish(back.began)
-        over = case.result()
-        # What was counted since is of the next failure, too.
-        kept = (
-            replace(each, count=0) if each.at <= over.ended else Milestone(each.name)
-            for each in over.milestones
+        # Nodes keep their facts in memory, so the only trace of the intermediate epoch is that
+        # other nodes saw it alive.
+        update.end("back", back.began)
+        update.finish(back.began)
+        closed = update.result()
+        # The counts include events of the next failure, so reset them.
+        milestones = (
+            replace(milestone, count=0)
+            if milestone.at <= closed.ended
+            else Milestone(milestone.name)
+            for milestone in closed.milestones
         )
-        return replace(over, milestones=tuple(kept))
-    case.finish(fact.at, false_alarm=incident.false_alarm)
-    over = case.result()
-    return replace(over, interrupted=True) if incident.stage("back").began else over
+        return replace(closed, milestones=tuple(milestones))
+    update.finish(fact.at, false_alarm=incident.false_alarm)
+    closed = update.result()
+    return replace(closed, interrupted=True) if incident.stage("back").began else closed
 
 
-def _reopened(incidents: tuple[Incident, ...], cluster: ObservedCluster) -> tuple[Incident, ...]:
-    """A removed member that comes back goes on with its last incident."""
+def _reopen_returned(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster
+) -> tuple[Incident, ...]:
+    """Reopen the last incident of a removed member that has returned."""
     for index in range(len(incidents) - 1, -1, -1):
         old = incidents[index]
         if not old.ended or old.stage("back").settled or not old.removed:
             continue
         if any(i.subject == old.subject for i in incidents[index + 1 :]):
             continue
-        reborn = cluster.node(old.subject).epoch > old.epoch
-        again = [
+        restarted = cluster.node(old.subject).epoch > old.epoch
+        alive_opinions = [
             o
             for o in cluster.observers(old.subject).values()
             if o.state is MemberState.ALIVE and o.since > old.began
         ]
-        if reborn or again:
+        if restarted or alive_opinions:
             stages = tuple(
                 IncidentStage("one view") if s.name == "one view" else s for s in old.stages
             )
-            back = replace(old, ended=0, stages=stages)
-            return (*incidents[:index], back, *incidents[index + 1 :])
+            reopened = replace(old, ended=0, stages=stages)
+            return (*incidents[:index], reopened, *incidents[index + 1 :])
     return incidents
 
 
-def _is_no_incident(
+def _is_spurious(
     incident: Incident,
     incidents: tuple[Incident, ...],
-    weights: OpenSubjects,
+    subjects: OpenSubjects,
     cluster: ObservedCluster,
 ) -> bool:
-    """Whether this is no incident after all: an echo, or a departure on purpose."""
+    """Return whether an incident should be discarded because it is an echo or a graceful leave."""
     if incident.fault in INJECTED:
         return False
     views = cluster.observers(incident.subject)
-    left = MemberState.LEFT in [opinion.state for opinion in views.values()]
-    return left or _echo(incident, incidents, weights, views)
+    has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
+    return has_left or _is_echo(incident, incidents, subjects, views)
 
 
-def _echo(
+def _is_echo(
     incident: Incident,
     incidents: tuple[Incident, ...],
-    weights: OpenSubjects,
+    subjects: OpenSubjects,
     views: Mapping[NodeId, Opinion],
 ) -> bool:
-    """Accused only by nodes that have failed themselves, or on their word."""
+    """Return whether all accusations against the subject come from nodes that have failed
+    themselves, directly or through gossip.
+    """
     if incident.confirmed:
         return False
     accusing = {n: o for n, o in views.items() if SUSPECT <= o.state <= REMOVED}
@@ -387,18 +421,19 @@ def _echo(
         accuser = opinion.accuser or name
         sources[accuser] = min(opinion.since, sources.get(accuser, opinion.since))
     if incident.subject not in sources and all(
-        accuser in weights.certain or _was_failing(accuser, since, incidents)
+        accuser in subjects.certain or _was_failing(accuser, since, incidents)
         for accuser, since in sources.items()
     ):
         return True
     trusting = len(views) - len(accusing) + 1
-    return trusting > len(accusing) and accusing.keys() <= weights.failed
+    return trusting > len(accusing) and accusing.keys() <= subjects.failed
 
 
 def _was_failing(name: NodeId, at: int, incidents: tuple[Incident, ...]) -> bool:
-    """Whether an accuser had failed itself at that time: what it said then still travels when it is back.
+    """Return whether the node `name` was itself failing at the time `at`.
 
-    The failure of a member that is off the ring is over for the cluster, but not for the member.
+    Accusations that a node makes while it is failing spread after it returns. A member that was
+    removed from the ring still counts as failing, even though its incident has ended.
     """
     return any(
         i.subject == name
@@ -410,30 +445,30 @@ def _was_failing(name: NodeId, at: int, incidents: tuple[Incident, ...]) -> bool
     )
 
 
-# Which incidents does a fact concern? In a large cluster seldom more than one, and to apply the rules to
-# all open ones after each fact would make hundreds of members that come and go impossible to follow. An
-# incident is at rest when the rules last left it as it was; it stays so until something changes that one
-# of its stages reads.
+# The code below determines which incidents a fact affects. In a large cluster, that is rarely more
+# than one, and applying the rules to all open incidents after each fact would be too slow when
+# hundreds of members join and fail. An incident is idle if the last evaluation didn't change it. It
+# stays idle until an input of one of its stages changes.
 
 
 class FactScope(NamedTuple):
-    """The subjects whose incidents a fact may change."""
+    """The set of incidents that a fact can affect."""
 
     all: bool = False
     subjects: frozenset[NodeId] = frozenset()
     pulsed: bool = False
-    """Those that wait for fresh reports."""
+    """Whether the fact affects incidents that are waiting for new reports."""
     views: bool = False
-    """Those that wait for one view."""
+    """Whether the fact affects incidents that are waiting for the nodes to agree on the members."""
     before: int = 0
-    """When the fact before this one happened."""
+    """Time of the previous fact, in microseconds."""
 
     def concerns(self, incident: Incident) -> bool:
-        """Whether the rules have to be applied to this incident, at rest until now."""
+        """Return whether the rules must be applied to this idle incident."""
         if self.all or incident.subject in self.subjects:
             return True
         back = incident.stage("back")
-        if back.open:  # once enough time has passed, it ends as unnoticed
+        if back.open:  # After `UNNOTICED_US`, the stage ends as undetected.
             return self.before < back.began + UNNOTICED_US
         if self.views and incident.stage("one view").open:
             return True
@@ -444,7 +479,7 @@ EVERY_INCIDENT: Final = FactScope(all=True)
 
 
 def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> FactScope:
-    """The subjects whose incidents a fact may change, given what was known before it and after."""
+    """Return the incidents that a fact can affect, given the cluster state before and after it."""
     if after.living is not before.living or after.faults is not before.faults:
         return EVERY_INCIDENT
     old, new = before.node(fact.node), after.node(fact.node)
@@ -460,10 +495,10 @@ def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> Fac
             return FactScope(subjects=frozenset((target, fact.node)), before=at)
         case HintStored(target=target) | HintsDelivered(target=target):
             return FactScope(subjects=frozenset((target, fact.node)), before=at)
-        case PulseReported(hints=hints) if _says_the_same(old, new):
-            views = _views(after)
-            same = old.view == new.view or (views > 1 and _views(before) == views)
-            # A pulse may be the first to tell since when the oldest hint waits.
+        case PulseReported(hints=hints) if _reports_match(old, new):
+            views = _count_views(after)
+            same = old.view == new.view or (views > 1 and _count_views(before) == views)
+            # A periodic report can be the first to include the time of the oldest hint.
             subjects = frozenset((fact.node, *[depth.target for depth in hints]))
             return FactScope(
                 subjects=subjects, pulsed=True, views=not same or views <= 1, before=at
@@ -473,7 +508,9 @@ def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> Fac
 
 
 def progressed(old: Incident, new: Incident) -> bool:
-    """Whether anything changed that a rule reads: the text of what a stage waits for is only shown."""
+    """Return whether an incident changed in a way that affects the stage rules. Changes to what a
+    stage is waiting for are ignored, because they are only displayed.
+    """
     if old is new:
         return False
     if replace(new, stages=old.stages) != old or len(new.stages) != len(old.stages):
@@ -486,8 +523,10 @@ def _without_wait(stage: IncidentStage) -> IncidentStage:
     return replace(stage, waiting_on="", due=0, wait_code="", wait_nodes=())
 
 
-def _says_the_same(old: ObservedNode, new: ObservedNode) -> bool:
-    """Whether a pulse told the same hints, partitions to fill, ring and trees as the one before."""
+def _reports_match(old: ObservedNode, new: ObservedNode) -> bool:
+    """Return whether two reports of a node have the same hints, pending partitions, ring and tree
+    comparisons.
+    """
     return (
         old.hints == new.hints
         and old.filling == new.filling
@@ -496,8 +535,8 @@ def _says_the_same(old: ObservedNode, new: ObservedNode) -> bool:
     )
 
 
-def _views(cluster: ObservedCluster) -> int:
-    """The number of different views that the live nodes hold."""
+def _count_views(cluster: ObservedCluster) -> int:
+    """Return the number of distinct membership views among the live nodes."""
     return len({cluster.nodes[name].view for name in cluster.living})
 
 

@@ -1,28 +1,30 @@
-"""Judges the history of a run: lost writes, stale reads, availability, outages, moved keys.
+"""Measure lost writes, stale reads, availability, outages and key movement in the history of a run.
 
-`measure` computes all figures, the same way for every architecture, simulated or real. Whether one order
-explains everything that was read is another question: `linearizable`.
+`measure` computes all metrics in the same way for every architecture, whether simulated or real.
+Linearizability is checked separately, in `linearizable`.
 
-**Lost writes and stale reads.** A value that is found *accounts for* a write if it proves that the write was
-not lost: it is that write, or one that may have replaced it.
+**Lost writes and stale reads.** An observed value *accounts for* a write if it proves that the
+write wasn't lost. That is the case if it is the value of that write, or of a write that might have
+replaced it.
 
-- An acknowledged write or delete is **lost** if nothing that was found in the end accounts for it. One that a
-  later acknowledged one certainly replaced is not counted again.
-- A read is **stale** if a write or delete was acknowledged before the read began, and nothing that the read
-  returned accounts for it.
-- A value is **unexplained** if nobody wrote it, or its writes were refused or began later.
+- An acknowledged write or delete is **lost** if no final value accounts for it. A write isn't
+  counted if a later acknowledged write is known to have replaced it.
+- A read is **stale** if a write or delete was acknowledged before the read began, and no value that
+  the read returned accounts for it.
+- A value is **unexplained** if no client wrote it, or if all of its writes were rejected or began
+  later.
 
-So nothing is called lost or stale that some order of the operations could explain. (To count all values that
-are missing in the end would call every overwritten one lost.) What may have replaced a
-write depends on the cluster:
+Nothing is therefore reported as lost or stale if some order of the operations explains it. In
+particular, an overwritten value isn't lost. The cluster's conflict resolution determines which
+writes can replace others:
 
-- *The last write wins.* A write may have replaced another unless it was acknowledged before the other began.
-  One whose outcome nobody knows may have replaced anything, but only if its own value is found. A key is
-  absent because of a delete, or because nothing was written.
-- *Siblings are kept.* A write replaces what its client had read, directly or through what those writes had
-  seen, and nothing else. So does a delete. That deleted values come back is not judged here: two tries of
-  one write have the same value, and the cluster may rightly keep both. The simulator's invariants can tell
-  them apart.
+- *Last write wins.* A write might have replaced another unless it was acknowledged before the other
+  began. A write with an unknown outcome might have replaced any write, but only if its own value
+  was observed. A key is absent either because it was deleted or because it was never written.
+- *Siblings.* A write or a delete replaces exactly the versions that its client had read, and
+  transitively the versions that those replaced. Deleted values that reappear aren't detected here,
+  because two attempts of one write have the same value and the cluster can correctly keep both. The
+  simulator's invariants can distinguish the attempts.
 """
 
 from __future__ import annotations
@@ -41,19 +43,28 @@ from cluster.membership.members import NodeId
 
 
 class JudgeConfig(Struct, frozen=True):
-    """Limits on the cost of judging a history. Not in `cluster.config`, because no node reads it."""
+    """Limits on the cost of checking a history. They aren't in `cluster.config` because nodes don't
+    use them.
+    """
 
     bucket_us: int = SECOND
-    """Availability is counted in spans of this width. Wider ones hide short outages."""
+    """Width of the time buckets in which availability is measured, in microseconds. Wider buckets
+    hide short outages.
+    """
     buckets_max: int = 3_600
-    """Spans kept, about 100 bytes each. Past it the oldest are forgotten, but stay in the totals."""
+    """Maximum number of time buckets, each of about 100 bytes. Older buckets are discarded, but
+    still count in the totals.
+    """
     states_max: int = 500_000
-    """States that the search for one key's order may visit, about 200 bytes and 3 us each; past it
-    the verdict is "undecided"."""
+    """Maximum number of states that the linearizability search visits for one key before it reports
+    "undecided". Each state costs about 200 bytes and 3 microseconds.
+    """
     core_tries_max: int = 400
-    """Searches spent on finding few operations that show an anomaly."""
+    """Maximum number of searches that are used to shrink a counterexample."""
     named_max: int = 100
-    """Lost writes, stale reads and the like that are listed. All are counted."""
+    """Maximum number of examples to list of each anomaly, such as lost writes. The counts aren't
+    limited.
+    """
 
 
 JUDGE: Final = JudgeConfig()
@@ -62,13 +73,13 @@ JUDGE: Final = JudgeConfig()
 class LostWrite(Struct, frozen=True):
     write: ClientOperation
     found: tuple[str, ...]
-    """The values that the key had instead."""
+    """The final values of the key."""
 
 
 class StaleRead(Struct, frozen=True):
     read: ClientOperation
     missed: ClientOperation
-    """The write or delete that it should have shown, or a newer one."""
+    """The write or delete that the read should have reflected."""
 
 
 UnexplainedCode = Literal["", "never-written", "write-rejected", "written-later"]
@@ -81,22 +92,23 @@ _UNEXPLAINED_TEXT: Final[dict[UnexplainedCode, str]] = {
 
 
 class UnexplainedValue(Struct, frozen=True):
-    """A value that should not exist."""
+    """An observed value that no write explains."""
 
     key: str
     value: str
     read: ClientOperation | None
-    """None: it was found at the end of the run."""
+    """The read that returned the value, or None if it is a final value of the run."""
     why: str
     """The text for `code`."""
     code: UnexplainedCode = ""
 
 
 class KeyHistory:
-    """The operations on one register, and what is wrong with them.
+    """The operations on one register, with checks for lost writes, stale reads and unexplained
+    values.
 
-    A *horizon* is everything that some values account for, as a number whose meaning `_LastWriteWins` and
-    `_Siblings` define.
+    A *horizon* is the set of writes that some observed values account for. It is encoded as an
+    integer whose meaning is defined by `_LastWriteWins` or `_Siblings`.
     """
 
     def __init__(
@@ -108,85 +120,91 @@ class KeyHistory:
         self.reads = [op for op in ordered if op.kind == "read" and op.outcome == "ok"]
         self.acknowledged = [op for op in self.writes if op.outcome == "ok"]
         self._complete = complete
-        self._places: dict[str, list[int]] = {}
-        """Of each value, its writes: their places in `writes`."""
-        for place, op in enumerate(self.writes):
+        self._indexes: dict[str, list[int]] = {}
+        """Indexes in `writes` of the writes of each value."""
+        for index, op in enumerate(self.writes):
             if op.kind == "write":
-                self._places.setdefault(op.value, []).append(place)
+                self._indexes.setdefault(op.value, []).append(index)
         deletes = [op for op in self.writes if op.kind == "delete" and op.possible]
         self._deletes_at = [op.invoked for op in deletes]
-        self._account = _Siblings(self.writes, deletes) if siblings else _LastWriteWins(deletes)
+        self._resolution = _Siblings(self.writes, deletes) if siblings else _LastWriteWins(deletes)
 
     def lost(self, found: Sequence[str]) -> list[LostWrite]:
-        """The lost writes, if `found` are the values in the end."""
+        """Return the writes that were lost, given that `found` contains the key's final values."""
         horizon = self._horizon(found, NEVER)
-        lost = self._account.lost(self.acknowledged, horizon)
+        lost = self._resolution.lost(self.acknowledged, horizon)
         return [LostWrite(op, tuple(found)) for op in lost]
 
     def stale(self) -> list[StaleRead]:
         acknowledged = sorted(self.acknowledged, key=lambda op: op.ended)
-        found: list[StaleRead] = []
-        done = 0
-        self._account.begin()
+        stale_reads: list[StaleRead] = []
+        applied = 0
+        self._resolution.begin()
         for read in self.reads:
-            while done < len(acknowledged) and acknowledged[done].ended < read.invoked:
-                self._account.promised(acknowledged[done])
-                done += 1
-            missed = self._account.missed(self._horizon(read.told, read.ended))
+            while applied < len(acknowledged) and acknowledged[applied].ended < read.invoked:
+                self._resolution.promised(acknowledged[applied])
+                applied += 1
+            missed = self._resolution.missed(self._horizon(read.told, read.ended))
             if missed is not None:
-                found.append(StaleRead(read, missed))
-        return found
+                stale_reads.append(StaleRead(read, missed))
+        return stale_reads
 
     def nowhere(self, found: Sequence[str] | None) -> list[UnexplainedValue]:
-        """The unexplained values, in reads and in what was `found` in the end."""
-        strange = [
+        """Return the values that no write explains, from all reads and from the final values in
+        `found`.
+        """
+        unexplained = [
             UnexplainedValue(read.key, value, read, _UNEXPLAINED_TEXT[code], code)
             for read in self.reads
             for value in read.told
-            if (code := self._strange(value, read.ended))
+            if (code := self._classify_value(value, read.ended))
         ]
-        strange += [
+        unexplained += [
             UnexplainedValue(self.key, value, None, _UNEXPLAINED_TEXT[code], code)
             for value in found or ()
-            if (code := self._strange(value, NEVER))
+            if (code := self._classify_value(value, NEVER))
         ]
-        return strange
+        return unexplained
 
-    def _strange(self, value: str, seen_by: int) -> UnexplainedCode:
-        places = self._places.get(value)
-        if places is None:
+    def _classify_value(self, value: str, seen_by: int) -> UnexplainedCode:
+        indexes = self._indexes.get(value)
+        if indexes is None:
             return "never-written" if self._complete else ""
-        writes = [self.writes[place] for place in places]
+        writes = [self.writes[index] for index in indexes]
         if not any(op.possible for op in writes):
             return "write-rejected"
         if not any(op.possible and op.invoked <= seen_by for op in writes):
             return "written-later"
         return ""
 
-    def _horizon(self, found: Sequence[str], seen_by: int) -> int:
-        account = self._account
+    def _horizon(self, values: Sequence[str], seen_by: int) -> int:
+        resolution = self._resolution
         deletes = bisect_right(self._deletes_at, seen_by)
-        horizon = account.absent(deletes, shown=bool(found))
-        for value in found:
-            places = self._places.get(value)
-            if places is None:
-                horizon = account.join(horizon, account.nothing if self._complete else account.all)
+        horizon = resolution.absent(deletes, shown=bool(values))
+        for value in values:
+            indexes = self._indexes.get(value)
+            if indexes is None:
+                horizon = resolution.join(
+                    horizon, resolution.nothing if self._complete else resolution.all
+                )
                 continue
-            for place in places:
-                horizon = account.join(horizon, account.of(place, self.writes[place]))
+            for index in indexes:
+                horizon = resolution.join(horizon, resolution.of(index, self.writes[index]))
         return horizon
 
 
 class _LastWriteWins:
-    """The last write wins. A horizon is the time by which the found values had certainly been written: it
-    accounts for every write that began no later."""
+    """Conflict resolution in which the last write wins. A horizon is the time by which the observed
+    values are known to have been written. It accounts for every write that began no later than that
+    time.
+    """
 
     nothing = -1
     all = NEVER
 
     def __init__(self, deletes: list[ClientOperation]) -> None:
         self._deletes = [-1]
-        """Item n: the horizon of the first n deletes."""
+        """Element n is the horizon of the first n deletes."""
         for op in deletes:
             self._deletes.append(max(self._deletes[-1], op.surely_over))
         self._latest: ClientOperation | None = None
@@ -217,33 +235,34 @@ class _LastWriteWins:
 
 
 class _Siblings:
-    """Siblings are kept. A horizon is a set of writes, one bit each in the order in which they began: those that
-    were found, and those that they had seen."""
+    """Conflict resolution that keeps siblings. A horizon is a bit mask of writes, in order of start
+    time. It contains the observed writes and all writes that they replaced.
+    """
 
     nothing = 0
 
     def __init__(self, writes: list[ClientOperation], deletes: list[ClientOperation]) -> None:
         self.all = (1 << len(writes)) - 1
         self._writes = writes
-        self._places = {op.number: place for place, op in enumerate(writes)}
-        self._closed: list[int] = []
+        self._indexes = {op.number: index for index, op in enumerate(writes)}
+        self._closures: list[int] = []
         for op in writes:
             seen = 0
             for number in op.saw:
-                place = self._places.get(number)
-                if place is not None and place < len(self._closed):
-                    seen |= self._closed[place]
-            self._closed.append(seen | 1 << len(self._closed))
+                index = self._indexes.get(number)
+                if index is not None and index < len(self._closures):
+                    seen |= self._closures[index]
+            self._closures.append(seen | 1 << len(self._closures))
         self._deletes = [0]
         for op in deletes:
-            self._deletes.append(self._deletes[-1] | self._closed[self._places[op.number]])
+            self._deletes.append(self._deletes[-1] | self._closures[self._indexes[op.number]])
         self._promised = 0
 
     def absent(self, deletes: int, *, shown: bool) -> int:  # noqa: ARG002
         return self._deletes[deletes]
 
     def of(self, place: int, write: ClientOperation) -> int:  # noqa: ARG002
-        return self._closed[place]
+        return self._closures[place]
 
     def join(self, a: int, b: int) -> int:
         return a | b
@@ -251,11 +270,13 @@ class _Siblings:
     def lost(self, acknowledged: list[ClientOperation], horizon: int) -> list[ClientOperation]:
         replaced = 0
         for op in acknowledged:
-            place = self._places[op.number]
-            replaced |= self._closed[place] & ~(1 << place)
-        gone = ~horizon & ~replaced
+            index = self._indexes[op.number]
+            replaced |= self._closures[index] & ~(1 << index)
+        unaccounted = ~horizon & ~replaced
         return [
-            op for op in acknowledged if op.kind == "write" and gone >> self._places[op.number] & 1
+            op
+            for op in acknowledged
+            if op.kind == "write" and unaccounted >> self._indexes[op.number] & 1
         ]
 
     def begin(self) -> None:
@@ -263,7 +284,7 @@ class _Siblings:
 
     def promised(self, write: ClientOperation) -> None:
         if write.kind == "write":
-            self._promised |= 1 << self._places[write.number]
+            self._promised |= 1 << self._indexes[write.number]
 
     def missed(self, horizon: int) -> ClientOperation | None:
         missing = self._promised & ~horizon
@@ -271,30 +292,33 @@ class _Siblings:
 
 
 def counts_missing(operations: Iterable[ClientOperation], total: int) -> int:
-    """By how much a counter that shows `total` is below the least that its operations allow."""
-    least = 0
+    """Return the amount by which the counter value `total` is below the minimum that its operations
+    allow.
+    """
+    minimum = 0
     for op in operations:
         if op.kind == "count" and op.possible:
             amount = int(op.value)
-            least += amount if op.outcome == "ok" else min(0, amount)
-    return max(0, least - total)
+            minimum += amount if op.outcome == "ok" else min(0, amount)
+    return max(0, minimum - total)
 
 
 class KeyMoves(Struct, frozen=True):
-    """The number of copies that had to move when the members changed.
+    """Statistics on the replicas that moved during a membership change.
 
-    A copy has moved if it is at a node that did not hold the key before. One that was only dropped has not.
+    A replica has moved if it is on a node that didn't store the key before. A replica that was only
+    dropped doesn't count.
     """
 
     keys: int = 0
-    """Keys known both before and after."""
+    """Number of keys that existed both before and after the change."""
     places: int = 0
-    """Their copies afterwards."""
+    """Number of replicas of those keys after the change."""
     keys_moved: int = 0
-    """Keys of which at least one copy moved."""
+    """Number of keys of which at least one replica moved."""
     places_moved: int = 0
     needlessly: int = 0
-    """Copies that moved to a node that had been a member before."""
+    """Number of replicas that moved to a node that was already a member."""
 
     @property
     def keys_share(self) -> float:
@@ -308,33 +332,35 @@ class KeyMoves(Struct, frozen=True):
 def count_moves(
     before: Mapping[str, tuple[NodeId, ...]], after: Mapping[str, tuple[NodeId, ...]]
 ) -> KeyMoves:
-    """Compare which nodes hold each key. Keys that are not in both tables are left out."""
-    there = {node for owners in before.values() for node in owners}
-    keys = places = keys_moved = places_moved = needlessly = 0
+    """Count the replicas that moved between two maps from keys to owners. Keys that aren't in both
+    maps are ignored.
+    """
+    previous_members = {node for owners in before.values() for node in owners}
+    keys = replicas = keys_moved = replicas_moved = avoidable_moves = 0
     for key, owners in after.items():
-        held = before.get(key)
-        if held is None:
+        old_owners = before.get(key)
+        if old_owners is None:
             continue
-        new = [node for node in owners if node not in held]
+        new = [node for node in owners if node not in old_owners]
         keys += 1
-        places += len(owners)
+        replicas += len(owners)
         keys_moved += bool(new)
-        places_moved += len(new)
-        needlessly += sum(node in there for node in new)
-    return KeyMoves(keys, places, keys_moved, places_moved, needlessly)
+        replicas_moved += len(new)
+        avoidable_moves += sum(node in previous_members for node in new)
+    return KeyMoves(keys, replicas, keys_moved, replicas_moved, avoidable_moves)
 
 
 class OutcomeCounts(Struct, frozen=True):
-    """The outcomes of the operations that began in one span of time."""
+    """The number of operations with each outcome, among those that began in one time bucket."""
 
     began: int
     ok: int = 0
     failed: int = 0
-    """Certainly not done."""
+    """Number of operations that are known not to have taken effect."""
     maybe: int = 0
-    """Nobody knows."""
+    """Number of operations whose outcome is unknown."""
     late: int = 0
-    """Done, but later than a client waits."""
+    """Number of operations that succeeded, but exceeded the latency limit."""
 
     @property
     def tried(self) -> int:
@@ -342,15 +368,15 @@ class OutcomeCounts(Struct, frozen=True):
 
     @property
     def share(self) -> float | None:
-        """The share that was done; None: nothing was tried."""
+        """Fraction of the operations that succeeded in time, or None if there were no operations."""
         return self.ok / self.tried if self.tried else None
 
 
 class Outage(Struct, frozen=True):
-    """A time in which a client waited and none was served.
+    """An interval in which at least one client was waiting and no operation succeeded.
 
-    It begins with the first invocation since the last success, or with that success if something was under
-    way by then, and ends with the next success.
+    The interval begins with the first invocation after the last success, or with that success if
+    another operation was in progress. It ends with the next success.
     """
 
     began: int
@@ -361,16 +387,17 @@ class Outage(Struct, frozen=True):
         return self.ended - self.began
 
 
-_Ending = Literal["ok", "failed", "maybe", "late"]
+_Outcome = Literal["ok", "failed", "maybe", "late"]
 NO_OUTAGE: Final = Outage(0, 0)
 
 
 class Availability:
-    """Availability and the longest outage, one operation at a time and in bounded memory.
+    """Computes availability and the longest outage incrementally, in bounded memory.
 
-    Screens show it while a cluster runs and `measure` uses it afterwards, so both give the same figures.
-    `bucket_us` is the width of a span; `within_us` (0: no limit) is how long an answer may take to count as
-    service; at most `buckets_max` spans are kept, the oldest go first.
+    The screens use this class while a cluster runs and `measure` uses it afterwards, so both report
+    the same values. `bucket_us` is the width of a time bucket, and only the latest `buckets_max`
+    buckets are retained. A response that takes longer than `within_us` counts as late, unless
+    `within_us` is 0.
     """
 
     def __init__(
@@ -388,45 +415,50 @@ class Availability:
         self.longest = NO_OUTAGE
         self._served_at = began
         self._waiting_since: int | None = None
-        """The earliest invocation of an operation that failed since the last success."""
+        """Earliest start time of an operation that has failed since the last success."""
 
     def add(self, op: ClientOperation, waiting_since: int | None = None) -> None:
-        """Count an operation that has ended; operations come in order of their ends. `waiting_since`: when the
-        oldest one began that is still under way."""
-        ending = self._ending(op)
-        self.total = _counted(self.total, ending)
-        index = self._index(op.invoked)
+        """Record a completed operation. Operations must be added in order of end time.
+        `waiting_since` is the start time of the oldest operation that is still in progress.
+        """
+        outcome = self._classify_outcome(op)
+        self.total = _increment(self.total, outcome)
+        index = self._bucket_index(op.invoked)
         if index >= 0:
-            self._buckets[index] = _counted(self._buckets[index], ending)
+            self._buckets[index] = _increment(self._buckets[index], outcome)
         since = op.invoked if self._waiting_since is None else self._waiting_since
         self._waiting_since = min(since, op.invoked)
-        if ending == "ok":
+        if outcome == "ok":
             self.longest = _longer(self.longest, self.outage(op.ended, waiting_since))
             self._served_at, self._waiting_since = op.ended, None
 
     def buckets(self) -> tuple[OutcomeCounts, ...]:
-        """The kept spans, oldest first and without gaps."""
+        """Return the retained time buckets, oldest first and without gaps."""
         return tuple(self._buckets)
 
     def outage(self, now: int, waiting_since: int | None = None) -> Outage:
-        """The outage under way; 0 us: none. `waiting_since`: as for `add`."""
+        """Return the current outage, which has zero length if there is none. `waiting_since` is the
+        start time of the oldest operation that is still in progress.
+        """
         since = [at for at in (self._waiting_since, waiting_since) if at is not None]
         return Outage(max(self._served_at, min(since)), now) if since else Outage(now, now)
 
     def longest_outage(self, now: int, waiting_since: int | None = None) -> Outage:
-        """The longest so far, including the one under way."""
+        """Return the longest outage so far, including the current one."""
         return _longer(self.longest, self.outage(now, waiting_since))
 
-    def _ending(self, op: ClientOperation) -> _Ending:
+    def _classify_outcome(self, op: ClientOperation) -> _Outcome:
         if op.outcome == "ok" and 0 < self._within_us < op.ended - op.invoked:
             return "late"
         return op.outcome
 
-    def _index(self, at: int) -> int:
-        """The index of the span of a moment, added if needed; -1: it is not kept any more."""
+    def _bucket_index(self, at: int) -> int:
+        """Return the index of the bucket for the time `at`, adding buckets as needed. Return -1 if
+        that bucket has been discarded.
+        """
         buckets, width = self._buckets, self._bucket_us
         index = (at - buckets[0].began) // width
-        if index >= len(buckets) + self._buckets_max:  # none of the present spans would be kept
+        if index >= len(buckets) + self._buckets_max:  # Every existing bucket would be discarded.
             first = buckets[0].began + (index - self._buckets_max + 1) * width
             buckets.clear()
             buckets.append(OutcomeCounts(first))
@@ -443,7 +475,7 @@ def _longer(a: Outage, b: Outage) -> Outage:
     return b if b.us > a.us else a
 
 
-def _counted(bucket: OutcomeCounts, ending: _Ending) -> OutcomeCounts:
+def _increment(bucket: OutcomeCounts, outcome: _Outcome) -> OutcomeCounts:
     began, ok, failed, maybe, late = (
         bucket.began,
         bucket.ok,
@@ -451,7 +483,7 @@ def _counted(bucket: OutcomeCounts, ending: _Ending) -> OutcomeCounts:
         bucket.maybe,
         bucket.late,
     )
-    match ending:
+    match outcome:
         case "ok":
             return OutcomeCounts(began, ok + 1, failed, maybe, late)
         case "failed":
@@ -463,62 +495,68 @@ def _counted(bucket: OutcomeCounts, ending: _Ending) -> OutcomeCounts:
 
 
 class Measures(Struct, frozen=True):
-    """All figures of one run. Counts are exact; of the examples the first `JudgeConfig.named_max` are listed."""
+    """The metrics of one run. Counts are exact, but each list of examples is limited to
+    `HistoryCheckConfig.named_max` entries.
+    """
 
     began: int
     until: int
     total: OutcomeCounts
-    """All operations."""
+    """Outcome counts of all operations."""
     buckets: tuple[OutcomeCounts, ...]
-    """The same by the time at which they began."""
+    """Outcome counts per time bucket, by the start time of the operations."""
     longest_outage: Outage = NO_OUTAGE
     acknowledged: int = 0
-    """Acknowledged writes and deletes of registers."""
+    """Number of acknowledged writes and deletes of registers."""
     unread: int = 0
-    """Those of them whose key nobody could read in the end. They are not counted as lost."""
+    """Number of acknowledged writes whose key couldn't be read at the end of the run. They don't
+    count as lost.
+    """
     lost_count: int = 0
     lost: tuple[LostWrite, ...] = ()
     reads: int = 0
-    """Successful reads of registers."""
+    """Number of successful reads of registers."""
     stale_count: int = 0
     stale: tuple[StaleRead, ...] = ()
     nowhere_count: int = 0
-    """Unexplained values."""
+    """Number of observed values that no write explains."""
     nowhere: tuple[UnexplainedValue, ...] = ()
     counts_missing: int = 0
-    """By how much all counters together are too low."""
+    """Total amount by which the final counter values are too low."""
     moved: KeyMoves = KeyMoves()
     dual_master_us: int = 0
     shared_terms: tuple[int, ...] = ()
-    """Terms with more than one master: an election must never allow one."""
+    """Terms that had more than one master. A correct election never produces such a term."""
 
     @property
     def availability(self) -> float | None:
-        """The share of all operations that were done; None: there were none."""
+        """Fraction of all operations that succeeded, or None if there were no operations."""
         return self.total.share
 
 
 def measure(evidence: RunHistory, bucket_us: int = JUDGE.bucket_us, within_us: int = 0) -> Measures:
-    """Judge a run. For `bucket_us` and `within_us` see `Availability`."""
+    """Compute the metrics of a run from its history. `Availability` describes `bucket_us` and
+    `within_us`.
+    """
     operations = evidence.operations
     began = evidence.began or min((op.invoked for op in operations), default=0)
     last = max((max(op.invoked, op.ended) for op in operations), default=began)
     until = evidence.until or last
-    running = Availability(began, bucket_us, within_us)
+    availability = Availability(began, bucket_us, within_us)
     waiting = deque(sorted(operations, key=lambda op: (op.invoked, op.number)))
-    over: set[int] = set()
+    completed: set[int] = set()
     for op in sorted(operations, key=lambda op: (op.ended or NEVER, op.number)):
-        over.add(op.number)
-        while waiting and waiting[0].number in over:
+        completed.add(op.number)
+        while waiting and waiting[0].number in completed:
             waiting.popleft()
-        running.add(op, waiting[0].invoked if waiting else None)
-    outage = running.longest_outage(max(until, last))
+        availability.add(op, waiting[0].invoked if waiting else None)
+    outage = availability.longest_outage(max(until, last))
     writes = _writes(evidence)
     return Measures(
         began=began,
         until=until,
-        total=running.total,
-        buckets=running.buckets(),
+        total=availability.total,
+        buckets=availability.buckets(),
         longest_outage=outage,
         acknowledged=writes.acknowledged,
         unread=writes.unread,
@@ -536,7 +574,7 @@ def measure(evidence: RunHistory, bucket_us: int = JUDGE.bucket_us, within_us: i
     )
 
 
-class _Writes(Struct):
+class _WriteChecks(Struct):
     lost: list[LostWrite] = []
     stale: list[StaleRead] = []
     nowhere: list[UnexplainedValue] = []
@@ -546,21 +584,21 @@ class _Writes(Struct):
     counts_missing: int = 0
 
 
-def _writes(evidence: RunHistory) -> _Writes:
-    found = _Writes()
+def _writes(evidence: RunHistory) -> _WriteChecks:
+    checks = _WriteChecks()
     for key, operations in by_key(evidence.operations).items():
         if any(op.kind not in ("write", "read", "delete") for op in operations):
             if key in evidence.totals:
-                found.counts_missing += counts_missing(operations, evidence.totals[key])
+                checks.counts_missing += counts_missing(operations, evidence.totals[key])
             continue
         key_history = KeyHistory(operations, siblings=evidence.siblings, complete=evidence.complete)
         final = evidence.final.get(key)
-        found.acknowledged += len(key_history.acknowledged)
-        found.reads += len(key_history.reads)
+        checks.acknowledged += len(key_history.acknowledged)
+        checks.reads += len(key_history.reads)
         if final is None:
-            found.unread += len(key_history.acknowledged)
+            checks.unread += len(key_history.acknowledged)
         else:
-            found.lost += key_history.lost(final)
-        found.stale += key_history.stale()
-        found.nowhere += key_history.nowhere(final)
-    return found
+            checks.lost += key_history.lost(final)
+        checks.stale += key_history.stale()
+        checks.nowhere += key_history.nowhere(final)
+    return checks

@@ -1,9 +1,9 @@
-"""Spans of mastership, folded from facts, and how long there were two masters.
+"""Track the periods in which each node was master, and measure how long two masters coexisted.
 
-A node is master from `TermBegan` to `TermEnded`, by its own word, and only while its process runs. A
-paused master does not notice the pause and is master again as soon as it runs; one that died has to be
-made master anew. Stopped time is cut out of the spans, so where the spans of two nodes overlap, two
-processes really accepted writes.
+A node is master from its own `TermBegan` fact to its `TermEnded` fact, but only while its process
+is running. A paused master doesn't notice the pause and is master again as soon as it resumes. A
+master that was killed must be elected again. The spans exclude the time in which a process was
+stopped, so an overlap means that two processes really accepted writes at the same time.
 """
 
 from __future__ import annotations
@@ -27,22 +27,24 @@ from cluster.membership.members import NOBODY, NodeId
 
 
 class MasterSpan(Struct, frozen=True):
-    """A time in which one process acted as master without a stop."""
+    """An uninterrupted period in which one process acted as master."""
 
     node: NodeId
     term: int
-    """0 where the architecture has no terms."""
+    """Election term, or 0 if the architecture has no terms."""
     began: int
     ended: int = 0
-    """0: it still is master."""
+    """End time in microseconds, or 0 if the node is still master."""
 
 
 Spans = tuple[MasterSpan, ...]
-"""In order of their beginnings."""
+"""A sequence of `MasterSpan` values, sorted by start time."""
 
 
 class DiscardedWrites(Struct, frozen=True, gc=False):
-    """A node threw away writes that it had taken as master, to copy another master."""
+    """Writes that a former master had accepted, and then discarded in order to replicate from
+    another master.
+    """
 
     at: int
     node: NodeId
@@ -51,30 +53,33 @@ class DiscardedWrites(Struct, frozen=True, gc=False):
 
 
 MASTER_FACTS: Final = frozenset((NodeStarted, ProcessObserved, TermBegan, TermEnded, SnapshotTaken))
-"""The facts that `with_fact` looks at. Ask this first: most facts are others."""
+"""Payload types that `with_fact` handles. Check this set first, because most facts are irrelevant.
+"""
 
 
 def with_fact(spans: Spans, fact: Fact, resumes_in: int | None) -> Spans:
-    """The spans after one more fact; facts come in order of time.
+    """Return the spans after applying one fact. Facts must be applied in time order.
 
-    `resumes_in`: the term in which the process that the fact is about is master once it runs, None if
-    it is not: only whoever follows the facts knows whether a process that runs again had been paused.
+    `resumes_in` is the term in which the fact's process will be master once it is running, or None
+    if it won't be master. The caller supplies it because only the caller knows whether the process
+    was paused or restarted.
     """
     match fact.payload:
         case TermBegan(term):
-            return _begun(_ended(spans, fact.node, fact.at), fact.node, term, fact.at)
+            return _begin_span(_end_span(spans, fact.node, fact.at), fact.node, term, fact.at)
         case TermEnded():
-            return _ended(spans, fact.node, fact.at)
+            return _end_span(spans, fact.node, fact.at)
         case NodeStarted() if resumes_in is None:
-            return _ended(spans, fact.node, fact.at)
-        case SnapshotTaken(rule=rule):  # it may have changed before anybody listened
+            return _end_span(spans, fact.node, fact.at)
+        # The master might have changed before the observer connected.
+        case SnapshotTaken(rule=rule):
             if rule.leads:
-                return _begun(spans, fact.node, rule.term, fact.at)
-            return _ended(spans, fact.node, fact.at)
+                return _begin_span(spans, fact.node, rule.term, fact.at)
+            return _end_span(spans, fact.node, fact.at)
         case ProcessObserved(subject=subject, state="paused" | "gone"):
-            return _ended(spans, subject, fact.at)
+            return _end_span(spans, subject, fact.at)
         case ProcessObserved(subject=subject, state="running") if resumes_in is not None:
-            return _begun(spans, subject, resumes_in, fact.at)
+            return _begin_span(spans, subject, resumes_in, fact.at)
         case _:
             return spans
 
@@ -83,34 +88,36 @@ def open_span(spans: Spans, node: NodeId) -> MasterSpan | None:
     return next((span for span in reversed(spans) if span.node == node and not span.ended), None)
 
 
-def _begun(spans: Spans, node: NodeId, term: int, at: int) -> Spans:
+def _begin_span(spans: Spans, node: NodeId, term: int, at: int) -> Spans:
     return spans if open_span(spans, node) else (*spans, MasterSpan(node, term, at))
 
 
-def _ended(spans: Spans, node: NodeId, at: int) -> Spans:
+def _end_span(spans: Spans, node: NodeId, at: int) -> Spans:
     span = open_span(spans, node)
     if span is None:
         return spans
-    over = replace(span, ended=max(at, span.began))
-    return tuple(over if each is span else each for each in spans)
+    closed = replace(span, ended=max(at, span.began))
+    return tuple(closed if other is span else other for other in spans)
 
 
 class MasterHistory:
-    """Spans of mastership of one run, and the writes that masters discarded, from all facts of the run."""
+    """Collects the periods of mastership and the discarded writes of one run from its facts."""
 
     def __init__(self, fixed: NodeId = NOBODY) -> None:
-        """`fixed`: the master of `single` and `primary`, which is never told of by a fact."""
+        """Create an empty history. `fixed` is the permanent master of the `single` and `primary`
+        architectures, which no fact announces.
+        """
         self._fixed = fixed
         self._paused: dict[NodeId, int] = {}
-        """The terms of masters whose processes are paused."""
+        """Term of each master whose process is paused."""
         self.spans: Spans = ()
         self.discards: list[DiscardedWrites] = []
 
     def hear(self, fact: Fact) -> None:
         payload = fact.payload
         if isinstance(payload, WritesDiscarded):
-            gone = DiscardedWrites(fact.at, fact.node, payload.count, payload.master)
-            self.discards.append(gone)
+            discarded = DiscardedWrites(fact.at, fact.node, payload.count, payload.master)
+            self.discards.append(discarded)
         if type(payload) not in MASTER_FACTS:
             return
         subject = payload.subject if isinstance(payload, ProcessObserved) else fact.node
@@ -124,17 +131,21 @@ class MasterHistory:
 
 
 def spans_within(spans: Spans, since: int, until: int) -> Spans:
-    """The spans cut to a time, which count from 1 at `since`: 0 would mean "still master"."""
-    found: list[MasterSpan] = []
+    """Clip the spans to the interval from `since` to `until`, and shift them so that `since`
+    becomes time 1. Time 0 is avoided because it means that a span is still open.
+    """
+    clipped: list[MasterSpan] = []
     for span in spans:
         began, ended = max(span.began, since), min(span.ended or until, until)
         if ended > began:
-            found.append(replace(span, began=began - since + 1, ended=ended - since + 1))
-    return tuple(sorted(found, key=lambda span: (span.began, span.node)))
+            clipped.append(replace(span, began=began - since + 1, ended=ended - since + 1))
+    return tuple(sorted(clipped, key=lambda span: (span.began, span.node)))
 
 
 def dual_master_us(spans: Iterable[MasterSpan], until: int) -> int:
-    """For how long at least two nodes were master; who still is stays it until `until`."""
+    """Return the total number of microseconds in which at least two nodes were master. Open spans
+    end at `until`.
+    """
     changes: list[tuple[int, int, NodeId]] = []
     for span in spans:
         ended = span.ended or until
@@ -155,9 +166,9 @@ def dual_master_us(spans: Iterable[MasterSpan], until: int) -> int:
 
 
 def shared_terms(spans: Iterable[MasterSpan]) -> tuple[int, ...]:
-    """Terms in which more than one node was master, ever: what an election must never allow.
+    """Return the terms that had more than one master, which a correct election never allows.
 
-    Term 0 is no term.
+    Term 0 is ignored, because it means that the architecture has no terms.
     """
     masters: dict[int, set[NodeId]] = {}
     for span in spans:

@@ -1,6 +1,7 @@
-"""Adds up a node's pulses into counters that only grow, for readers who come at any time.
+"""Accumulate a node's periodic reports into monotonic counters.
 
-A pulse states an interval, so that rates can be drawn without history; Prometheus wants sums that only grow.
+Each report covers one interval, so that the dashboard can draw rates without any history.
+Prometheus can scrape at any time and needs cumulative counters instead.
 """
 
 from __future__ import annotations
@@ -31,34 +32,35 @@ CountedEvent = Literal[
 
 
 class NodeTotals(Struct):
-    """Sums since the node came up. `take` is called with each of its facts."""
+    """Cumulative counters since the node started. Pass each of the node's facts to `apply_fact`."""
 
     pulse: PulseReported | None = None
-    """The latest."""
+    """The most recent periodic report."""
     operations: Counter[str] = field(default_factory=Counter[str])
-    """By kind: put (whatever changes a key), get."""
+    """Number of operations by kind: "get" for reads, and "put" for anything that changes a key."""
     failed: int = 0
-    """Operations that did not reach their quorum."""
+    """Number of operations that didn't reach their quorum."""
     took: dict[str, DurationBuckets] = field(default_factory=lambda: {"put": {}, "get": {}})
     sent: Counter[str] = field(default_factory=Counter[str])
-    """Messages by kind, and so the next."""
+    """Number of messages sent, by kind."""
     received: Counter[str] = field(default_factory=Counter[str])
+    """Number of messages received, by kind."""
     dropped: Counter[str] = field(default_factory=Counter[str])
-    """By reason."""
+    """Number of messages dropped, by reason."""
     bytes_out: int = 0
     bytes_in: int = 0
     disk_bytes: int = 0
     beliefs: Counter[str] = field(default_factory=Counter[str])
-    """How often a belief about a member turned into each state."""
+    """Number of times that a member changed to each state, in this node's view."""
     events: Counter[CountedEvent] = field(default_factory=Counter[CountedEvent])
 
     def take(self, fact: Fact) -> None:
         payload = fact.payload
         if type(payload) is MessageSent or type(payload) is MessageReceived:
-            return  # most facts: not for them to be compared with all that is counted
+            return  # These are the most frequent facts, so skip the comparisons below.
         match payload:
             case PulseReported() as pulse:
-                self._add(pulse)
+                self._add_report(pulse)
             case MemberChanged(claim=claim):
                 self.beliefs[claim.state.word] += 1
             case SuspicionRaised():
@@ -76,15 +78,15 @@ class NodeTotals(Struct):
             case _:
                 pass
 
-    def _add(self, pulse: PulseReported) -> None:
+    def _add_report(self, pulse: PulseReported) -> None:
         self.pulse = pulse
         rates = pulse.rates
         self.operations.update(put=rates.puts, get=rates.gets)
         self.failed += rates.failed
         for kind, times in (("put", rates.put_times), ("get", rates.get_times)):
-            held = self.took[kind]
+            histogram = self.took[kind]
             for bucket, count in times.items():
-                held[bucket] = held.get(bucket, 0) + count
+                histogram[bucket] = histogram.get(bucket, 0) + count
         self.sent.update(pulse.sent)
         self.received.update(pulse.received)
         self.dropped.update(pulse.dropped)

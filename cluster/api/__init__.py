@@ -1,1 +1,1 @@
-"""A node's HTTP API, and the clients of a cluster."""
+"""A node's HTTP API, and the internal clients for its HTTP and gossip ports."""

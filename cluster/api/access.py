@@ -32,20 +32,22 @@ RECHECK_S: Final = 0.5
 
 
 class Tokens:
-    """The tokens of a file, read again when it changes."""
+    """The access tokens in a token file, which is reloaded when it changes."""
 
     def __init__(self, path: Path) -> None:
         self._file = SecretFile(path)
         self._tokens = self._read()
         self._unreadable = False
-        """The last attempt to read the file failed, for example for lack of file descriptors."""
+        """Whether the last attempt to read the file failed, for example for lack of file
+        descriptors.
+        """
         self._feeds: dict[asyncio.Future[None], tuple[HttpRequest, Right]] = {}
         """The task of each open feed, with the request that opened it and the scope that it needs."""
         self._recheck: asyncio.TimerHandle | None = None
 
     def _read(self) -> list[tuple[bytes, int]]:
         """Return each token with the index of its scope in `RIGHTS`."""
-        found: list[tuple[bytes, int]] = []
+        tokens: list[tuple[bytes, int]] = []
         for line in self._file.lines():
             right, _, token = line.partition(b" ")
             name = right.decode("ascii", "replace")
@@ -57,20 +59,20 @@ class Tokens:
                     kind="bad-token-list",
                 )
             if len(token.strip()) < TOKEN_CHARACTERS_MIN:
-                rule = f"less than {TOKEN_CHARACTERS_MIN} characters can be guessed"
+                advice = f"less than {TOKEN_CHARACTERS_MIN} characters can be guessed"
                 raise SecretError(
-                    f"{self._file.path} holds a token that is too short: {rule}.",
+                    f"{self._file.path} holds a token that is too short: {advice}.",
                     kind="token-too-short",
                 )
-            found.append((token.strip(), names.index(name)))
-        if not found:
+            tokens.append((token.strip(), names.index(name)))
+        if not tokens:
             raise SecretError(
                 f"{self._file.path} holds no token; write one as: read TOKEN", kind="no-token"
             )
-        return found
+        return tokens
 
     def check(self, request: HttpRequest, right: Right) -> None:
-        """Raise HttpError unless the request may do what needs this right."""
+        """Raise HttpError unless the request has a token that includes the scope `right`."""
         self._reload()
         self._authorize(request, right)
 
@@ -131,16 +133,19 @@ class Tokens:
 
     def _authorize(self, request: HttpRequest, right: Right) -> None:
         scheme, _, token = request.headers.get("authorization", "").partition(" ")
-        shown = token.strip().encode()
-        given = max(
-            (rank for held, rank in self._tokens if compare_digest(held, shown)), default=-1
+        presented = token.strip().encode()
+        granted = max(
+            (rank for known_token, rank in self._tokens if compare_digest(known_token, presented)),
+            default=-1,
         )
-        if scheme.lower() != "bearer" or given < 0:
-            way = "show a token of this cluster: Authorization: Bearer TOKEN, or MASTERLESS_TOKEN_FILE"
-            if shown:
-                way = "the one shown is not in this node's --token-file, or does not follow Bearer"
-            raise HttpError(401, "no token", way, {"WWW-Authenticate": "Bearer"})
-        if given < RIGHTS.index(right):
+        if scheme.lower() != "bearer" or granted < 0:
+            advice = "show a token of this cluster: Authorization: Bearer TOKEN, or MASTERLESS_TOKEN_FILE"
+            if presented:
+                advice = (
+                    "the one shown is not in this node's --token-file, or does not follow Bearer"
+                )
+            raise HttpError(401, "no token", advice, {"WWW-Authenticate": "Bearer"})
+        if granted < RIGHTS.index(right):
             required = SCOPE_NAMES[RIGHTS.index(right)]
-            detail = f"the request requires the {required} scope, but the token has the {SCOPE_NAMES[given]} scope"
+            detail = f"the request requires the {required} scope, but the token has the {SCOPE_NAMES[granted]} scope"
             raise HttpError(403, "not allowed", detail)

@@ -1,7 +1,8 @@
-"""The certificate of a node's HTTP interface, read again when its files change: it ends after weeks or months, and
-the node runs on.
+"""The TLS certificate of a node's HTTP API, which is reloaded when its files change.
 
-Both files are seldom replaced in one instant. While they do not belong together, the old certificate stays in force.
+A certificate expires after weeks or months, and must be renewable without a restart. The
+certificate file and the key file are rarely replaced at the same instant, so the node keeps using
+the old certificate until the two files match.
 """
 
 from __future__ import annotations
@@ -20,9 +21,11 @@ from cluster.text_files import SecretError, SecretFile
 LOG: Final = logging.getLogger("masterless.http")
 LOOK_S: Final = 1.0
 PATIENCE: Final = 10
-"""So many looks in a row that find no usable pair of files are told."""
+"""Number of consecutive failed reloads after which a warning is logged."""
 SOON: Final = timedelta(days=7)
-"""Whoever renews certificates by a program does it weeks before the end."""
+"""Remaining validity at which expiry warnings begin. Automatic renewal normally happens weeks
+earlier.
+"""
 AGAIN: Final = timedelta(days=1)
 
 
@@ -44,11 +47,13 @@ class _RenewableContext(ssl.SSLContext):
 
 class Certificate:
     def __init__(self, chain: Path, key: Path) -> None:
-        """Both as PEM. Raises SecretError."""
+        """Load a certificate chain and its private key from PEM files. Raise SecretError if they
+        are invalid.
+        """
         self._files = SecretFile(chain), SecretFile(key)
-        self._failed = 0
-        """Looks in a row that found no usable pair."""
-        self._warned = datetime.min.replace(tzinfo=UTC)
+        self._failures = 0
+        """Number of consecutive reloads that failed."""
+        self._warned_at = datetime.min.replace(tzinfo=UTC)
         self.context = _RenewableContext(ssl.PROTOCOL_TLS_SERVER)
         self._load()
 
@@ -65,35 +70,39 @@ class Certificate:
             pem = read_file(chain, PEM_FILE_BYTES_MAX)
             self.ends = x509.load_pem_x509_certificate(pem).not_valid_after_utc
         except (OSError, ValueError) as error:
-            why = (isinstance(error, OSError) and error.strerror) or "not PEM"
+            reason = (isinstance(error, OSError) and error.strerror) or "not PEM"
             raise SecretError(
-                f"{chain} and {key} are no certificate and key ({why}).", kind="bad-certificate"
+                f"{chain} and {key} are no certificate and key ({reason}).", kind="bad-certificate"
             ) from None
         self.context.current = context
 
     def look(self, now: datetime) -> str:
-        """Take changed files into force. What an operator should know now, mostly nothing."""
+        """Reload the certificate if its files have changed. Return a warning for the operator, or
+        an empty string if there is none.
+        """
         changed = [file.changed() for file in self._files]
-        if any(changed) or self._failed:
+        if any(changed) or self._failures:
             try:
                 self._load(password="")  # A prompt would block the running node.
             except SecretError as error:
-                self._failed += 1
-                return f"{error} The old ones stay in force." if self._failed == PATIENCE else ""
-            self._failed = 0
-            self._warned = datetime.min.replace(tzinfo=UTC)
-        if self.ends - now > SOON or now - self._warned < AGAIN:
+                self._failures += 1
+                return f"{error} The old ones stay in force." if self._failures == PATIENCE else ""
+            self._failures = 0
+            self._warned_at = datetime.min.replace(tzinfo=UTC)
+        if self.ends - now > SOON or now - self._warned_at < AGAIN:
             return ""
-        self._warned = now
-        ended = "has ended" if self.ends <= now else "ends"
+        self._warned_at = now
+        verb = "has ended" if self.ends <= now else "ends"
         return (
-            f"the certificate in {self._files[0].path} {ended} on {self.ends:%Y-%m-%d}: replace both files, and this "
+            f"the certificate in {self._files[0].path} {verb} on {self.ends:%Y-%m-%d}: replace both files, and this "
             "node uses them at once"
         )
 
     async def follow(self, wall_ms: Callable[[], int]) -> None:
-        """Until cancelled. `wall_ms`: milliseconds since 1970."""
+        """Check the files periodically and log any warnings, until cancelled. `wall_ms` returns the
+        Unix time in milliseconds.
+        """
         while True:
-            if said := self.look(datetime.fromtimestamp(wall_ms() / 1000, UTC)):
-                LOG.warning(said)
+            if warning := self.look(datetime.fromtimestamp(wall_ms() / 1000, UTC)):
+                LOG.warning(warning)
             await asyncio.sleep(LOOK_S)

@@ -1,8 +1,9 @@
-"""Clients over the nodes' TCP ports: `PeerClient` calls one node, `RingClient` the owners of a key.
+"""Clients for the nodes' TCP ports: `PeerClient` calls one node, and `RingClient` calls a key's
+owners.
 
-Many calls are outstanding on one connection and are answered in any order. Finding is a value, and
-says whether it is definite: a call that never left is "not written", one whose connection broke
-is "maybe written".
+One connection carries many concurrent calls, whose responses can arrive in any order. A failure is
+returned as a value that indicates whether the outcome is known. A call that was never sent is "not
+written", and a call whose connection broke is "maybe written".
 """
 
 from __future__ import annotations
@@ -35,10 +36,12 @@ from cluster.store.versions import Context
 from cluster.wire import Deframer, MalformedMessageError, decode, encode_call, encode_calls
 
 TIMEOUT_S: Final = 6.0
-"""Longer than a node's own deadline, which says more about what happened (5 s for a room's)."""
+"""Default timeout of a call, in seconds. It is longer than the node's own timeouts (5 seconds for a
+room), because the node's error is more informative.
+"""
 CONNECT_S: Final = 1.0
 CALLS_OPEN_MAX: Final = 1_024
-"""As many as a node takes on one connection."""
+"""Maximum number of concurrent calls, which equals the node's limit for one connection."""
 
 Call = PutRequest | DeleteRequest | GetRequest | UpdateRequest
 Answer = WriteResponse | ReadResponse | Refusal | RoomResponse
@@ -47,41 +50,45 @@ if TYPE_CHECKING:
     from cluster.sealing import Keyring, LinkSeal
 
 
-class _Line(asyncio.Protocol):
-    """One connection. Calls leave together once per turn of the event loop."""
+class _Connection(asyncio.Protocol):
+    """A connection to one node. Calls are sent in one batch per iteration of the event loop."""
 
     def __init__(self, cluster: str, ring: Keyring | None, timeout_s: float) -> None:
         self.greeted = asyncio.get_running_loop().create_future()
-        """Done when calls can be sent: at once, unless the cluster has a secret."""
+        """A future that completes when calls can be sent. That is immediate unless the cluster has
+        a secret.
+        """
         self._cluster = cluster
-        self._ring = ring
+        self._keyring = ring
         self._seal: LinkSeal | None = None
         self._compound = False
-        """The node has said that it takes `Compound`."""
+        """Whether the node has announced that it accepts `Compound` messages."""
         self.open: dict[int, asyncio.Future[Answer | None]] = {}
-        """Calls without an answer. None is: the connection broke, or time is up."""
+        """Pending calls by number. A result of None means that the connection broke or the call
+        timed out.
+        """
         self.closed = False
         self._loop = asyncio.get_running_loop()
         self._transport: asyncio.Transport | None = None
         self._deframer = Deframer()
-        self._out: list[bytes] = []
-        """Encoded calls."""
+        self._outbox: list[bytes] = []
+        """Encoded calls that are waiting to be sent."""
         self._timeout_s = timeout_s
-        self._last = 0
-        """The number of the latest call."""
+        self._last_number = 0
+        """Number of the most recent call."""
         self._deadlines: deque[tuple[float, int]] = deque()
-        """When to give up the calls up to a number: one for all that left together."""
-        self._watch: asyncio.TimerHandle | None = None
+        """One entry per batch: its deadline, and the number of its last call."""
+        self._timer: asyncio.TimerHandle | None = None
 
     def call(self, number: int, request: Call | RoomRequest) -> asyncio.Future[Answer | None]:
         call = encode_call(ClientCall(number, request, compound=True))
-        answer: asyncio.Future[Answer | None] = self._loop.create_future()
-        self.open[number] = answer
-        self._last = number
-        if not self._out:
+        response: asyncio.Future[Answer | None] = self._loop.create_future()
+        self.open[number] = response
+        self._last_number = number
+        if not self._outbox:
             self._loop.call_soon(self._flush)
-        self._out.append(call)
-        return answer
+        self._outbox.append(call)
+        return response
 
     def close(self) -> None:
         self.closed = True
@@ -90,35 +97,35 @@ class _Line(asyncio.Protocol):
 
     def _flush(self) -> None:
         if self._transport is not None and not self.closed:
-            calls = encode_calls(self._cluster, self._out, compound=self._compound)
+            calls = encode_calls(self._cluster, self._outbox, compound=self._compound)
             self._transport.write(calls if self._seal is None else self._seal.seal(calls))
-            self._deadlines.append((self._loop.time() + self._timeout_s, self._last))
-            if self._watch is None:
-                self._watch = self._loop.call_later(self._timeout_s, self._give_up)
-        self._out.clear()
+            self._deadlines.append((self._loop.time() + self._timeout_s, self._last_number))
+            if self._timer is None:
+                self._timer = self._loop.call_later(self._timeout_s, self._expire_calls)
+        self._outbox.clear()
 
-    def _give_up(self) -> None:
-        # All calls have the same patience, so the oldest is always the next to give up: one timer
-        # does for all of them.
-        self._watch = None
+    def _expire_calls(self) -> None:
+        # All calls have the same timeout, so the oldest call always expires first and one timer is
+        # enough.
+        self._timer = None
         now = self._loop.time()
         while self._deadlines:
-            due, last = self._deadlines[0]
-            if next(iter(self.open), last + 1) <= last:  # some of them wait still
-                if due > now:
-                    self._watch = self._loop.call_at(due, self._give_up)
+            deadline, last = self._deadlines[0]
+            if next(iter(self.open), last + 1) <= last:  # The batch still has pending calls.
+                if deadline > now:
+                    self._timer = self._loop.call_at(deadline, self._expire_calls)
                     return
-                for number, answer in self.open.items():
-                    if number <= last and not answer.done():
-                        answer.set_result(None)
+                for number, response in self.open.items():
+                    if number <= last and not response.done():
+                        response.set_result(None)
             self._deadlines.popleft()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
-        if self._ring is None:
+        if self._keyring is None:
             self.greeted.set_result(None)
         else:
-            self._seal = self._ring.link(self._transport.write, dialled=True)
+            self._seal = self._keyring.link(self._transport.write, dialled=True)
             self._seal.begin()
             if self._seal.ready:
                 self.greeted.set_result(None)
@@ -131,29 +138,31 @@ class _Line(asyncio.Protocol):
                     self.greeted.set_result(None)
             for frame in self._deframer.feed(data):
                 body = decode(frame).body
-                for answer in body.messages if type(body) is Compound else (body,):
-                    if type(answer) is ClientAnswer:
-                        self._compound = answer.compound
-                        waiting = self.open.pop(answer.number, None)
-                        if waiting is not None and not waiting.done():
-                            waiting.set_result(answer.response)
+                for response in body.messages if type(body) is Compound else (body,):
+                    if type(response) is ClientAnswer:
+                        self._compound = response.compound
+                        future = self.open.pop(response.number, None)
+                        if future is not None and not future.done():
+                            future.set_result(response.response)
         except MalformedMessageError:
             self.close()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
         self.closed = True
-        if self._watch is not None:
-            self._watch.cancel()
+        if self._timer is not None:
+            self._timer.cancel()
         if not self.greeted.done():
             self.greeted.set_result(None)
-        broken, self.open = self.open, {}
-        for waiting in broken.values():
-            if not waiting.done():
-                waiting.set_result(None)
+        pending, self.open = self.open, {}
+        for future in pending.values():
+            if not future.done():
+                future.set_result(None)
 
 
 class PeerClient:
-    """Calls one node over its peer port; connects when needed, and again when it broke."""
+    """A client for one node's gossip port. It connects on first use, and reconnects after a
+    failure.
+    """
 
     def __init__(
         self,
@@ -163,12 +172,14 @@ class PeerClient:
         timeout_s: float = TIMEOUT_S,
         ring: Keyring | None = None,
     ) -> None:
-        """`ring`: the cluster's secrets, if it has any."""
+        """Create a client. `ring` is the keyring with the cluster's secrets, if the cluster has
+        any.
+        """
         self.address = address
-        self._ring = ring
+        self._keyring = ring
         self._cluster = cluster
         self._timeout_s = timeout_s
-        self._line: _Line | None = None
+        self._connection: _Connection | None = None
         self._connecting = asyncio.Lock()
         self._numbers = count(1)
 
@@ -182,47 +193,51 @@ class PeerClient:
         w: int = 0,
         pw: int = 0,
     ) -> WriteResponse | Refusal:
-        answer = await self.call(PutRequest(key, value, content_type, context or {}, w, pw))
-        return _expect_write(answer)
+        response = await self.call(PutRequest(key, value, content_type, context or {}, w, pw))
+        return _expect_write(response)
 
     async def delete(
         self, key: bytes, *, context: Context | None = None, w: int = 0, pw: int = 0
     ) -> WriteResponse | Refusal:
-        """Write a tombstone."""
+        """Delete a key by writing a tombstone."""
         return _expect_write(await self.call(DeleteRequest(key, context or {}, w, pw)))
 
     async def update(
         self, key: bytes, update: Update, *, w: int = 0, pw: int = 0
     ) -> WriteResponse | Refusal:
-        """Change a typed value. After "maybe written", asking again may change it twice."""
+        """Update a typed value. Retrying after a "maybe written" result can apply the update twice."""
         return _expect_write(await self.call(UpdateRequest(key, update, w, pw)))
 
     async def get(self, key: bytes, *, r: int = 0, pr: int = 0) -> ReadResponse | Refusal:
         return _expect_read(await self.call(GetRequest(key, r, pr)))
 
     async def room(self, request: RoomRequest) -> RoomResponse | Refusal:
-        """Speak to a room. This node finds it, wherever it runs."""
-        answer = await self.call(request)
-        return answer if isinstance(answer, RoomResponse | Refusal) else _NONSENSE
+        """Send a request to a room. The connected node forwards it to the node on which the room
+        runs.
+        """
+        response = await self.call(request)
+        return response if isinstance(response, RoomResponse | Refusal) else _UNEXPECTED_RESPONSE
 
     async def call(self, request: Call | RoomRequest) -> Answer:
-        """Never raises for trouble on the way."""
-        line = self._line
-        if line is None or line.closed:
-            line = await self._connected()
-            if line is None:
+        """Send a request and return its response. Network failures are returned as values instead
+        of being raised.
+        """
+        connection = self._connection
+        if connection is None or connection.closed:
+            connection = await self._connect()
+            if connection is None:
                 detail = f"nothing answers at {self.address}: nothing was written"
                 return Refusal(503, "unreachable", detail)
-        if len(line.open) >= CALLS_OPEN_MAX:
+        if len(connection.open) >= CALLS_OPEN_MAX:
             return Refusal(503, "overload", "too many calls are open: nothing was written")
         number = next(self._numbers)
-        waiting = line.call(number, request)
+        future = connection.call(number, request)
         try:
-            answer = await waiting
+            response = await future
         finally:
-            line.open.pop(number, None)
-        if answer is not None:
-            return answer
+            connection.open.pop(number, None)
+        if response is not None:
+            return response
         detail = f"no answer from {self.address}"
         if isinstance(request, GetRequest):
             return Refusal(503, "no answer", detail)
@@ -231,44 +246,45 @@ class PeerClient:
         return WriteResponse("maybe written", (), 0, {}, 0, detail)
 
     async def close(self) -> None:
-        """Hang up. Open calls end as if the connection had broken."""
-        if self._line is not None:
-            self._line.close()
-            # The loop tells the line in its next turn, which answers what is open.
+        """Close the connection. Pending calls fail in the same way as after a connection loss."""
+        if self._connection is not None:
+            self._connection.close()
+            # The event loop calls `connection_lost` in its next iteration, which fails the pending
+            # calls.
             await asyncio.sleep(0)
 
-    async def _connected(self) -> _Line | None:
+    async def _connect(self) -> _Connection | None:
         async with self._connecting:
-            if self._line is not None and not self._line.closed:
-                return self._line
-            if self._ring is not None:
+            if self._connection is not None and not self._connection.closed:
+                return self._connection
+            if self._keyring is not None:
                 with suppress(
                     ValueError
-                ):  # somebody is writing the file: the old secrets stay in force
-                    self._ring.refresh()
+                ):  # The file is being rewritten, so keep the previous secrets.
+                    self._keyring.refresh()
             host, _, port = self.address.rpartition(":")
             loop = asyncio.get_running_loop()
-            line: _Line | None = None
+            connection: _Connection | None = None
             try:
                 async with asyncio.timeout(CONNECT_S):
-                    _, line = await loop.create_connection(
-                        lambda: _Line(self._cluster, self._ring, self._timeout_s),
+                    _, connection = await loop.create_connection(
+                        lambda: _Connection(self._cluster, self._keyring, self._timeout_s),
                         host.strip("[]"),
                         int(port),
                     )
-                    await line.greeted
-                    if not line.closed:
-                        self._line = line
+                    await connection.greeted
+                    if not connection.closed:
+                        self._connection = connection
             except (OSError, ValueError):
                 pass
             finally:
-                if line is not None and line is not self._line:
-                    line.close()
-            return line if line is self._line else None
+                if connection is not None and connection is not self._connection:
+                    connection.close()
+            return connection if connection is self._connection else None
 
 
 class RingClient:
-    """Asks a node that owns the key, and another one when that fails."""
+    """A client that sends each request to an owner of its key, and fails over to the other owners."""
 
     def __init__(
         self,
@@ -290,14 +306,14 @@ class RingClient:
         ]
 
     async def call(self, request: Call) -> Answer:
-        """Make one call, at each owner in turn until one could be asked."""
+        """Send the request to each owner of its key in turn, until one of them is available."""
         owners = self._owners[partition_of(request.key, self._partitions)]
-        answer: Answer = Refusal(503, "unreachable", "no owner of this key is known")
+        response: Answer = Refusal(503, "unreachable", "no owner of this key is known")
         for client in owners or self._clients.values():
-            answer = await client.call(request)
-            if type(answer) is not Refusal or answer.status != 503:
-                return answer
-        return answer
+            response = await client.call(request)
+            if type(response) is not Refusal or response.status != 503:
+                return response
+        return response
 
     async def put(
         self, key: bytes, value: bytes, *, context: Context | None = None, w: int = 0
@@ -308,20 +324,20 @@ class RingClient:
         return _expect_write(await self.call(UpdateRequest(key, update, w)))
 
     async def get(self, key: bytes, *, r: int = 0) -> ReadResponse | Refusal:
-        answer = await self.call(GetRequest(key, r))
-        return _expect_read(answer)
+        response = await self.call(GetRequest(key, r))
+        return _expect_read(response)
 
     async def close(self) -> None:
         for client in self._clients.values():
             await client.close()
 
 
-_NONSENSE: Final = Refusal(502, "nonsense", "the node answered something else")
+_UNEXPECTED_RESPONSE: Final = Refusal(502, "nonsense", "the node answered something else")
 
 
-def _expect_write(answer: Answer) -> WriteResponse | Refusal:
-    return answer if isinstance(answer, (WriteResponse, Refusal)) else _NONSENSE
+def _expect_write(response: Answer) -> WriteResponse | Refusal:
+    return response if isinstance(response, (WriteResponse, Refusal)) else _UNEXPECTED_RESPONSE
 
 
-def _expect_read(answer: Answer) -> ReadResponse | Refusal:
-    return answer if isinstance(answer, (ReadResponse, Refusal)) else _NONSENSE
+def _expect_read(response: Answer) -> ReadResponse | Refusal:
+    return response if isinstance(response, (ReadResponse, Refusal)) else _UNEXPECTED_RESPONSE

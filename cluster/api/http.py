@@ -1,8 +1,8 @@
-"""HTTP as values: requests read whole, answers written whole, and the table of routes.
+"""HTTP requests, responses and routes, as values that are independent of the server.
 
-A route is one path with its methods, in the `ROUTES` of a `routes_*.py`; the server reads nothing
-else. Whatever goes wrong has one JSON shape: `{"error", "detail"}`. `error` is a stable code
-(`cluster.messages.ErrorCode`), and `detail` is a message for people.
+A route is one path with its methods, and is listed in `ROUTES` in a `routes_*.py` module. The
+server needs nothing else. Every error response has the JSON form `{"error", "detail"}`. `error` is
+a stable code (`cluster.messages.ErrorCode`), and `detail` is a human-readable message.
 """
 
 from __future__ import annotations
@@ -33,13 +33,15 @@ INERT: Final = {  # verbatim
     "X-Content-Type-Options": "nosniff",
     "Content-Security-Policy": "sandbox; default-src 'none'",
 }
-"""For bytes that somebody stored or typed: a browser must neither guess their type nor run them."""
+"""Response headers that prevent a browser from sniffing or executing user-supplied content."""
 _BAD_ESCAPE: Final = re.compile(r"%(?![0-9A-Fa-f]{2})")
 
 Send = Callable[[bytes | str], Awaitable[None]]
-"""Sends one message, binary or text, once the other side has room for it."""
+"""A function that sends one binary or text message, waiting while the client's buffer is full."""
 Feed = Callable[[Send], Awaitable[None]]
-"""Says over a WebSocket what there is to say; when it returns, the WebSocket is closed."""
+"""A coroutine function that produces the messages of a WebSocket. The WebSocket is closed when it
+returns.
+"""
 
 
 _Word = TypeVar("_Word", bound=str)
@@ -48,7 +50,7 @@ _Part = TypeVar("_Part")
 
 
 class HttpRequest(Struct, frozen=True):
-    """A request. Header names are lower case; the path is as it came, still percent-encoded."""
+    """An HTTP request. Header names are lowercase, and the path is still percent-encoded."""
 
     method: str
     path: str
@@ -57,7 +59,9 @@ class HttpRequest(Struct, frozen=True):
     body: bytes = b""
 
     def parameters(self, *allowed: str) -> dict[str, str]:
-        """The query's parameters; one that is not allowed here is an error."""
+        """Return the query parameters. Raise HttpError if the query is malformed or has a parameter
+        that isn't in `allowed`.
+        """
         try:
             pairs = parse_qsl(
                 self.query, keep_blank_values=True, strict_parsing=True, max_num_fields=16
@@ -90,7 +94,7 @@ class HttpResponse(Struct, frozen=True):
 
 
 class HttpError(Exception):
-    """The request cannot be answered as asked."""
+    """An error that the server returns to the client as a JSON response with an HTTP status."""
 
     def __init__(
         self, status: int, error: str, detail: str, headers: dict[str, str] | None = None
@@ -106,10 +110,11 @@ class HttpError(Exception):
         return HttpResponse(self.status, msgspec.json.encode(body), headers=self.headers)
 
 
-class Upgrade(Exception):  # noqa: N818 - not an error: how a handler hands its connection on
-    """Raised by a handler: go on as a WebSocket on which `feed` speaks.
+class Upgrade(Exception):  # noqa: N818 - used for control flow, not as an error
+    """Raised by a handler to turn the connection into a WebSocket that `feed` writes to.
 
-    `lines`: who asks for no WebSocket gets each message as a line of an answer that does not end.
+    If `lines` is true, a client that doesn't request a WebSocket receives a streaming response with
+    one message per line.
     """
 
     def __init__(self, feed: Feed, *, lines: bool = False) -> None:
@@ -119,7 +124,9 @@ class Upgrade(Exception):  # noqa: N818 - not an error: how a handler hands its 
 
 
 def unescaped(text: str, what: str) -> bytes:
-    """A part of a path without its percent signs. `what` it is, for the refusal."""
+    """Percent-decode a part of a path. `what` names that part in the error code if the encoding is
+    invalid.
+    """
     if _BAD_ESCAPE.search(text):
         code = f"bad {what}"  # verbatim
         raise HttpError(400, code, "a % is followed by two hexadecimal digits")
@@ -131,7 +138,7 @@ def json_response(value: Any, status: int = 200) -> HttpResponse:
 
 
 def flag(given: dict[str, str], name: str, meaning: str) -> bool:
-    """A parameter that is 1 or 0, and 0 when it is left out."""
+    """Parse a boolean query parameter, which must be 1 or 0 and defaults to 0."""
     text = given.get(name, "0")
     if text not in ("0", "1"):
         raise HttpError(400, "bad number", f"{name} is 1 {meaning}, or 0")
@@ -139,11 +146,11 @@ def flag(given: dict[str, str], name: str, meaning: str) -> bool:
 
 
 def choice(given: dict[str, str], name: str, words: tuple[_Word, ...], default: _Word) -> _Word:
-    """A parameter that is one of a few words."""
+    """Parse a query parameter whose value must be one of `words`."""
     text = given.get(name, default)
-    for word in words:
-        if word == text:
-            return word
+    for option in words:
+        if option == text:
+            return option
     code = f"bad {name}"  # verbatim
     raise HttpError(400, code, f"{name} is one of {', '.join(words)}")
 
@@ -152,26 +159,31 @@ Direction = Literal["both", "in", "out"]
 
 
 class FactReader(Protocol):
-    """One observer's way through a node's facts."""
+    """One observer's cursor in the stream of a node's facts."""
 
     async def read(self, facts_max: int) -> list[Fact]:
-        """The next facts, at least one; none when the node has ended."""
+        """Wait for facts and return up to `facts_max` of them. Return an empty list if the node has
+        stopped.
+        """
         ...
 
 
 class TopicReader(Protocol):
-    """One subscriber of a topic."""
+    """A subscription to a topic."""
 
     async def read(self) -> tuple[int, list[BroadcastItem]]:
-        """The number of messages that were dropped because nobody read them in time, and the next ones, at
-        least one; none when the node has ended."""
+        """Wait for messages, and return the number that were dropped since the last read and the
+        new messages. The list is empty if the node has stopped.
+        """
         ...
 
     def close(self) -> None: ...
 
 
 class ServedNode(Protocol):
-    """The part of a node's runner that the API needs. The driver has these methods; tests bring their own."""
+    """The interface of a running node that the HTTP API uses. The driver implements it, and tests
+    provide fakes.
+    """
 
     @property
     def name(self) -> NodeId: ...
@@ -186,20 +198,25 @@ class ServedNode(Protocol):
     def totals(self) -> NodeTotals: ...
 
     async def request(self, request: Request, /) -> Response:
-        """Cancelling means that nobody waits any more."""
+        """Submit a request to the node and wait for its response. Cancelling the call abandons the
+        request.
+        """
         ...
 
     def observe(self, since: tuple[int, int] | None, /) -> FactReader:
-        """From now on (a snapshot comes first), or after fact `since` (epoch, seq)."""
+        """Return a reader of the facts after `since`, which is (epoch, seq). If `since` is None,
+        the reader starts with a snapshot of the current state.
+        """
         ...
 
     async def listen(self, topic: str, /) -> TopicReader | Refusal:
-        """Until the listener is closed."""
+        """Subscribe to a topic. The subscription lasts until the returned reader is closed."""
         ...
 
     def record(self) -> list[Fact]:
-        """The facts that it remembers for the incident record, oldest first; a `FactsLost` before it
-        when some was forgotten."""
+        """Return the facts that the node has retained for the incident record, oldest first. The
+        list starts with `FactsLost` if older facts were discarded.
+        """
         ...
 
     def fault(
@@ -210,12 +227,16 @@ class ServedNode(Protocol):
         fraction: float,
         delay_ms: int,
     ) -> tuple[str, ...]:
-        """Hurt or heal its transport; says what is in force now. ValueError: it makes no sense."""
+        """Inject or heal a fault in the node's transport, and return the active faults. Raise
+        ValueError if the arguments are invalid.
+        """
         ...
 
 
 async def ask(node: ServedNode, request: Request, answer: type[_Answer]) -> _Answer:
-    """The node's answer, which is an `answer`. Its refusal is raised as an HTTP error."""
+    """Submit a request to the node and return its response, which must be of the type `answer`.
+    Raise HttpError if the node rejects the request.
+    """
     response = await node.request(request)
     if isinstance(response, Refusal):
         raise HttpError(response.status, response.error, response.detail)
@@ -231,14 +252,16 @@ class ApiContext:
         self._parts: dict[object, Any] = {}
 
     def shared(self, kind: Callable[[ServedNode], _Part]) -> _Part:
-        """The one `kind(node)` of this API."""
+        """Return the instance of `kind` that this API's handlers share. Create it as `kind(node)`
+        on first use.
+        """
         if kind not in self._parts:
             self._parts[kind] = kind(self.node)
         return self._parts[kind]
 
 
 Handler = Callable[[ApiContext, Any, HttpRequest], Awaitable[HttpResponse]]
-"""Its second argument is what the route's `argument` made of the path's upper-case word."""
+"""A request handler. Its second argument is the path parameter, as parsed by `Route.argument`."""
 
 
 def not_modified(response: HttpResponse) -> HttpResponse:
@@ -247,7 +270,9 @@ def not_modified(response: HttpResponse) -> HttpResponse:
 
 
 def reject_partial_content(request: HttpRequest) -> None:
-    """Reject a partial body, because it would be taken for the whole value."""
+    """Reject a request that has a `Content-Range`, because its body would be mistaken for the whole
+    value.
+    """
     if "content-range" in request.headers:
         raise HttpError(400, "bad header", "Content-Range is not supported. Send the whole body.")
 
@@ -293,36 +318,48 @@ async def serve_untagged(
     return not_modified(response) if only_if_absent else response
 
 
-def _as_it_is(_node: ServedNode, escaped: str) -> str:
+def _raw_argument(_node: ServedNode, escaped: str) -> str:
     return escaped
 
 
 class Route(Struct, frozen=True):
-    """One path and its methods."""
+    """An HTTP path and the handlers for its methods."""
 
     path: str
-    """As people read it: `/kv/KEY`. One upper-case word stands for anything, slashes included."""
+    """Path pattern, such as `/kv/KEY`. One uppercase segment can be a parameter that matches any
+    text, including slashes.
+    """
     methods: dict[str, Handler]
     usage: str = ""
-    """What a wrong method is told; empty: the method and the path."""
-    argument: Callable[[ServedNode, str], Any] = _as_it_is
-    """Reads what stands for the upper-case word, still percent-encoded. Raises HttpError."""
+    """Message for a request with an unsupported method. If empty, the message is the first method
+    and the path.
+    """
+    argument: Callable[[ServedNode, str], Any] = _raw_argument
+    """Function that parses the percent-encoded path parameter. It raises HttpError if the value is
+    invalid.
+    """
     right: Literal["", "none", "hurt"] = ""
-    """What a token must allow (`cluster.api.access`); empty: to read for GET, else to write."""
+    """Token scope that the route requires (see `cluster.api.access`). If empty, GET requires `read`
+    and other methods require `write`.
+    """
     tagged: bool = False
     """Whether the resource has ETags. If so, its handlers check conditions and content headers."""
 
     def handler(self, method: str) -> Handler:
-        """The handler of a method, or a 405. HEAD is GET, of which the server sends the head."""
-        found = self.methods.get("GET" if method == "HEAD" else method)
-        if found is None:
+        """Return the handler for a method, or raise HttpError 405. HEAD uses the GET handler, and
+        the server omits the body.
+        """
+        handler = self.methods.get("GET" if method == "HEAD" else method)
+        if handler is None:
             usage = self.usage or f"{next(iter(self.methods))} {self.path}"
             allow = {"Allow": ", ".join(self.methods).replace("GET", "GET, HEAD")}
             raise HttpError(405, "method not allowed", usage, allow)
-        return found if self.tagged else partial(serve_untagged, found)
+        return handler if self.tagged else partial(serve_untagged, handler)
 
     def around(self) -> tuple[str, str] | None:
-        """The text before and after the upper-case word; None when there is none."""
-        word = next((part for part in self.path.split("/") if part.isupper()), "")
-        before, _, after = self.path.partition(word or "?")
-        return (before, after) if word else None
+        """Return the parts of the path before and after its parameter, or None if it has no
+        parameter.
+        """
+        parameter = next((part for part in self.path.split("/") if part.isupper()), "")
+        before, _, after = self.path.partition(parameter or "?")
+        return (before, after) if parameter else None

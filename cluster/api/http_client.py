@@ -30,13 +30,17 @@ if TYPE_CHECKING:
 TOKEN: Final = "MASTERLESS_TOKEN"
 TOKEN_FILE: Final = "MASTERLESS_TOKEN_FILE"
 TLS: Final = "MASTERLESS_TLS"
-"""Set once somebody named an address with https://: then all windows of its cluster speak it."""
+"""Environment variable that is set when the user gives an https:// address. All HTTP addresses of
+that cluster then use TLS.
+"""
 
 
 def own_token() -> str:
-    """Empty if there is none. Of a file with several it is the last, which may do most in a node's own.
+    """Return the access token from the environment, or an empty string if none is set.
 
-    Raises SecretError."""
+    If the token file has several tokens, use the last, which is the most privileged in a node's own
+    token file. Raise SecretError if the file or the token is invalid.
+    """
     token, source = os.environ.get(TOKEN, "").strip(), TOKEN
     path = os.environ.get(TOKEN_FILE, "")
     if not token and path:
@@ -73,7 +77,7 @@ HANGS: Final = "takes connections and does not answer"  # verbatim
 
 
 def origin(window: str) -> str:
-    """A window's address as URLs begin."""
+    """Return the URL scheme and authority for a node's HTTP address."""
     return f"https://{window}" if speaks_tls() else f"http://{window}"
 
 
@@ -84,7 +88,9 @@ MESSAGE_PACK: Final = "application/msgpack"
 
 
 class HttpApiError(Exception):
-    """The node refused, or nothing answered there. Its text is one sentence."""
+    """An error response from a node's HTTP API, or a failure to reach it. In the latter case,
+    `status` is 0.
+    """
 
     def __init__(self, status: int, detail: str) -> None:
         super().__init__(detail)
@@ -92,10 +98,10 @@ class HttpApiError(Exception):
 
 
 class NodeRequests:
-    """The requests that a node takes over HTTP. How a request is sent is a subclass's."""
+    """Base class with the requests of a node's HTTP API. Subclasses implement `send`."""
 
     def __init__(self, window: Address) -> None:
-        self._window = window
+        self._address = window
 
     async def send(
         self,
@@ -105,41 +111,47 @@ class NodeRequests:
         body: bytes | None = None,
         headers: dict[str, str] | None = None,
     ) -> HttpReply:
-        """Any request; `path` is percent-encoded already. Only silence is an error."""
+        """Send a request and return the response, whatever its status. `path` must already be
+        percent-encoded. Raise HttpApiError if the node doesn't respond.
+        """
         raise NotImplementedError
 
     async def snapshot(self) -> tuple[Fact, SnapshotTaken]:
         from cluster.facts import SnapshotTaken, read_fact
 
-        reply = _fine(await self.send("GET", "/snapshot", headers={"Accept": MESSAGE_PACK}))
+        reply = _require_ok(await self.send("GET", "/snapshot", headers={"Accept": MESSAGE_PACK}))
         fact = read_fact(reply.body)
         if not isinstance(fact.payload, SnapshotTaken):
-            raise HttpApiError(502, f"{self._window} is not a node's window.")
+            raise HttpApiError(502, f"{self._address} is not a node's window.")
         return fact, fact.payload
 
     async def join(self, address: Address) -> None:
-        """Tell the node to join the cluster of another."""
-        await self._order("/command", {"command": "join", "address": address})
+        """Make the node join the cluster of the node at the gossip address `address`."""
+        await self._post_json("/command", {"command": "join", "address": address})
 
     async def leave(self) -> None:
-        """Tell the node to leave its cluster and end."""
-        await self._order("/command", {"command": "leave"})
+        """Make the node leave its cluster and exit."""
+        await self._post_json("/command", {"command": "leave"})
 
     async def drain(self, *, on: bool = True) -> None:
-        """Tell the node to give up its partitions and stay, or to take some again."""
-        await self._order("/command", {"command": "drain" if on else "undrain"})
+        """Make the node transfer its partitions to other nodes and keep running. If `on` is false,
+        let it own partitions again.
+        """
+        await self._post_json("/command", {"command": "drain" if on else "undrain"})
 
     async def forget(self, *nodes: str) -> None:
-        """Tell the cluster that these members are lost for good."""
-        await self._order("/command", {"command": "forget", "nodes": nodes})
+        """Declare that the named members are permanently lost, so that the cluster stops waiting
+        for them.
+        """
+        await self._post_json("/command", {"command": "forget", "nodes": nodes})
 
     async def transfer(self, partition: int, do: str) -> None:
-        """Cancel the filling of one partition at this node, or resume it."""
-        await self._order("/command", {"command": "transfer", "partition": partition, "do": do})
+        """Cancel or resume the transfer of one partition to this node."""
+        await self._post_json("/command", {"command": "transfer", "partition": partition, "do": do})
 
     async def fault(self, kind: str, **what: object) -> tuple[str, ...]:
-        """Hurt or heal the node's transport; returns what is in force."""
-        reply = await self._order("/fault", {"kind": kind, **what})
+        """Inject or heal a fault in the node's transport, and return the active faults."""
+        reply = await self._post_json("/fault", {"kind": kind, **what})
         return tuple(reply.json()["in_force"])
 
     async def put(self, key: str, value: bytes, *, context: str = "", query: str = "") -> HttpReply:
@@ -151,14 +163,14 @@ class NodeRequests:
     async def get(self, key: str, *, query: str = "") -> HttpReply:
         return await self.send("GET", key_path(key) + query)
 
-    async def _order(self, path: str, order: dict[str, object]) -> HttpReply:
+    async def _post_json(self, path: str, body: dict[str, object]) -> HttpReply:
         import msgspec
 
-        return _fine(await self.send("POST", path, body=msgspec.json.encode(order)))
+        return _require_ok(await self.send("POST", path, body=msgspec.json.encode(body)))
 
 
 class HttpApiClient(NodeRequests):
-    """Sends requests over connections that it reuses."""
+    """An asynchronous client for one node's HTTP API, which reuses its connections."""
 
     def __init__(
         self,
@@ -168,7 +180,7 @@ class HttpApiClient(NodeRequests):
         token: str | None = None,
         tls: bool | SSLContext | None = None,
     ) -> None:
-        """`token` and `tls` default to the settings in the environment."""
+        """Create a client. `token` and `tls` default to the settings in the environment."""
         from cluster.client.async_transport import AsyncTransport
 
         super().__init__(window)
@@ -202,12 +214,14 @@ class HttpApiClient(NodeRequests):
     ) -> HttpReply:
         request = Request(method, path, body or b"", headers)
         try:
-            return await self._transport.send(self._window, request, once=False)
+            return await self._transport.send(self._address, request, once=False)
         except TransportError as error:
-            raise _no_response(self._window, error.cause) from None
+            raise _no_response(self._address, error.cause) from None
 
     async def facts(self, since: tuple[int, int] | None = None) -> AsyncGenerator[list[Fact]]:
-        """Facts as they happen, after a snapshot, or after fact `since` (epoch, seq)."""
+        """Yield batches of facts as they occur. The stream resumes after `since`, which is (epoch,
+        seq), or else starts with a snapshot.
+        """
         from cluster.client.async_transport import FAILURES
         from cluster.client.transport import ANSWER_BYTES_MAX
         from cluster.facts import read_facts
@@ -215,21 +229,22 @@ class HttpApiClient(NodeRequests):
         query = "" if since is None else f"?since={since[0]}.{since[1]}"
         try:
             async with self._transport.session.ws_connect(
-                self._transport.url(self._window, f"/facts{query}"), max_msg_size=ANSWER_BYTES_MAX
+                self._transport.url(self._address, f"/facts{query}"), max_msg_size=ANSWER_BYTES_MAX
             ) as socket:
                 async for message in socket:
                     if isinstance(message.data, bytes):
                         yield read_facts(message.data)
         except FAILURES as error:
-            raise _no_response(self._window, error) from None
+            raise _no_response(self._address, error) from None
 
 
 LOCAL_TIMEOUT_S: Final = 3.0
 
 
 class LocalApiClient(NodeRequests):
-    """Sends to a node of this machine that this process started: without credentials, which are another
-    cluster's, and over a connection for each request."""
+    """A client for a local node that this process started. It opens a connection for each request,
+    and ignores the credentials in the environment because they belong to another cluster.
+    """
 
     async def send(
         self,
@@ -249,9 +264,9 @@ class LocalApiClient(NodeRequests):
         # In a shared pool, requests to paused nodes would delay the requests to other nodes.
         thread = ThreadPoolExecutor(1)
         try:
-            return await asyncio.wrap_future(thread.submit(transport.send, self._window, request))
+            return await asyncio.wrap_future(thread.submit(transport.send, self._address, request))
         except TransportError as error:
-            raise _no_response(self._window, error.cause) from None
+            raise _no_response(self._address, error.cause) from None
         finally:
             transport.close()
             thread.shutdown(wait=False)
@@ -267,13 +282,13 @@ def key_path(key: str) -> str:
     return "/kv/" + quote(key, safe="")
 
 
-def _fine(reply: HttpReply) -> HttpReply:
+def _require_ok(reply: HttpReply) -> HttpReply:
     if reply.status != 200:
         from cluster.undecodable import UNDECODABLE
 
         try:
-            said = reply.json()
-            detail = f"{said['error']}: {said['detail']}"
+            error_body = reply.json()
+            detail = f"{error_body['error']}: {error_body['detail']}"
         except (KeyError, TypeError, *UNDECODABLE):
             detail = f"status {reply.status}"
         raise HttpApiError(reply.status, detail)

@@ -32,7 +32,9 @@ class Conditions(Struct, frozen=True):
     if_match: EntityTags | None = None
     if_none_match: EntityTags | None = None
     dated: bool = False
-    """Whether `If-Unmodified-Since` applies: it holds a date, and `If-Match` doesn't override it."""
+    """Whether `If-Unmodified-Since` applies: it contains a date, and `If-Match` doesn't override
+    it.
+    """
 
 
 def parse_conditions(headers: dict[str, str]) -> Conditions:

@@ -1,4 +1,4 @@
-"""HTTP routes for operators: a node's state, its facts as they happen, commands and faults."""
+"""HTTP routes for operators: node state, the fact stream, commands and fault injection."""
 
 from __future__ import annotations
 
@@ -87,95 +87,106 @@ _faults = msgspec.json.Decoder(_Fault)
 
 
 async def snapshot(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """The node's whole state, as one fact."""
+    """Return the node's complete state as one snapshot fact."""
     request.parameters()
     return _facts_response(request, await ask(api.node, SnapshotQuery(), Fact))
 
 
 async def record(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """The facts kept for the incident record, oldest first."""
+    """Return the facts that the node has retained for the incident record, oldest first."""
     request.parameters()
     return _facts_response(request, api.node.record())
 
 
 async def command(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """Performs `{"command": "join", "address": ...}`, `leave`, `drain`, `undrain`,
-    `{"command": "forget", "nodes": ["n4"]}`, or
-    `{"command": "transfer", "partition": 17, "do": "cancel"}` (or `"resume"`).
+    """Run the administrative command in the request body.
+
+    The body is one of these objects, or an object whose `command` is `leave`, `drain` or `undrain`:
+
+    - `{"command": "join", "address": "HOST:PORT"}`
+    - `{"command": "forget", "nodes": ["n4"]}`
+    - `{"command": "transfer", "partition": 17, "do": "cancel"}` (or `"resume"`)
     """
     request.parameters()
-    order = _decoded(_commands, request.body)
-    match order:
+    parsed = _decode_body(_commands, request.body)
+    match parsed:
         case _Join():
-            wanted = JoinCommand(await _resolved(order.address))
+            node_command = JoinCommand(await _resolve_address(parsed.address))
         case _Leave():
-            wanted = LeaveCommand()
+            node_command = LeaveCommand()
         case _Drain() | _Undrain():
-            wanted = DrainCommand(on=isinstance(order, _Drain))
+            node_command = DrainCommand(on=isinstance(parsed, _Drain))
         case _Forget(nodes):
-            wanted = ForgetCommand(tuple(map(NodeId, nodes)))
+            node_command = ForgetCommand(tuple(map(NodeId, nodes)))
         case _Transfer():
-            wanted = TransferCommand(order.partition, order.do)
-    await ask(api.node, wanted, object)
+            node_command = TransferCommand(parsed.partition, parsed.do)
+    await ask(api.node, node_command, object)
     return json_response({"done": True})
 
 
 async def fault(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """Performs `{"kind": "cut", "peers": ["n2"], "direction": "both"}` and the like."""
+    """Inject or heal the fault in the request body, such as `{"kind": "cut", "peers": ["n2"],
+    "direction": "both"}`.
+    """
     request.parameters()
     node = api.node
     if not node.config.faults_allowed:
         raise HttpError(403, "faults not allowed", "start the node with --allow-faults")
-    order = _decoded(_faults, request.body)
-    if "node" not in FAULTS[order.kind].by:
-        raise HttpError(400, "bad order", f"a node cannot {order.kind} itself")
-    peers = tuple(NodeId(peer) for peer in order.peers)
+    parsed = _decode_body(_faults, request.body)
+    if "node" not in FAULTS[parsed.kind].by:
+        raise HttpError(400, "bad order", f"a node cannot {parsed.kind} itself")
+    peers = tuple(NodeId(peer) for peer in parsed.peers)
     if node.name in peers:
         raise HttpError(400, "bad peer", f"{node.name} is this node itself")
     try:
-        in_force = node.fault(order.kind, peers, order.direction, order.fraction, order.delay_ms)
+        in_force = node.fault(
+            parsed.kind, peers, parsed.direction, parsed.fraction, parsed.delay_ms
+        )
     except ValueError as error:
         raise HttpError(400, "bad fault", str(error)) from None
     return json_response({"in_force": in_force})
 
 
-def _decoded(decoder: msgspec.json.Decoder[_Order], body: bytes) -> _Order:
+def _decode_body(decoder: msgspec.json.Decoder[_Order], body: bytes) -> _Order:
     try:
         return decoder.decode(body)
     except UNDECODABLE as error:
         raise HttpError(400, "bad order", complaint(error)) from None
 
 
-async def _resolved(address: str) -> Address:
+async def _resolve_address(address: str) -> Address:
     host, colon, digits = address.rpartition(":")
-    port_fits = digits.isascii() and digits.isdigit() and len(digits) <= 5
-    if not colon or not host or not port_fits or not 0 < int(digits) < 65_536:
+    is_valid_port = digits.isascii() and digits.isdigit() and len(digits) <= 5
+    if not colon or not host or not is_valid_port or not 0 < int(digits) < 65_536:
         raise HttpError(400, "bad address", "write it as HOST:PORT")
     host = host.removeprefix("[").removesuffix("]")
     loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(RESOLVE_S):
-            found = await loop.getaddrinfo(host, int(digits), type=socket.SOCK_STREAM)
+            addresses = await loop.getaddrinfo(host, int(digits), type=socket.SOCK_STREAM)
     except (OSError, UnicodeError):
         raise HttpError(400, "bad address", f"nobody knows a host {host[:64]!r}") from None
-    numeric = str(found[0][4][0])
+    numeric = str(addresses[0][4][0])
     return Address(f"[{numeric}]:{digits}" if ":" in numeric else f"{numeric}:{digits}")
 
 
 OBSERVERS_MAX: Final = 64
 FACTS_PER_MESSAGE_MAX: Final = 1_000
 GATHER_S: Final = 0.02
-"""Facts wait this long for company: a dashboard draws no faster, and each message costs a wake-up."""
+"""Seconds to wait between batches of facts. A dashboard doesn't redraw more often, and each message
+wakes up the reader.
+"""
 
 _encode = msgspec.msgpack.Encoder().encode
 
 
 class FactFeeds:
-    """The WebSockets over which observers read one node's facts as they happen.
+    """The WebSockets that stream one node's facts to observers.
 
-    Each binary message is a MessagePack array of facts: all that were said since the last one, at
-    most fifty messages a second. `?since=EPOCH.SEQ` resumes after a fact already known; without it,
-    or when those facts are gone, a snapshot comes first.
+    Each binary message is a MessagePack array of the facts since the previous message, and at most
+    50 messages are sent per second. `?since=EPOCH.SEQ` resumes after a fact that the observer
+    already has. If the parameter is missing or those facts have been discarded, the stream starts
+    with a snapshot.
     """
 
     def __init__(self, node: ServedNode) -> None:
@@ -183,7 +194,7 @@ class FactFeeds:
         self._count = 0
 
     def connect(self, request: HttpRequest) -> Upgrade:
-        since = _since(request.parameters("since").get("since", ""))
+        since = _parse_since(request.parameters("since").get("since", ""))
         if self._count >= OBSERVERS_MAX:
             raise HttpError(503, "too many observers", f"at most {OBSERVERS_MAX} at a time")
 
@@ -194,11 +205,12 @@ class FactFeeds:
 
     async def _feed(self, send: Send, since: tuple[int, int] | None) -> None:
         if self._count >= OBSERVERS_MAX:
-            return  # many came at once; who asks again is told why
+            # Concurrent connections reached the limit. A retry gets the error from `connect`.
+            return
         self._count += 1
         try:
             facts = self._node.observe(since)
-            while await _send_next(send, facts):  # noqa: ASYNC110 - it does await facts
+            while await _send_next(send, facts):  # noqa: ASYNC110 - `_send_next` waits for facts
                 await asyncio.sleep(GATHER_S)
         finally:
             self._count -= 1
@@ -211,7 +223,7 @@ async def _send_next(send: Send, facts: FactReader) -> bool:
     return bool(batch)
 
 
-def _since(text: str) -> tuple[int, int] | None:
+def _parse_since(text: str) -> tuple[int, int] | None:
     if not text:
         return None
     epoch, dot, seq = text.partition(".")
@@ -221,7 +233,7 @@ def _since(text: str) -> tuple[int, int] | None:
 
 
 async def facts(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """A WebSocket (`FactFeeds`)."""
+    """Upgrade the request to a WebSocket that streams the node's facts (see `FactFeeds`)."""
     raise api.shared(FactFeeds).connect(request)
 
 
@@ -234,19 +246,21 @@ ROUTES: Final = (
 )
 
 
-def _facts_response(request: HttpRequest, what: Fact | list[Fact]) -> HttpResponse:
-    """Facts as programs read them, or with names, for people."""
+def _facts_response(request: HttpRequest, content: Fact | list[Fact]) -> HttpResponse:
+    """Encode facts as MessagePack if the client accepts it, and otherwise as JSON with field names."""
     if MESSAGE_PACK in request.headers.get("accept", ""):
-        return HttpResponse(200, msgspec.msgpack.encode(what), MESSAGE_PACK)
-    return json_response(with_field_names(what))
+        return HttpResponse(200, msgspec.msgpack.encode(content), MESSAGE_PACK)
+    return json_response(with_field_names(content))
 
 
 def with_field_names(value: Any) -> Any:
-    """A value with the names of its fields, for people; on the wire they are arrays."""
+    """Convert Structs recursively to dictionaries with field names. On the wire, they are encoded
+    as arrays.
+    """
     if isinstance(value, Struct):
         fields = {name: with_field_names(getattr(value, name)) for name in value.__struct_fields__}
         tag = value.__struct_config__.tag
         return {"type": tag, **fields} if tag is not None else fields
     if isinstance(value, (tuple, list)):
-        return [with_field_names(each) for each in value]
+        return [with_field_names(item) for item in value]
     return value

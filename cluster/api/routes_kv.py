@@ -1,20 +1,22 @@
-"""`/kv/KEY`: reading and writing one key over HTTP, after Riak's habits.
+"""The `/kv/KEY` route, which reads and writes one key. Its design follows Riak's HTTP API.
 
-Bodies are raw, with their content type; typed values come back as JSON and are changed by POST with
-`?type=`, as `cluster.store.crdt` reads it:
+A body is raw bytes with a content type. Typed values are returned as JSON. To update one, send a
+POST with `?type=` and a body that `cluster.store.crdt` accepts:
 
-counter   {"add": 5}                          a negative number takes away
-set       {"add": ["a", "b"]} {"remove": ["a"]}
-register  {"set": "a"}                        text or a whole number
-lww       {"set": "a"}                        LOSSY: of two concurrent settings one disappears
-map       {"field": "score", "type": "counter", "add": 5}    any of the above but lww, in a field
-          {"remove": "score"}                 the whole field
+- `counter`: `{"add": 5}`. A negative number decrements the counter.
+- `set`: `{"add": ["a", "b"]}` or `{"remove": ["a"]}`.
+- `register`: `{"set": "a"}`. The value is a string or an integer.
+- `lww`: `{"set": "a"}`. This type is lossy, because one of two concurrent updates is discarded.
+- `map`: `{"field": "score", "type": "counter", "add": 5}` updates a field of any type above except
+  `lww`. `{"remove": "score"}` removes the field.
 
-The causal context travels in a header: send back what a read gave, and the write supersedes what was
-read. Siblings are shown, never chosen from (300). Every answer says what it proved.
+The causal context is sent in a header. A write that includes the context of a read supersedes the
+versions that were read. The node never chooses between siblings, and returns all of them with
+status 300. Each response lists the replicas that confirmed it.
 
-The ETag of a key is its context in double quotes. This module evaluates the conditions of a read. The
-conditions of a write travel with the write, and the master evaluates them (`cluster.store.conditions`).
+The ETag of a key is its context in double quotes. This module evaluates the conditions of a read.
+The conditions of a write are forwarded with the write, and the master evaluates them
+(`cluster.store.conditions`).
 """
 
 from __future__ import annotations
@@ -77,7 +79,7 @@ from cluster.undecodable import UNDECODABLE
 
 
 def update_from(kind: str, body: bytes) -> Update:
-    """The change that a body asks for, of a value of type `kind`."""
+    """Parse a request body as an update of a typed value of the type `kind`."""
     crdt = next((crdt for name, crdt in TYPES.items() if name == kind), None)
     if crdt is None:
         known = ", ".join(TYPES)
@@ -90,35 +92,42 @@ def update_from(kind: str, body: bytes) -> Update:
 
 
 def shown(kind: TypeName, value: Shown) -> bytes:
-    """A typed value as JSON."""
-    said: dict[str, object] = {"type": kind, "value": value}
+    """Encode a typed value as JSON."""
+    body: dict[str, object] = {"type": kind, "value": value}
     if kind == "lww":
-        said["lossy"] = True
-    return msgspec.json.encode(said)
+        body["lossy"] = True
+    return msgspec.json.encode(body)
 
 
 SHOWN_BYTES_MAX = 256
-"""Of each value: an inspector shows the beginning of it, and how long it is."""
+"""Maximum number of bytes of each value that `?here=1` returns. The response also includes the full
+length.
+"""
 
 
 async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpResponse:
-    """The copy that this node alone holds, with everything known about its writes.
+    """Return this node's own replica of a key, with the metadata of each version.
 
-    For whoever compares copies: no other node is asked, nothing is repaired, nothing is proved.
-    Always 200; a node that holds nothing says so with no siblings.
+    This route is for comparing replicas. It doesn't contact other nodes, perform read repair or
+    require a quorum. The status is always 200, and the list of siblings is empty if the node
+    doesn't store the key.
     """
     if request.parameters("here") != {"here": "1"}:
         raise HttpError(400, "bad number", "here is 1, or left out")
-    held = await ask(node, GetRequest(key, here=True), ReadResponse)
-    return json_response(describe_copy(held.replicas[0], held.primaries > 0, held.versions))
+    response = await ask(node, GetRequest(key, here=True), ReadResponse)
+    return json_response(
+        describe_copy(response.replicas[0], response.primaries > 0, response.versions)
+    )
 
 
 def describe_copy(node: NodeId, owner: bool, versions: Versions) -> CopyShown:
     """Return the record that a node stores in the form that `?here=1` serves."""
-    return CopyShown(node, owner, versions.context, tuple(map(_copy_shown, versions.siblings)))
+    return CopyShown(
+        node, owner, versions.context, tuple(map(_describe_sibling, versions.siblings))
+    )
 
 
-def _copy_shown(sibling: Sibling) -> SiblingShown:
+def _describe_sibling(sibling: Sibling) -> SiblingShown:
     value = sibling.value
     state = decode(sibling)
     record = decode_checkpoint(sibling)
@@ -129,9 +138,9 @@ def _copy_shown(sibling: Sibling) -> SiblingShown:
         kind = "deleted"
     elif record is not None:
         kind = "room"
-        kept = len(record.state) if record.state is not None else -1
+        state_bytes = len(record.state) if record.state is not None else -1
         token = record.token
-        room = RoomCopyShown(record.behaviour, token.number, token.node, kept, record.failed)
+        room = RoomCopyShown(record.behaviour, token.number, token.node, state_bytes, record.failed)
     elif state is not None:
         kind = type_name(state)
         text = str(plain(state))[:SHOWN_BYTES_MAX]
@@ -158,19 +167,21 @@ _MEDIA_TYPE: Final = re.compile(
 """A media type of RFC 9110, section 8.3.1. Malformed parameters of harmless characters also pass."""
 _MEDIA_TYPE_CHARS_MAX: Final = 200
 _CODING_PARAMETER: Final = re.compile(r"; content-coding=([a-z0-9-]+(?:\+[a-z0-9-]+)*)\Z")
-"""The end of a stored media type whose value was sent with a `Content-Encoding`."""
+"""Pattern for the suffix of a stored media type that records the value's `Content-Encoding`."""
 
 _context = msgspec.msgpack.Decoder(ShownContext)
 _encode_sorted = msgspec.msgpack.Encoder(order="deterministic").encode
 
 
 async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
-    """`?r=`, `?pr=`: how many replicas, how many of them owners, must answer. `?here=1`: a copy."""
+    """Read a key. `?r=` is the number of replicas that must respond, and `?pr=` is how many of them
+    must be owners. `?here=1` returns only this node's replica.
+    """
     if "here" in request.query:
         return await serve_untagged(_read_here, api, key, request)
-    quorum = _quorums(request.parameters("r", "pr"), "r", "pr")
+    quorum = _parse_quorums(request.parameters("r", "pr"), "r", "pr")
     conditions = request.conditions()
-    get = GetRequest(key, quorum["r"], quorum["pr"], trace=_trace_wish(request))
+    get = GetRequest(key, quorum["r"], quorum["pr"], trace=_parse_trace_header(request))
     result = await ask(api.node, get, ReadResponse)
     response = _value_response(result)
     if conditions is None or response.status != 200:
@@ -182,7 +193,7 @@ async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespons
     return response if holds(condition, result.versions) else not_modified(response)
 
 
-def _trace_wish(request: HttpRequest) -> bool | None:
+def _parse_trace_header(request: HttpRequest) -> bool | None:
     return {"1": True, "0": False}.get(request.headers.get(TRACE.lower(), ""))
 
 
@@ -191,8 +202,10 @@ async def _read_here(api: ApiContext, key: bytes, request: HttpRequest) -> HttpR
 
 
 async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
-    """Stores the body. `?w=`, `?pw=`: how many disks, how many of them owners', must have it."""
-    quorum = _quorums(request.parameters("w", "pw"), "w", "pw")
+    """Store the request body under a key. `?w=` is the number of replicas that must persist it, and
+    `?pw=` is how many of them must be owners.
+    """
+    quorum = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
     reject_partial_content(request)
     media = request.headers.get("content-type", RAW) + _coding_parameter(request)
     if len(media) > _MEDIA_TYPE_CHARS_MAX or not _MEDIA_TYPE.match(media):
@@ -200,7 +213,7 @@ async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespon
         raise HttpError(400, "bad header", detail)
     condition = _write_condition(api.node, request)
     context = context_from(request.headers.get(CONTEXT.lower(), ""))
-    trace = _trace_wish(request)
+    trace = _parse_trace_header(request)
     put = PutRequest(key, request.body, media, context, quorum["w"], quorum["pw"], trace=trace)
     return _write_response(await _submit(api.node, put, condition))
 
@@ -217,8 +230,10 @@ def _coding_parameter(request: HttpRequest) -> str:
 
 
 async def delete(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
-    """Delete the values that the request's context covers. Without a context, it covers none."""
-    quorum = _quorums(request.parameters("w", "pw"), "w", "pw")
+    """Delete the versions that the request's causal context covers. Without a context, nothing is
+    deleted.
+    """
+    quorum = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
     condition = _write_condition(api.node, request)
     context = context_from(request.headers.get(CONTEXT.lower(), ""))
     tombstone = DeleteRequest(key, context, quorum["w"], quorum["pw"])
@@ -226,11 +241,11 @@ async def delete(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespo
 
 
 async def update(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
-    """`?type=`: changes a typed value as the body says."""
-    given = request.parameters("type", "w", "pw")
+    """Apply the update in the request body to a typed value. `?type=` specifies the type."""
+    parameters = request.parameters("type", "w", "pw")
     check_content(request)
-    change = update_from(given.pop("type", ""), request.body)
-    quorum = _quorums(given, "w", "pw")
+    change = update_from(parameters.pop("type", ""), request.body)
+    quorum = _parse_quorums(parameters, "w", "pw")
     condition = _write_condition(api.node, request)
     typed_change = UpdateRequest(key, change, quorum["w"], quorum["pw"])
     return _write_response(await _submit(api.node, typed_change, condition))
@@ -255,13 +270,15 @@ def _precondition(conditions: Conditions) -> Precondition:
     return Precondition(
         present=match is not None and match.wildcard,
         absent=none_match is not None and none_match.wildcard,
-        one_of=None if match is None or match.wildcard else _contexts(match.strong),
-        none_of=() if none_match is None else _contexts(none_match.strong + none_match.weak),
+        one_of=None if match is None or match.wildcard else _decode_etags(match.strong),
+        none_of=() if none_match is None else _decode_etags(none_match.strong + none_match.weak),
     )
 
 
-def _contexts(tags: tuple[str, ...]) -> tuple[Context, ...]:
-    """Decode ETags. A tag that no node can have issued matches nothing, so it is left out."""
+def _decode_etags(tags: tuple[str, ...]) -> tuple[Context, ...]:
+    """Decode ETags to contexts. A tag that no node can have issued matches nothing, so it is
+    omitted.
+    """
     contexts: list[Context] = []
     for tag in tags:
         with suppress(HttpError):
@@ -273,7 +290,7 @@ async def _submit(
     node: ServedNode, request: WriteRequest, condition: Precondition | None
 ) -> WriteResponse:
     """Send a write to the node, with its precondition if it has one."""
-    if condition is None or request.w or request.pw:  # `majority` rejects an explicit quorum
+    if condition is None or request.w or request.pw:  # `majority` rejects an explicit quorum.
         return await ask(node, request, WriteResponse)
     if not isinstance(request, UpdateRequest):
         # Masters of earlier releases understand these two forms.
@@ -292,7 +309,7 @@ async def _submit(
         raise HttpError(501, "no conditions", detail) from None
 
 
-def _key(node: ServedNode, escaped: str) -> bytes:
+def _parse_key(node: ServedNode, escaped: str) -> bytes:
     key = unescaped(escaped, "key")
     limit = node.config.data.key_bytes_max
     if not key:
@@ -307,14 +324,14 @@ ROUTES: Final = (
         "/kv/KEY",
         {"GET": read, "PUT": write, "DELETE": delete, "POST": update},
         "GET, PUT, DELETE or POST a key",
-        _key,
+        _parse_key,
         tagged=True,
     ),
 )
 
 
 def context_from(header: str) -> Context:
-    """The causal context in a header; none is the empty one."""
+    """Decode the causal context in a header value. An empty value is the empty context."""
     if not header:
         return {}
     try:
@@ -328,56 +345,57 @@ def context_header(context: Context) -> str:
     return b64encode(_encode_sorted(context)).decode()
 
 
-def _quorums(given: dict[str, str], *names: str) -> dict[str, int]:
+def _parse_quorums(parameters: dict[str, str], *names: str) -> dict[str, int]:
     quorums = dict.fromkeys(names, 0)
-    for name, text in given.items():
-        whole = text.isascii() and text.isdigit() and len(text) <= 4
-        if not whole or not 1 <= int(text) <= QUORUM_MAX:
+    for name, text in parameters.items():
+        is_integer = text.isascii() and text.isdigit() and len(text) <= 4
+        if not is_integer or not 1 <= int(text) <= QUORUM_MAX:
             raise HttpError(400, "bad number", f"{name} is a number of replicas, at least 1")
         quorums[name] = int(text)
     return quorums
 
 
-# --- answers -------------------------------------------------------------------------------------
+# --- responses -----------------------------------------------------------------------------------
 
 
 def _value_response(response: ReadResponse) -> HttpResponse:
     siblings = readable(response.versions)
-    proof = _proof("ok", response.replicas, response.primaries, response.out_of_reach)
+    proof = _encode_proof("ok", response.replicas, response.primaries, response.out_of_reach)
     headers = {PROOF: proof, **INERT}
     if response.versions.context:
         headers[CONTEXT] = context_header(response.versions.context)
         headers["ETag"] = f'"{headers[CONTEXT]}"'
     if not siblings:
         deleted = response.versions.siblings
-        said = "it was deleted" if deleted else "it was never written, or was deleted long ago"
+        detail = "it was deleted" if deleted else "it was never written, or was deleted long ago"
         if response.out_of_reach:
-            away = " ".join(response.out_of_reach)
-            said = f"no member within reach has it; {away} may have taken it since they were lost"
-        raise HttpError(404, "absent", said, headers)
-    found = typed(response.versions)
-    if found is not None:
-        kind, value = found
+            unreachable = " ".join(response.out_of_reach)
+            detail = f"no member within reach has it; {unreachable} may have taken it since they were lost"
+        raise HttpError(404, "absent", detail, headers)
+    typed_value = typed(response.versions)
+    if typed_value is not None:
+        kind, value = typed_value
         return HttpResponse(200, shown(kind, value), headers={**headers, TYPE: kind})
     if len(siblings) == 1:
-        only = siblings[0]
-        media = _safe_type(only.content_type)
+        only_sibling = siblings[0]
+        media = _safe_type(only_sibling.content_type)
         if coding := _CODING_PARAMETER.search(media):
             media = media[: coding.start()]
             headers["Content-Encoding"] = coding[1].replace("+", ", ")
-        return HttpResponse(200, only.value or b"", media, headers)
+        return HttpResponse(200, only_sibling.value or b"", media, headers)
     body = {
-        "siblings": [_shown(sibling) for sibling in siblings],
+        "siblings": [_sibling_json(sibling) for sibling in siblings],
         "context": headers.get(CONTEXT, ""),
     }
     return HttpResponse(300, msgspec.json.encode(body), headers=headers)
 
 
-def _shown(sibling: Sibling) -> dict[str, object]:
+def _sibling_json(sibling: Sibling) -> dict[str, object]:
     value, content_type = sibling.value, sibling.content_type
     state = decode(sibling)
     if state is not None:
-        # A typed value in conflict with another kind: shown as what a reader of it alone gets.
+        # A typed value that conflicts with a value of another type is encoded in the same way as
+        # when it has no siblings.
         value, content_type = shown(type_name(state), plain(state)), JSON
     return {
         "value": None if value is None else b64encode(value).decode(),
@@ -389,37 +407,39 @@ def _shown(sibling: Sibling) -> dict[str, object]:
 
 
 def _write_response(response: WriteResponse, *, deleted: bool = False) -> HttpResponse:
-    headers = {PROOF: _proof(response.outcome, response.replicas, response.primaries)}
+    headers = {PROOF: _encode_proof(response.outcome, response.replicas, response.primaries)}
     if response.context:
         headers[CONTEXT] = context_header(response.context)
-    proved = {
+    confirmation = {
         "outcome": response.outcome,
         "replicas": response.replicas,
         "primaries": response.primaries,
     }
     if response.outcome == "ok":
-        # One actor that has counted to one: the key had no history before this write.
-        first = not deleted and list(response.context.values()) == [1]
-        body = {**proved, "siblings": response.siblings}
-        if kept := _kept(response.siblings, deleted=deleted):
-            body["detail"] = kept
-        return HttpResponse(201 if first else 200, msgspec.json.encode(body), headers=headers)
-    may_land = response.outcome == "maybe written"
+        # A single actor with a counter of 1 means that this write created the key.
+        created = not deleted and list(response.context.values()) == [1]
+        body = {**confirmation, "siblings": response.siblings}
+        if note := _surviving_versions_note(response.siblings, deleted=deleted):
+            body["detail"] = note
+        return HttpResponse(201 if created else 200, msgspec.json.encode(body), headers=headers)
+    is_uncertain = response.outcome == "maybe written"
     detail = response.detail or "too few replicas answered"
-    detail += "; the write may still land" if may_land else "; nothing was written"
+    detail += "; the write may still land" if is_uncertain else "; nothing was written"
     error = HttpError(503, "quorum not reached", detail, headers)
-    return error.response(**proved, may_still_land=may_land)
+    return error.response(**confirmation, may_still_land=is_uncertain)
 
 
-def _kept(siblings: int, *, deleted: bool) -> str:
-    """A note on a write that did not replace all that the key held; empty if it did."""
-    saw = f"what its {CONTEXT} saw, as a read gives it"
+def _surviving_versions_note(siblings: int, *, deleted: bool) -> str:
+    """Return an explanation if the write didn't replace all of the key's versions, and otherwise an
+    empty string.
+    """
+    scope = f"what its {CONTEXT} saw, as a read gives it"
     if deleted:
-        return f"the key still holds a value: a deletion removes {saw}" if siblings else ""
-    return f"what the key held is kept beside it: a write replaces {saw}" if siblings > 1 else ""
+        return f"the key still holds a value: a deletion removes {scope}" if siblings else ""
+    return f"what the key held is kept beside it: a write replaces {scope}" if siblings > 1 else ""
 
 
-def _proof(
+def _encode_proof(
     outcome: str, replicas: tuple[str, ...], primaries: int, out_of_reach: tuple[str, ...] = ()
 ) -> str:
     proof: dict[str, object] = {"outcome": outcome, "replicas": replicas, "primaries": primaries}
@@ -429,6 +449,8 @@ def _proof(
 
 
 def _safe_type(content_type: str) -> str:
-    """A stored type came from some client over some port: only a plain one goes into a header."""
-    fits = len(content_type) <= _MEDIA_TYPE_CHARS_MAX and _MEDIA_TYPE.match(content_type)
-    return content_type if fits else RAW
+    """Return a stored content type if it is safe to use in a header, and otherwise the generic
+    binary type. Any client can have stored it, including through the gossip port.
+    """
+    is_safe = len(content_type) <= _MEDIA_TYPE_CHARS_MAX and _MEDIA_TYPE.match(content_type)
+    return content_type if is_safe else RAW

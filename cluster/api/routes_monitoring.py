@@ -1,7 +1,7 @@
-"""HTTP routes for monitoring: `/metrics` for Prometheus, `/healthz` for liveness and readiness.
+"""HTTP routes for monitoring: `/metrics` for Prometheus, and `/healthz` for liveness and readiness.
 
-Counters are sums since the node came up, gauges are its state at the moment of the question. The manual lists
-them; a test compares it with what is said here.
+Counters are cumulative since the node started, and gauges reflect its state at the time of the
+request. The manual lists all metrics, and a test checks that list against this module.
 """
 
 from __future__ import annotations
@@ -28,31 +28,35 @@ if TYPE_CHECKING:
     from prometheus_client.core import Metric
 
 DURATIONS_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
-"""Upper bounds of the histogram's buckets. Durations are known to 6 %."""
+"""Upper bounds of the latency histogram's buckets, in seconds. Durations are recorded with a
+precision of 6%.
+"""
 
 
-# --- alive, and ready ------------------------------------------------------------------------------
+# --- liveness and readiness ------------------------------------------------------------------------
 
 
 async def health(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """200 while the node is alive: it answers. Whether it is ready is in the body; with `?ready=1` the status
-    says that too, 503 while it is not.
+    """Report whether the node is alive and ready.
+
+    The status is 200 whenever the node can respond, and the body shows its readiness. With
+    `?ready=1`, the status is 503 if the node isn't ready.
     """
-    asked = request.parameters("ready")
-    if asked not in ({}, {"ready": "1"}):
+    parameters = request.parameters("ready")
+    if parameters not in ({}, {"ready": "1"}):
         raise HttpError(400, "bad number", "ready is 1, or left out")
-    said = await api.node.request(SnapshotQuery())
-    why_not = "it is ending"
-    if isinstance(said, Fact) and isinstance(said.payload, SnapshotTaken):
-        why_not = unready(said.payload)
+    response = await api.node.request(SnapshotQuery())
+    reason = "it is ending"
+    if isinstance(response, Fact) and isinstance(response.payload, SnapshotTaken):
+        reason = unready(response.payload)
     body = {
         "ok": True,
         "name": api.node.name,
         "epoch": api.node.epoch,
-        "ready": not why_not,
-        "waiting_on": why_not,
+        "ready": not reason,
+        "waiting_on": reason,
     }
-    return json_response(body, 503 if asked and why_not else 200)
+    return json_response(body, 503 if parameters and reason else 200)
 
 
 def unready(state: SnapshotTaken) -> str:
@@ -61,8 +65,8 @@ def unready(state: SnapshotTaken) -> str:
     A `masterless` node that knows no other member is ready, so that nodes can start one after another.
     Problems with room code don't count, because the node still serves keys.
     """
-    own = next(known.claim for known in state.members if known.claim.name == state.name)
-    if own.state is MemberState.LEFT:
+    own_claim = next(member.claim for member in state.members if member.claim.name == state.name)
+    if own_claim.state is MemberState.LEFT:
         return "it has left"
     if state.drain is not None:
         return "it gives up its places"
@@ -73,22 +77,22 @@ def unready(state: SnapshotTaken) -> str:
         return f"it fills {count} {'partition' if count == 1 else 'partitions'}"
     if state.architecture != "masterless":
         return _master_problem(state)
-    if not _has_places(state):
+    if not _is_on_ring(state):
         return "it has yet to take its places"
     return _quorum_problem(state)
 
 
 def _reachable(state: SnapshotTaken) -> set[NodeId]:
     """Return the members that the node can send requests to, including the node itself."""
-    blocked = {each.peer for each in state.path_problems if each.kind == "tcp-blocked"}
-    claims = (known.claim for known in state.members)
+    blocked = {problem.peer for problem in state.path_problems if problem.kind == "tcp-blocked"}
+    claims = (member.claim for member in state.members)
     running = {claim.name for claim in claims if claim.state <= MemberState.SUSPECT}
     return (running - blocked) | {state.name}
 
 
 def _quorum_problem(state: SnapshotTaken) -> str:
     """Return why the node can serve neither reads nor writes, or an empty string."""
-    members = sum(known.claim.state is not MemberState.LEFT for known in state.members)
+    members = sum(member.claim.state is not MemberState.LEFT for member in state.members)
     reachable, quorum = len(_reachable(state)), min(state.read_quorum, state.write_quorum)
     if reachable >= min(quorum, members):
         return ""
@@ -111,24 +115,28 @@ def _master_problem(state: SnapshotTaken) -> str:
     return ""
 
 
-def _has_places(state: SnapshotTaken) -> bool:
-    """Whether it follows a ring with itself and others in it, if there are others. Just after a start it does
-    not, and has nothing to fill yet.
+def _is_on_ring(state: SnapshotTaken) -> bool:
+    """Return whether the node's ring contains the node itself and, unless it is alone, another
+    member. This is false just after a start, before any partition transfer has begun.
     """
-    gone = (MemberState.LEFT, MemberState.REMOVED)
-    claims = [known.claim for known in state.members]
-    others = any(c.name != state.name and c.state not in gone and not c.draining for c in claims)
+    departed = (MemberState.LEFT, MemberState.REMOVED)
+    claims = [member.claim for member in state.members]
+    has_peers = any(
+        c.name != state.name and c.state not in departed and not c.draining for c in claims
+    )
     members = state.ring.members
-    return state.name in members and (len(members) > 1 or not others)
+    return state.name in members and (len(members) > 1 or not has_peers)
 
 
 # --- metrics -----------------------------------------------------------------------------------------
 
 
 async def metrics(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """In Prometheus' text format, or in OpenMetrics where the reader wants it."""
+    """Return the node's metrics in the Prometheus text format, or in OpenMetrics if the client
+    requests it.
+    """
     request.parameters()
-    # Imported by the first who asks: it costs 50 ms, and most nodes are never asked.
+    # The import takes 50 ms and most nodes are never scraped, so defer it to the first request.
     from prometheus_client import CollectorRegistry, ProcessCollector
     from prometheus_client.exposition import choose_encoder
 
@@ -142,7 +150,7 @@ async def metrics(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResp
 
 
 class NodeMetrics:
-    """All metrics of one node at one moment, as `prometheus_client` collects them."""
+    """A `prometheus_client` collector for a snapshot of one node's metrics."""
 
     def __init__(self, state: SnapshotTaken, totals: NodeTotals, cluster: str) -> None:
         self._state = state
@@ -150,67 +158,67 @@ class NodeMetrics:
         self._cluster = cluster
 
     def collect(self) -> Iterator[Metric]:
-        yield from self._standing()
-        yield from self._members()
-        yield from self._partitions()
-        yield from self._work()
-        yield from self._counted()
+        yield from self._status_metrics()
+        yield from self._member_metrics()
+        yield from self._partition_metrics()
+        yield from self._room_and_topic_metrics()
+        yield from self._counter_metrics()
 
-    def _standing(self) -> Iterator[Metric]:
+    def _status_metrics(self) -> Iterator[Metric]:
         from prometheus_client.core import GaugeMetricFamily
 
         state, pulse = self._state, self._totals.pulse
-        who: dict[str, str] = {
+        identity: dict[str, str] = {
             "node": state.name,
             "cluster": self._cluster,
             "profile": state.profile,
             "architecture": state.architecture,
         }
         info = GaugeMetricFamily(
-            f"{PREFIX}node_info", "Who this node is; always 1.", labels=tuple(who)
+            f"{PREFIX}node_info", "Who this node is; always 1.", labels=tuple(identity)
         )
-        info.add_metric(tuple(who.values()), 1)
+        info.add_metric(tuple(identity.values()), 1)
         yield info
         yield _gauge(
             "ready", "1 if clients may be sent here, as /healthz has it.", not unready(state)
         )
         yield _gauge("disk_refusing", "1 if the disk refused the last write.", bool(state.trouble))
         yield _gauge("faults", "Faults in force in the node's own links.", len(state.faults))
-        text = "How far the node doubts itself: 0 is well, more means that it accuses others more slowly."
-        yield _gauge("health_score", text, pulse.health if pulse else 0)
+        help_text = "How far the node doubts itself: 0 is well, more means that it accuses others more slowly."
+        yield _gauge("health_score", help_text, pulse.health if pulse else 0)
         lag = pulse.lag_us / 1e6 if pulse else 0
         yield _gauge(
             "event_loop_lag_seconds", "The worst lateness of a timer in the last pulse.", lag
         )
 
-    def _members(self) -> Iterator[Metric]:
-        claims = [known.claim for known in self._state.members if not known.claim.forgotten]
+    def _member_metrics(self) -> Iterator[Metric]:
+        claims = [member.claim for member in self._state.members if not member.claim.forgotten]
         states = dict.fromkeys((state.word for state in MemberState), 0)
         for claim in claims:
             states[claim.state.word] += 1
-        text = "Members by the state that this node believes them in."
-        yield _gauges("members", text, "state", states)
+        help_text = "Members by the state that this node believes them in."
+        yield _gauges("members", help_text, "state", states)
         yield _gauge("ring_members", "Members that hold places.", len(self._state.ring.members))
 
-    def _partitions(self) -> Iterator[Metric]:
+    def _partition_metrics(self) -> Iterator[Metric]:
         state = self._state
         ring = state.ring
         alive = {k.claim.name for k in state.members if k.claim.state is MemberState.ALIVE}
         up = [member in alive for member in ring.members]
         quorum = max(state.read_quorum, state.write_quorum)
-        short = sum(sum(up[owner] for owner in owners) < quorum for owners in ring.owners)
-        text = "Partitions with fewer live owners than a quorum, as this node sees it."
-        yield _gauge("partitions_short", text, short)
-        me = ring.members.index(state.name) if state.name in ring.members else -1
-        owned = sum(me in owners for owners in ring.owners)
+        below_quorum = sum(sum(up[owner] for owner in owners) < quorum for owners in ring.owners)
+        help_text = "Partitions with fewer live owners than a quorum, as this node sees it."
+        yield _gauge("partitions_short", help_text, below_quorum)
+        own_index = ring.members.index(state.name) if state.name in ring.members else -1
+        owned = sum(own_index in owners for owners in ring.owners)
         yield _gauge("partitions_owned", "Partitions that this node owns.", owned)
-        text = "Partitions that it owns and may not answer for yet."
-        yield _gauge("partitions_filling", text, len(state.filling))
+        help_text = "Partitions that it owns and may not answer for yet."
+        yield _gauge("partitions_filling", help_text, len(state.filling))
         yield _gauge("keys", "Keys that it holds in its partitions.", state.keys)
         hints = {str(hint.target): hint.count for hint in state.hints}
         yield _gauges("hints", "Writes that it keeps for absent members.", "member", hints)
 
-    def _work(self) -> Iterator[Metric]:
+    def _room_and_topic_metrics(self) -> Iterator[Metric]:
         rooms = dict.fromkeys(get_args(RoomState), 0)
         for room in self._state.rooms:
             rooms[room.state] += 1
@@ -219,19 +227,21 @@ class NodeMetrics:
         subscribers = pulse.topics.subscribers if pulse else 0
         yield _gauge("topic_subscribers", "Subscribers of topics at this node.", subscribers)
 
-    def _counted(self) -> Iterator[Metric]:
+    def _counter_metrics(self) -> Iterator[Metric]:
         from prometheus_client.core import HistogramMetricFamily
 
         totals = self._totals
-        text = "Operations of clients that this node coordinated: put changes a key, get reads one."
-        yield _counters("operations", text, "kind", totals.operations)
-        text = "Of these, those that did not reach their quorum."
-        yield _counter("operations_failed", text, totals.failed)
+        help_text = (
+            "Operations of clients that this node coordinated: put changes a key, get reads one."
+        )
+        yield _counters("operations", help_text, "kind", totals.operations)
+        help_text = "Of these, those that did not reach their quorum."
+        yield _counter("operations_failed", help_text, totals.failed)
         name = f"{PREFIX}operation_duration_seconds"
-        took = HistogramMetricFamily(name, "How long they took.", labels=("kind",))
+        durations = HistogramMetricFamily(name, "How long they took.", labels=("kind",))
         for kind, times in totals.took.items():
-            took.add_metric((kind,), _cumulative(times), _seconds(times))
-        yield took
+            durations.add_metric((kind,), _cumulative_buckets(times), _total_seconds(times))
+        yield durations
         yield _counters("messages_sent", "Messages to other nodes.", "kind", totals.sent)
         yield _counters("messages_received", "Messages from other nodes.", "kind", totals.received)
         yield _counters(
@@ -240,10 +250,10 @@ class NodeMetrics:
         yield _counter("sent_bytes", "Bytes sent to other nodes.", totals.bytes_out)
         yield _counter("received_bytes", "Bytes received from other nodes.", totals.bytes_in)
         yield _counter("disk_written_bytes", "Keys and values brought to disk.", totals.disk_bytes)
-        text = "How often this node's belief about a member turned into each state."
-        yield _counters("member_changes", text, "state", totals.beliefs)
-        for event, text in EVENTS.items():
-            yield _counter(event, text, totals.events[event])
+        help_text = "How often this node's belief about a member turned into each state."
+        yield _counters("member_changes", help_text, "state", totals.beliefs)
+        for event, help_text in EVENTS.items():
+            yield _counter(event, help_text, totals.events[event])
         damaged = totals.pulse.rotted if totals.pulse else 0
         yield _counter("disk_damaged", "Damaged records and hints read from the disk.", damaged)
 
@@ -259,40 +269,40 @@ EVENTS: Final[dict[CountedEvent, str]] = {
 }
 
 
-def _gauge(name: str, text: str, value: float) -> Metric:
+def _gauge(name: str, help_text: str, value: float) -> Metric:
     from prometheus_client.core import GaugeMetricFamily
 
-    return GaugeMetricFamily(PREFIX + name, text, value=value)
+    return GaugeMetricFamily(PREFIX + name, help_text, value=value)
 
 
-def _gauges(name: str, text: str, label: str, values: Mapping[str, int]) -> Metric:
-    """One for each value of a label."""
+def _gauges(name: str, help_text: str, label: str, values: Mapping[str, int]) -> Metric:
+    """Return a gauge family with one sample for each value of `label`."""
     from prometheus_client.core import GaugeMetricFamily
 
-    family = GaugeMetricFamily(PREFIX + name, text, labels=(label,))
-    for each, value in sorted(values.items()):
-        family.add_metric((each,), value)
+    family = GaugeMetricFamily(PREFIX + name, help_text, labels=(label,))
+    for label_value, value in sorted(values.items()):
+        family.add_metric((label_value,), value)
     return family
 
 
-def _counter(name: str, text: str, value: float) -> Metric:
-    """A sum that only grows; its name gets `_total`."""
+def _counter(name: str, help_text: str, value: float) -> Metric:
+    """Return a counter. `prometheus_client` appends `_total` to its name."""
     from prometheus_client.core import CounterMetricFamily
 
-    return CounterMetricFamily(PREFIX + name, text, value=value)
+    return CounterMetricFamily(PREFIX + name, help_text, value=value)
 
 
-def _counters(name: str, text: str, label: str, values: Mapping[str, int]) -> Metric:
+def _counters(name: str, help_text: str, label: str, values: Mapping[str, int]) -> Metric:
     from prometheus_client.core import CounterMetricFamily
 
-    family = CounterMetricFamily(PREFIX + name, text, labels=(label,))
-    for each, value in sorted(values.items()):
-        family.add_metric((each,), value)
+    family = CounterMetricFamily(PREFIX + name, help_text, labels=(label,))
+    for label_value, value in sorted(values.items()):
+        family.add_metric((label_value,), value)
     return family
 
 
-def _cumulative(times: DurationBuckets) -> list[tuple[str, float]]:
-    """The number that took at most as long as each bound."""
+def _cumulative_buckets(times: DurationBuckets) -> list[tuple[str, float]]:
+    """Return the cumulative histogram: the number of operations at or below each bucket bound."""
     counts = [
         (str(bound), float(sum(n for b, n in times.items() if middle_of(b) <= bound * 1e6)))
         for bound in DURATIONS_S
@@ -300,7 +310,7 @@ def _cumulative(times: DurationBuckets) -> list[tuple[str, float]]:
     return [*counts, ("+Inf", float(sum(times.values())))]
 
 
-def _seconds(times: DurationBuckets) -> float:
+def _total_seconds(times: DurationBuckets) -> float:
     return sum(middle_of(bucket) * count for bucket, count in times.items()) / 1e6
 
 

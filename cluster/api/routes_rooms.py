@@ -1,15 +1,16 @@
-"""`/rooms`: speaking to a room wherever it runs, and who runs which.
+"""HTTP routes that send messages to rooms on any node, and list the cluster's rooms.
 
-POST /rooms/NAME              the body is the message; `?act=` call (unless told), cast, open, close;
-                              with open also `behaviour` and `keep`; `again=1`: twice is as once
-DELETE /rooms/NAME            closes it and forgets its state
-GET /rooms/NAME/feed          what the room publishes, wherever it runs, as lines or, over a WebSocket, text
-                              frames: `{"room", "node", "event"}`; who reads too slowly is told in between how
-                              many it `missed`
-GET /rooms                    all rooms of the cluster; the names in it are a promise to scripts
+- `POST /rooms/NAME` sends the body as a message. `?act=` is `call` (the default), `cast`, `open` or
+  `close`. `open` also accepts `behaviour` and `keep`. `again=1` declares that the message is
+  idempotent.
+- `DELETE /rooms/NAME` closes the room and deletes its state.
+- `GET /rooms/NAME/feed` streams the room's events as `{"room", "node", "event"}`, in lines or
+  WebSocket text frames. A slow reader receives a `missed` notice with the number of dropped events.
+- `GET /rooms` lists all rooms of the cluster. Its JSON keys are a stable interface.
 
-The body of an answered call is the room's own reply. Who answered, and under which fencing token,
-is in the headers. A refusal says whether it was done: 504 is "nobody knows", anything else is "no".
+The response body of a call is the room's reply. The headers identify the node that ran the room and
+its fencing token. Status 504 means that the outcome is unknown, and any other error means that the
+message wasn't applied.
 """
 
 from __future__ import annotations
@@ -50,7 +51,9 @@ from cluster.undecodable import UNDECODABLE
 
 
 class TokenShown(Struct, frozen=True, order=True):
-    """A fencing token. The higher one fences off the lower; compare the fields in this order."""
+    """A fencing token in an HTTP response. Tokens are compared field by field, and the higher token
+    wins.
+    """
 
     number: int
     node: str
@@ -58,46 +61,55 @@ class TokenShown(Struct, frozen=True, order=True):
 
 
 class RoomShown(Struct, frozen=True):
-    """One process of a room."""
+    """One running instance of a room, as listed by `GET /rooms`."""
 
     room: str
     node: str
-    """Which runs it."""
+    """Name of the node that runs the instance."""
     behaviour: str
     token: TokenShown
     state: RoomState
     bytes: int
-    """Of its state, at the last checkpoint."""
+    """Size of the room's state at the last checkpoint, in bytes."""
     queue: int
-    """Messages that wait for it, or in it for the disks."""
+    """Number of messages that are waiting to be handled or to be persisted."""
     since: int
-    """Microseconds since 1970 by that node's clock: when it came into this state."""
+    """Time at which the room entered its current state, in Unix microseconds on its node's clock.
+    """
     to: str
-    """Where it moves; empty: nowhere."""
+    """Node to which the room is moving, or empty if it isn't moving."""
     keep: str = ""
-    """What its state outlives: memory, heir or checkpoint; empty: not known there."""
+    """Durability of the room's state: `memory`, `heir` or `checkpoint`. Empty if the node doesn't
+    know it.
+    """
     blocked: bool = False
-    """It can acknowledge nothing that changes it: not enough disks are within its node's reach."""
+    """Whether the room can't acknowledge changes because its node can reach too few replicas."""
     error: str | UnsetType = UNSET
     """The code with which calls are rejected: `given up`, `unknown behaviour` or `no worker`."""
     detail: str | UnsetType = UNSET
-    """The cause of `error`, for people to read."""
+    """Human-readable explanation of `error`."""
 
 
 class RoomsShown(Struct, frozen=True):
-    """All rooms of a cluster, in order of name. A name is there twice while two processes run."""
+    """All rooms of a cluster, sorted by name. A name appears twice while two instances of the room
+    are running.
+    """
 
     rooms: list[RoomShown]
     silent: list[str]
-    """Members that did not say in time what they run: their rooms are missing."""
+    """Members that didn't respond in time. Their rooms are missing from the list."""
     digest: str
-    """Of every name with its node and token: two nodes that say the same say the same digest."""
+    """Hash of every room's name, node and token. Nodes that report the same rooms return the same
+    digest.
+    """
     unasked: list[str] = []
-    """Members believed dead: nobody could ask them, and cut off they may run rooms still."""
+    """Members that weren't queried because they are considered dead. If they are only partitioned,
+    they might still run rooms.
+    """
     removed: list[str] = []
-    """Members that the ring goes on without, and that have not said that they left."""
+    """Members that were removed from the ring without leaving gracefully."""
     heard: list[str] = []
-    """Who said what they run, also those without rooms."""
+    """Members that responded, including those that run no rooms."""
 
 
 def token_shown(token: Token) -> TokenShown:
@@ -123,18 +135,20 @@ def rooms_shown(roll: ClusterRooms) -> RoomsShown:
         )
         for node, row in roll.rooms
     ]
-    said = rooms_digest(roll.rooms)
+    digest = rooms_digest(roll.rooms)
     silent: list[str] = list(roll.silent)
     unasked: list[str] = list(roll.unasked)
-    return RoomsShown(rooms, silent, said, unasked, list(roll.removed), list(roll.heard))
+    return RoomsShown(rooms, silent, digest, unasked, list(roll.removed), list(roll.heard))
 
 
 def rooms_digest(rooms: Iterable[tuple[NodeId, RoomRow]]) -> str:
-    """The rooms that run and their tokens, as 16 hexadecimal digits; in whatever order they were said."""
-    said = sorted(
+    """Return a hash of the rooms, their nodes and their tokens as 16 hexadecimal digits. The order
+    of the input doesn't matter.
+    """
+    entries = sorted(
         (row.room, node, row.token.number, row.token.node, row.token.epoch) for node, row in rooms
     )
-    return blake2b(msgspec.msgpack.encode(said), digest_size=8).hexdigest()
+    return blake2b(msgspec.msgpack.encode(entries), digest_size=8).hexdigest()
 
 
 NODE: Final = "X-Masterless-Room-Node"
@@ -151,44 +165,44 @@ _KEEPS: Final[tuple[Keep, ...]] = get_args(Keep)
 def room_name(escaped: str) -> str:
     name = unquote(escaped)
     if not _NAME.match(name):
-        wanted = "1 to 64 letters, digits, - _ . ~, not beginning with a dot: /rooms/NAME"
-        raise HttpError(400, "bad room name", wanted)
+        detail = "1 to 64 letters, digits, - _ . ~, not beginning with a dot: /rooms/NAME"
+        raise HttpError(400, "bad room name", detail)
     return name
 
 
 async def speak(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
-    """Calls the room with the body, or does what `?act=` says."""
-    given = request.parameters("act", "behaviour", "keep", "again")
-    act: Act = choice(given, "act", _ACTS, "call")
-    again = flag(given, "again", "if doing it twice is the same as once")
+    """Send the request body to a room as a call, or perform the action that `?act=` specifies."""
+    parameters = request.parameters("act", "behaviour", "keep", "again")
+    act: Act = choice(parameters, "act", _ACTS, "call")
+    idempotent = flag(parameters, "again", "if doing it twice is the same as once")
     if act == "close":
-        _no_message(request, "close")
+        _reject_body(request, "close")
     if act != "open":
-        for only in ("behaviour", "keep"):
-            if only in given:
-                detail = f"{only} is said when a room is opened: act=open"
+        for parameter in ("behaviour", "keep"):
+            if parameter in parameters:
+                detail = f"{parameter} is said when a room is opened: act=open"
                 raise HttpError(400, "unknown parameter", detail)
-    behaviour = given.get("behaviour", "quiz")
+    behaviour = parameters.get("behaviour", "quiz")
     if not _BEHAVIOUR.match(behaviour):
         raise HttpError(400, "bad behaviour", "1 to 32 lower-case letters, digits, - and _")
-    keep: Keep = choice(given, "keep", _KEEPS, "checkpoint")
+    keep: Keep = choice(parameters, "keep", _KEEPS, "checkpoint")
     limit = api.node.config.rooms.message_bytes_max
     if len(request.body) > limit:
         raise HttpError(413, "message too long", f"a message to a room has at most {limit} bytes")
-    asked = RoomRequest(name, act, request.body, behaviour, keep, again)
-    return _answered(asked, await ask(api.node, asked, RoomResponse))
+    room_request = RoomRequest(name, act, request.body, behaviour, keep, idempotent)
+    return _room_response(room_request, await ask(api.node, room_request, RoomResponse))
 
 
 async def close(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
-    """Closes the room and forgets its state."""
+    """Close a room and delete its state."""
     request.parameters()
-    _no_message(request, "a DELETE")
-    asked = RoomRequest(name, "close")
-    return _answered(asked, await ask(api.node, asked, RoomResponse))
+    _reject_body(request, "a DELETE")
+    room_request = RoomRequest(name, "close")
+    return _room_response(room_request, await ask(api.node, room_request, RoomResponse))
 
 
 async def feed(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
-    """Streams what the room publishes, wherever it runs."""
+    """Stream the events that a room publishes, on whichever node it runs."""
     raise api.shared(TopicFeeds).connect(room_topic(name), request, event)
 
 
@@ -197,41 +211,45 @@ async def list_rooms(api: ApiContext, _rest: str, request: HttpRequest) -> HttpR
     return json_response(rooms_shown(await ask(api.node, RoomsQuery(), ClusterRooms)))
 
 
-def _name(_node: ServedNode, escaped: str) -> str:
+def _parse_name(_node: ServedNode, escaped: str) -> str:
     return room_name(escaped)
 
 
 ROUTES: Final = (
     Route("/rooms", {"GET": list_rooms}, "GET /rooms, POST /rooms/NAME"),
-    Route("/rooms/NAME", {"POST": speak, "DELETE": close}, "POST to a room, or DELETE it", _name),
-    Route("/rooms/NAME/feed", {"GET": feed}, "GET a room's feed", _name),
+    Route(
+        "/rooms/NAME", {"POST": speak, "DELETE": close}, "POST to a room, or DELETE it", _parse_name
+    ),
+    Route("/rooms/NAME/feed", {"GET": feed}, "GET a room's feed", _parse_name),
 )
 
 
-def _no_message(request: HttpRequest, what: str) -> None:
+def _reject_body(request: HttpRequest, action: str) -> None:
     if request.body:
-        raise HttpError(400, "bad message", f"{what} takes no message: send no body")
+        raise HttpError(400, "bad message", f"{action} takes no message: send no body")
 
 
-def _answered(asked: RoomRequest, response: RoomResponse) -> HttpResponse:
+def _room_response(room_request: RoomRequest, response: RoomResponse) -> HttpResponse:
     token = token_shown(response.token)
     headers = {NODE: response.node, TOKEN: msgspec.json.encode(token).decode(), **INERT}
-    if asked.act == "call":
+    if room_request.act == "call":
         return HttpResponse(200, response.reply, _media_type(response.reply), headers)
-    said: dict[str, object] = {
-        "room": asked.room,
-        "act": asked.act,
+    body: dict[str, object] = {
+        "room": room_request.room,
+        "act": room_request.act,
         "node": response.node,
         "token": token,
     }
-    if asked.act == "open":
-        said |= {"made": response.made, "revived": response.revived}
-    status = {"open": 201 if response.made else 200, "cast": 202}.get(asked.act, 200)
-    return HttpResponse(status, msgspec.json.encode(said), headers=headers)
+    if room_request.act == "open":
+        body |= {"made": response.made, "revived": response.revived}
+    status = {"open": 201 if response.made else 200, "cast": 202}.get(room_request.act, 200)
+    return HttpResponse(status, msgspec.json.encode(body), headers=headers)
 
 
 def _media_type(reply: bytes) -> str:
-    """Behaviours reply with bytes of their own; those that speak JSON are shown as JSON."""
+    """Return the JSON media type if a room's reply is valid JSON, and otherwise the generic binary
+    type.
+    """
     try:
         msgspec.json.decode(reply)
     except UNDECODABLE:
@@ -240,10 +258,10 @@ def _media_type(reply: bytes) -> str:
 
 
 def event(item: BroadcastItem) -> str:
-    """A message that a room published, as its listeners get it."""
-    said: dict[str, object] = {"room": item.topic.removeprefix(room_topic("")), "node": item.origin}
+    """Encode a message that a room published as the JSON frame that its subscribers receive."""
+    body: dict[str, object] = {"room": item.topic.removeprefix(room_topic("")), "node": item.origin}
     if _media_type(item.payload) == JSON:
-        said["event"] = msgspec.Raw(item.payload)
+        body["event"] = msgspec.Raw(item.payload)
     else:
-        said["base64"] = b64encode(item.payload).decode()
-    return msgspec.json.encode(said).decode()
+        body["base64"] = b64encode(item.payload).decode()
+    return msgspec.json.encode(body).decode()

@@ -1,10 +1,13 @@
-"""`/topics/TOPIC`: publish by POST, listen over a WebSocket by GET. `/flows`: pipelines.
+"""HTTP routes for topics (`/topics/TOPIC`) and pipelines (`/flows`).
 
-A message is one text frame of JSON: `{"topic", "origin", "number", "hops", "encoding", "payload"}`,
-the payload as it is where it is UTF-8 text, else as base64. Who reads too slowly loses the oldest
-messages and is told so in between: `{"topic", "missed"}`. `number` counts what its origin publishes
-in one life on all topics together, so a gap is no loss. A message that was published apart
-(`?apart=1`) has the number 0: it is kept nowhere and can never be asked for again.
+POST publishes to a topic, and GET subscribes to it. Each message is one JSON text frame, `{"topic",
+"origin", "number", "hops", "encoding", "payload"}`. The payload is text if it is valid UTF-8, and
+otherwise base64. A slow subscriber loses the oldest messages and receives the notice `{"topic",
+"missed"}`.
+
+`number` counts the messages that the origin node has published on all topics since it started, so a
+gap doesn't indicate a loss. A message that was sent to each subscriber individually (`?apart=1`)
+has the number 0. It isn't retained and can't be requested again.
 """
 
 from __future__ import annotations
@@ -48,9 +51,11 @@ from cluster.streams.pipeline import FLOW_NAME_PATTERN, FlowEntry, FlowSpec
 from cluster.undecodable import UNDECODABLE, complaint
 
 Frame = Callable[[BroadcastItem], str]
-"""What listeners are sent of a message."""
+"""A function that encodes a message as the text frame that subscribers receive."""
 LISTENERS_MAX: Final = 384
-"""A listener holds a connection: the rest of the server's are for everybody else."""
+"""Maximum number of subscribers per node. Each uses a connection, so the limit leaves connections
+for other requests.
+"""
 
 
 _Identity = tuple[str, int, int]
@@ -61,20 +66,25 @@ def _identity(item: BroadcastItem) -> _Identity:
 
 
 class TopicFeeds:
-    """The connections over which clients of one node listen to topics."""
+    """The connections through which the clients of one node subscribe to topics."""
 
     def __init__(self, node: ServedNode) -> None:
         self._node = node
         self._count = 0
         self._latest: tuple[BroadcastItem, Frame, str] | None = None
-        """The latest message and its frame, which is the same for all who listen alike."""
+        """The most recent message with its encoder and frame, cached because many subscribers
+        receive the same frame.
+        """
 
     def connect(self, topic: str, request: HttpRequest, framed: Frame | None = None) -> Upgrade:
-        """Send a topic's messages to who asked, in frames made by `framed`. `?kept=1`: first those that this node
-        keeps, for who listened elsewhere until now."""
+        """Return an `Upgrade` that streams the messages of a topic, encoded by `framed`.
+
+        With `?kept=1`, the stream starts with the messages that this node retains, so that a client
+        can catch up after a failover.
+        """
         kept = flag(request.parameters("kept"), "kept", "to begin with what is kept")
         if self._count >= LISTENERS_MAX:
-            full = _full()
+            full = _subscriber_limit_error()
             raise HttpError(full.status, full.error, full.detail)
 
         def feed(send: Send) -> Awaitable[None]:
@@ -85,41 +95,51 @@ class TopicFeeds:
     async def _feed(self, send: Send, topic: str, framed: Frame, *, kept: bool) -> None:
         self._count += 1
         try:
-            # Asked again: when a node is back, a whole hall connects before the first of them counts.
+            # Check the limit again, because many clients can connect at once before any of them is
+            # counted.
             full = self._count > LISTENERS_MAX
-            listener = _full() if full else await self._node.listen(topic)
+            listener = _subscriber_limit_error() if full else await self._node.listen(topic)
             if isinstance(listener, Refusal):
-                await send(_text({"error": listener.error, "detail": listener.detail}))
+                await send(_to_json({"error": listener.error, "detail": listener.detail}))
                 return
             try:
-                told = await self._history(send, topic, framed) if kept else set[_Identity]()
-                await self._read(listener, send, topic, framed, told)
+                already_sent = (
+                    await self._send_history(send, topic, framed) if kept else set[_Identity]()
+                )
+                await self._forward_messages(listener, send, topic, framed, already_sent)
             finally:
                 listener.close()
         finally:
             self._count -= 1
 
-    async def _history(self, send: Send, topic: str, framed: Frame) -> set[_Identity]:
-        """Send what is kept of the topic; returns what that was."""
-        found = await self._node.request(TopicQuery(topic))
-        items = found.items if isinstance(found, TopicHistory) else ()
+    async def _send_history(self, send: Send, topic: str, framed: Frame) -> set[_Identity]:
+        """Send the topic's retained messages, and return their identifiers."""
+        response = await self._node.request(TopicQuery(topic))
+        items = response.items if isinstance(response, TopicHistory) else ()
         for item in items:
             await send(framed(item))
         return set(map(_identity, items))
 
-    async def _read(
-        self, listener: TopicReader, send: Send, topic: str, framed: Frame, told: set[_Identity]
+    async def _forward_messages(
+        self,
+        listener: TopicReader,
+        send: Send,
+        topic: str,
+        framed: Frame,
+        already_sent: set[_Identity],
     ) -> None:
-        """`told` are messages that may have come to the listener too, before all others."""
+        """Forward new messages until the node stops. Skip those in `already_sent`, which the
+        subscription might deliver again at its start.
+        """
         while True:
             missed, items = await listener.read()
             if missed:
-                await send(_text({"topic": topic, "missed": missed}))
+                await send(_to_json({"topic": topic, "missed": missed}))
             for item in items:
-                if told and _identity(item) in told:
+                if already_sent and _identity(item) in already_sent:
                     continue
                 if item.number:
-                    told.clear()
+                    already_sent.clear()
                 await send(self._frame(item, framed))
             if not items:
                 return
@@ -131,17 +151,17 @@ class TopicFeeds:
         return latest[2]
 
 
-def _full() -> Refusal:
+def _subscriber_limit_error() -> Refusal:
     return Refusal(503, "too many listeners", f"at most {LISTENERS_MAX} at one node")
 
 
 def topic_frame(item: BroadcastItem) -> str:
-    """A message as listeners get it."""
+    """Encode a topic message as the JSON frame that subscribers receive."""
     try:
         encoding, payload = "utf-8", item.payload.decode()
     except UnicodeDecodeError:
         encoding, payload = "base64", b64encode(item.payload).decode()
-    return _text(
+    return _to_json(
         {
             "topic": item.topic,
             "origin": item.origin,
@@ -154,11 +174,11 @@ def topic_frame(item: BroadcastItem) -> str:
     )
 
 
-def _text(said: dict[str, object]) -> str:
-    return msgspec.json.encode(said).decode()
+def _to_json(fields: dict[str, object]) -> str:
+    return msgspec.json.encode(fields).decode()
 
 
-def _topic(_node: ServedNode, escaped: str) -> str:
+def _parse_topic(_node: ServedNode, escaped: str) -> str:
     try:
         topic = unescaped(escaped, "topic").decode()
     except UnicodeDecodeError:
@@ -170,16 +190,22 @@ def _topic(_node: ServedNode, escaped: str) -> str:
 
 
 async def publish(api: ApiContext, topic: str, request: HttpRequest) -> HttpResponse:
-    """Publishes the body. `?apart=1`: the naive way, one message for each subscriber."""
+    """Publish the request body to a topic. `?apart=1` selects the naive method, which sends one
+    network message per subscriber.
+    """
     room = topic.removeprefix(ROOM_TOPICS)
     if room != topic and re.match(ROOM_NAME_PATTERN, room):
         detail = f"only the room publishes there: speak to it instead, POST /rooms/{room}"
         raise HttpError(400, "reserved topic", detail)
     if flag(request.parameters("apart"), "apart", "for a message to each subscriber"):
         sent = await ask(api.node, ScatterCommand(topic, request.body), ScatterResult)
-        wire = sum(n for node, n in sent.subscribers.items() if node != api.node.name)
-        said = {"subscribers": sent.subscribers, "messages": wire, "silent": sent.silent}
-        return json_response({"topic": topic, **said})
+        remote_messages = sum(n for node, n in sent.subscribers.items() if node != api.node.name)
+        fields = {
+            "subscribers": sent.subscribers,
+            "messages": remote_messages,
+            "silent": sent.silent,
+        }
+        return json_response({"topic": topic, **fields})
     item = await ask(api.node, PublishCommand(topic, request.body), BroadcastItem)
     return json_response({"topic": topic, "origin": item.origin, "number": item.number})
 
@@ -189,33 +215,34 @@ async def listen(api: ApiContext, topic: str, request: HttpRequest) -> HttpRespo
 
 
 _FLOW_NAME: Final = re.compile(FLOW_NAME_PATTERN, re.ASCII)
-_spec: Final = msgspec.json.Decoder(FlowSpec)
+_spec_decoder: Final = msgspec.json.Decoder(FlowSpec)
 
 
 class FlowsShown(Struct, frozen=True):
-    """The answer to `GET /flows`. The names are a promise to scripts."""
+    """The response body of `GET /flows`. Its JSON keys are a stable interface."""
 
     node: str
     flows: list[dict[str, object]]
-    """As they were declared, with `by`, `version`, `stopped`, and `min_demand` as a number."""
+    """The pipeline specifications, with `by`, `version`, `stopped` and the effective `min_demand`.
+    """
     stages: list[dict[str, object]]
-    """Those that run at this node: `flow` and the fields of a `StageRow`."""
+    """The stages that run on this node, each with `flow` and the fields of a `StageRow`."""
 
 
 async def list_flows(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """All pipelines that this node knows of, and the stages of them that run here."""
+    """List all pipelines that this node knows, and their stages that run on this node."""
     request.parameters()
-    roll = await ask(api.node, FlowQuery(), KnownFlows)
-    flows = [_flow(entry) for entry in roll.entries]
-    stages = [{"flow": flow, **asdict(row)} for flow, row in roll.rows]
+    known_flows = await ask(api.node, FlowQuery(), KnownFlows)
+    flows = [_describe_flow(entry) for entry in known_flows.entries]
+    stages = [{"flow": flow, **asdict(row)} for flow, row in known_flows.rows]
     return json_response(FlowsShown(api.node.name, flows, stages))
 
 
 async def declare_flow(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """The body declares a pipeline: a `FlowSpec` by its names."""
+    """Declare a pipeline. The request body is a `FlowSpec` as a JSON object."""
     request.parameters()
     try:
-        spec = _spec.decode(request.body)
+        spec = _spec_decoder.decode(request.body)
     except UNDECODABLE as error:
         raise HttpError(400, "bad flow", complaint(error)) from None
     await ask(api.node, FlowCommand(spec), object)
@@ -223,7 +250,7 @@ async def declare_flow(api: ApiContext, _rest: str, request: HttpRequest) -> Htt
 
 
 async def stop_flow(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
-    """Stops a pipeline everywhere."""
+    """Stop a pipeline on all nodes."""
     request.parameters()
     if not _FLOW_NAME.match(name):
         detail = "a pipeline's name is 1 to 32 of A-Z a-z 0-9 _ . - and begins with no dot"
@@ -232,19 +259,19 @@ async def stop_flow(api: ApiContext, name: str, request: HttpRequest) -> HttpRes
     return json_response({"done": True})
 
 
-def _flow(entry: FlowEntry) -> dict[str, object]:
+def _describe_flow(entry: FlowEntry) -> dict[str, object]:
     spec = entry.spec
-    said = {"by": entry.by, "version": entry.version, "stopped": entry.stopped}
+    fields = {"by": entry.by, "version": entry.version, "stopped": entry.stopped}
     return {
         **asdict(spec),
         "min_demand": spec.low,
         "stages": [asdict(stage) for stage in spec.stages],
-        **said,
+        **fields,
     }
 
 
 ROUTES: Final = (
-    Route("/topics/TOPIC", {"GET": listen, "POST": publish}, "GET or POST a topic", _topic),
+    Route("/topics/TOPIC", {"GET": listen, "POST": publish}, "GET or POST a topic", _parse_topic),
     Route("/flows", {"GET": list_flows, "POST": declare_flow}, "GET /flows, or POST a pipeline"),
     Route("/flows/NAME", {"DELETE": stop_flow}, "DELETE a pipeline to stop it"),
 )

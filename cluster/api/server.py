@@ -1,14 +1,13 @@
-"""The HTTP and WebSocket server of one node, by aiohttp, over the tables of routes.
+"""The HTTP and WebSocket server of a node, built on aiohttp.
 
-The only server-side place that knows aiohttp. Limits what a client can take (memory, time), and
-sees to it that every refusal, aiohttp's own included, is our JSON. A handler turns an `HttpRequest`
-into an `HttpResponse`, or raises `Upgrade` for a WebSocket.
+This is the only server-side module that uses aiohttp. It limits the memory and time that a client
+can consume, and returns every error in the API's JSON format, including aiohttp's own errors. A
+handler converts an `HttpRequest` to an `HttpResponse`, or raises `Upgrade` to start a WebSocket.
 
-A client that closes its side has gone, as far as it matters here: what it asked for is abandoned,
-so that nobody works for nobody.
+When a client closes its side of the connection, the server cancels its request.
 
-aiohttp costs each node 12 MB and 0.3 s at the start. A small server of our own is no way out: clients can exhaust
-one by too many ways for that.
+aiohttp adds 12 MB of memory and 0.3 seconds of startup time to each node. A small custom server
+would be cheaper, but too easy for clients to exhaust.
 """
 
 from __future__ import annotations
@@ -43,22 +42,28 @@ HEAD_BYTES_MAX: Final = 32_768
 HEADERS_MAX: Final = 100
 CLIENT_MESSAGE_BYTES_MAX: Final = 65_536
 REQUEST_S: Final = 30.0
-"""A body, once begun, is complete within this time."""
+"""Seconds within which a client must send the complete request body."""
 IDLE_S: Final = 300.0
-"""A connection without a complete request is closed after this."""
+"""Seconds after which a connection that hasn't sent a complete request is closed."""
 LINGER_S: Final = 2.0
-"""What is left of a refused body is read for this long, so that the refusal can be read."""
+"""Seconds for which the rest of a rejected body is read and discarded, so that the client can read
+the error response.
+"""
 KEEPALIVE_S: Final = {"TCP_KEEPIDLE": 30, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 3}
-"""Of who listens to something quiet, the kernel asks whether he is there: a phone that lost its network does not say
-so, and Linux would keep its connection for two hours. Who only reads slowly keeps his."""
+"""TCP keepalive settings, which detect subscribers of idle streams that have disappeared. By
+default, Linux would keep the connection of a phone that lost its network for two hours. Slow
+readers aren't affected.
+"""
 GOODBYE_S: Final = 0.5
-"""An observer may take this long to say goodbye."""
+"""Seconds to wait for a client to complete the WebSocket closing handshake."""
 CLOSE_S: Final = 0.1
-"""Requests get this long to end when the node does, once before they are told and once after."""
+"""Seconds that requests get to finish at shutdown. The server waits this long both before and after
+cancelling them.
+"""
 
 Handler = Callable[[HttpRequest], Awaitable[HttpResponse]]
 
-# aiohttp logs what clients do wrong; without a handler Python would print that on standard error.
+# aiohttp logs client errors. Without a handler, Python would print them to standard error.
 logging.getLogger("aiohttp").addHandler(logging.NullHandler())
 LOG: Final = logging.getLogger("masterless.http")
 
@@ -68,7 +73,7 @@ class HttpServer:
         self._handler = handler
         self._body_bytes_max = body_bytes_max
         self._server = _Server(
-            self._answer,
+            self._handle_request,
             handler_cancellation=True,
             access_log=None,
             keepalive_timeout=IDLE_S,
@@ -86,37 +91,39 @@ class HttpServer:
 
     async def open(self, listener: socket.socket, tls: SSLContext | None) -> None:
         for name, value in KEEPALIVE_S.items():
-            if hasattr(socket, name):  # connections inherit it
+            if hasattr(socket, name):  # Accepted connections inherit the option.
                 listener.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
         await self._runner.setup()
         await web.SockSite(self._runner, listener, ssl_context=tls).start()
 
     async def close(self) -> None:
-        """Stop serving and hang up."""
+        """Stop the server and close all connections."""
         await self._runner.cleanup()
 
-    async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
+    async def _handle_request(self, request: web.BaseRequest) -> web.StreamResponse:
         try:
-            asked = _checked(request)
-            return _response(await self._handler(await self._with_body(request, asked)))
+            parsed = _parse_head(request)
+            return _to_aiohttp_response(await self._handler(await self._with_body(request, parsed)))
         except HttpError as error:
-            return _response(error.response())
+            return _to_aiohttp_response(error.response())
         except Upgrade as upgrade:
             if upgrade.lines and "upgrade" not in request.headers:
-                return await _in_lines(request, upgrade.feed)
-            return await _upgraded(request, upgrade.feed)
+                return await _serve_lines(request, upgrade.feed)
+            return await _serve_websocket(request, upgrade.feed)
         except Exception:
-            # The one place where a defect of a handler is told: here, not to the client.
+            # Log the details of a handler's bug, but don't reveal them to the client.
             LOG.exception("could not answer a request because of a defect:")
-            return _response(HttpError(500, "defect", "the node has logged it").response())
+            return _to_aiohttp_response(
+                HttpError(500, "defect", "the node has logged it").response()
+            )
 
-    async def _with_body(self, request: web.BaseRequest, asked: HttpRequest) -> HttpRequest:
+    async def _with_body(self, request: web.BaseRequest, parsed: HttpRequest) -> HttpRequest:
         limit = f"a body has at most {self._body_bytes_max} bytes"
         if (request.content_length or 0) > self._body_bytes_max:
             raise HttpError(413, "body too long", limit)
         body = bytearray()
         try:
-            if asked.headers.get("expect", "").lower() == "100-continue":
+            if parsed.headers.get("expect", "").lower() == "100-continue":
                 await request.writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
                 request.writer.output_size = 0
             async with asyncio.timeout(REQUEST_S):
@@ -130,18 +137,18 @@ class HttpServer:
             raise HttpError(400, "hung up", "nobody reads this") from None
         except web.RequestPayloadError:
             raise HttpError(400, "bad request", "the body is not framed as HTTP has it") from None
-        return HttpRequest(asked.method, asked.path, asked.query, asked.headers, bytes(body))
+        return HttpRequest(parsed.method, parsed.path, parsed.query, parsed.headers, bytes(body))
 
 
 class _Server(web.Server):
-    """Makes connections that refuse in our words."""
+    """An aiohttp server whose connections report protocol errors in the API's JSON format."""
 
     def __call__(self) -> web.RequestHandler:
         return _Connection(self, loop=self._loop, **self._kwargs)
 
 
 class _Connection(web.RequestHandler):
-    """A connection. What aiohttp cannot read is refused here."""
+    """An HTTP connection that returns a JSON error for requests that aiohttp can't parse."""
 
     __slots__ = ()
 
@@ -177,24 +184,28 @@ class _Connection(web.RequestHandler):
         exc: BaseException | None = None,
         message: str | None = None,
     ) -> web.StreamResponse:
-        """Answer what never became a request; what follows it cannot be read either."""
+        """Return the error response for an unparsable request, and close the connection because the
+        rest of the stream can't be parsed either.
+        """
         if request.writer.output_size > 0:
             raise ConnectionError("half an answer is out")
-        said = (message or "").strip().partition("\n")[0][:200]
-        detail = said.encode("ascii", "backslashreplace").decode() or "this is not HTTP/1.1"
+        first_line = (message or "").strip().partition("\n")[0][:200]
+        detail = first_line.encode("ascii", "backslashreplace").decode() or "this is not HTTP/1.1"
         if isinstance(exc, LineTooLong):
             status, detail = 431, f"at most {HEAD_BYTES_MAX} bytes"
-        response = _response(HttpError(status, "bad request", detail).response())
+        response = _to_aiohttp_response(HttpError(status, "bad request", detail).response())
         response.force_close()
         return response
 
 
-def _checked(request: web.BaseRequest) -> HttpRequest:
-    """A request without its body, or what is wrong with its head."""
+def _parse_head(request: web.BaseRequest) -> HttpRequest:
+    """Validate the request line and headers, and return the request without its body. Raise
+    HttpError if they are invalid.
+    """
     if request.version not in (
         HttpVersion10,
         HttpVersion11,
-    ):  # proxies and health checks still speak 1.0
+    ):  # Proxies and health checks still use HTTP/1.0.
         raise HttpError(505, "version not supported", "speak HTTP/1.1")
     headers: dict[str, str] = {}
     size = 0
@@ -214,21 +225,23 @@ def _checked(request: web.BaseRequest) -> HttpRequest:
     return HttpRequest(request.method, path, query, headers)
 
 
-def _response(answer: HttpResponse) -> web.Response:
-    headers = {"Server": "masterless", "Content-Type": answer.content_type, **answer.headers}
-    return web.Response(status=answer.status, body=answer.body, headers=headers)
+def _to_aiohttp_response(response: HttpResponse) -> web.Response:
+    headers = {"Server": "masterless", "Content-Type": response.content_type, **response.headers}
+    return web.Response(status=response.status, body=response.body, headers=headers)
 
 
-async def _upgraded(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
-    """Speak WebSocket until the feed ends or the client goes."""
+async def _serve_websocket(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
+    """Serve a WebSocket until the feed ends or the client disconnects."""
     ws = web.WebSocketResponse(compress=False, max_msg_size=CLIENT_MESSAGE_BYTES_MAX)
     if not ws.can_prepare(request):
-        wanted = {"Upgrade": "websocket", "Sec-WebSocket-Version": "13"}
+        upgrade_headers = {"Upgrade": "websocket", "Sec-WebSocket-Version": "13"}
         detail = "connect with a WebSocket client, version 13"
-        return _response(HttpError(426, "upgrade required", detail, wanted).response())
+        return _to_aiohttp_response(
+            HttpError(426, "upgrade required", detail, upgrade_headers).response()
+        )
     await ws.prepare(request)
-    feeding = asyncio.create_task(_send(ws, feed))
-    listening = asyncio.create_task(_ignore(ws))
+    feeding = asyncio.create_task(_run_feed(ws, feed))
+    listening = asyncio.create_task(_discard_incoming(ws))
     for task in (feeding, listening):
         task.add_done_callback(_log_failure)
     try:
@@ -240,7 +253,7 @@ async def _upgraded(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
         if request.transport is not None:
             request.transport.abort()
     except Exception:
-        # A defect while feeding one observer is told here; it must not end the node's window.
+        # A bug that affects one observer is logged, and must not stop the HTTP server.
         LOG.exception("could not serve an observer because of a defect:")
     finally:
         feeding.cancel()
@@ -254,8 +267,10 @@ def _log_failure(task: asyncio.Task[None]) -> None:
         LOG.error("could not serve an observer because of a defect:", exc_info=error)
 
 
-async def _in_lines(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
-    """Answer with a line for each message until the feed ends; aiohttp cancels this when the client goes."""
+async def _serve_lines(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
+    """Stream one line per message until the feed ends. aiohttp cancels this coroutine if the client
+    disconnects.
+    """
     headers = {
         "Server": "masterless",
         "Content-Type": JSON_LINES,
@@ -275,20 +290,20 @@ async def _in_lines(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
     return response
 
 
-async def _send(ws: web.WebSocketResponse, feed: Feed) -> None:
+async def _run_feed(ws: web.WebSocketResponse, feed: Feed) -> None:
     with suppress(ConnectionError):
-        await feed(lambda message: _say(ws, message))
+        await feed(lambda message: _send_message(ws, message))
 
 
-async def _say(ws: web.WebSocketResponse, message: bytes | str) -> None:
+async def _send_message(ws: web.WebSocketResponse, message: bytes | str) -> None:
     if isinstance(message, str):
         await ws.send_str(message)
     else:
         await ws.send_bytes(message)
 
 
-async def _ignore(ws: web.WebSocketResponse) -> None:
-    """Read what the client says, for the pings and the goodbye in it."""
+async def _discard_incoming(ws: web.WebSocketResponse) -> None:
+    """Read and discard the client's messages, so that pings and close frames are processed."""
     with suppress(ConnectionError):
         async for _ in ws:
             pass
@@ -305,11 +320,11 @@ ROUTES: Final = (
 
 
 class HttpApi:
-    """One node's HTTP API: finds the route of a request, and refuses pages of other sites.
+    """A node's HTTP API, which routes requests and rejects cross-origin requests.
 
-    It usually listens on loopback, where every web page the user visits could reach it. So requests
-    from other sites' pages are refused, and so are names that merely resolve to this computer (DNS
-    rebinding).
+    The API usually listens on loopback, where any web page that the user visits could reach it. It
+    therefore rejects requests from other origins, and host names that merely resolve to this
+    machine (DNS rebinding).
     """
 
     def __init__(
@@ -321,12 +336,18 @@ class HttpApi:
         self._server = HttpServer(self.handle, node.config.data.value_bytes_max)
         self._public = False
         self._exact = {route.path: route for route in ROUTES if route.around() is None}
-        around = [(*found, route) for route in ROUTES if (found := route.around()) is not None]
-        self._open = sorted(around, key=lambda each: -len(each[1]))
-        """What is before and after the upper-case word; `/rooms/NAME/feed` before `/rooms/NAME`."""
+        parameterized = [
+            (*parts, route) for route in ROUTES if (parts := route.around()) is not None
+        ]
+        self._parameterized = sorted(parameterized, key=lambda entry: -len(entry[1]))
+        """Routes that have a parameter, with the path's prefix and suffix. Longer suffixes come
+        first, so `/rooms/NAME/feed` precedes `/rooms/NAME`.
+        """
 
     async def open(self, listener: socket.socket) -> None:
-        """Serve on a bound socket. One that others can reach trusts whoever reaches it."""
+        """Start serving on a bound socket. If the socket isn't on loopback, any `Host` header is
+        accepted.
+        """
         self._public = not _is_loopback(str(listener.getsockname()[0]))
         await self._server.open(listener, self._tls)
 
@@ -336,7 +357,7 @@ class HttpApi:
     async def handle(self, request: HttpRequest) -> HttpResponse:
         if self._server.connections > CONNECTIONS_MAX:
             raise HttpError(503, "overload", f"more than {CONNECTIONS_MAX} connections")
-        self._refuse_strangers(request)
+        self._check_host_and_origin(request)
         route, rest = self._route(request.path)
         if self._tokens is None or route.right == "none":
             return await self._dispatch(route, rest, request)
@@ -353,31 +374,33 @@ class HttpApi:
         return await route.handler(request.method)(self._context, argument, request)
 
     def _route(self, path: str) -> tuple[Route, str]:
-        """The route of a path, and what stands there for its upper-case word."""
+        """Return the route that matches a path, and the value of its path parameter. Raise
+        HttpError if none matches.
+        """
         if path in self._exact:
             return self._exact[path], ""
-        for before, after, route in self._open:
+        for before, after, route in self._parameterized:
             rest = path[len(before) :]
             if path.startswith(before) and rest.endswith(after):
                 return route, rest.removesuffix(after)
-        *most, last = (route.path for route in ROUTES)
-        raise HttpError(404, "no such path", f"ask for {', '.join(most)} or {last}")
+        *paths, last = (route.path for route in ROUTES)
+        raise HttpError(404, "no such path", f"ask for {', '.join(paths)} or {last}")
 
-    def _refuse_strangers(self, request: HttpRequest) -> None:
+    def _check_host_and_origin(self, request: HttpRequest) -> None:
         host = request.headers.get("host", "")
         if not self._public and not _is_loopback(_host_name(host)):
             raise HttpError(403, "wrong host", "ask for 127.0.0.1, [::1] or localhost")
         origin = request.headers.get("origin")
         if origin is None:
             return
-        scheme, found, site = origin.partition("://")
-        ours = site == host if self._public else _is_loopback(_host_name(site))
-        if not found or scheme not in ("http", "https") or not ours:
+        scheme, separator, site = origin.partition("://")
+        is_same_origin = site == host if self._public else _is_loopback(_host_name(site))
+        if not separator or scheme not in ("http", "https") or not is_same_origin:
             raise HttpError(403, "wrong origin", "pages of other sites may not ask")
 
 
 def _host_name(host: str) -> str:
-    """The name in `name:port`, `[::1]:port` or just `name`."""
+    """Return the host part of `name:port`, `[::1]:port` or `name`."""
     if host.startswith("["):
         return host[1:].partition("]")[0]
     return host.partition(":")[0]

@@ -12,7 +12,9 @@ from types import UnionType
 from typing import Final
 
 SECONDS_MAX: Final = 2_000_000
-"""About 23 days. `poll` takes its timeout as a 32-bit number of milliseconds."""
+"""Maximum timeout in seconds, about 23 days. `poll` takes its timeout as a 32-bit number of
+milliseconds.
+"""
 
 
 def check_type(name: str, value: object, expected: type | UnionType, description: str) -> None:

@@ -16,13 +16,17 @@ from cluster.client.transport import ANSWER_BYTES_MAX, EndlessAnswerError
 
 FAILURES: Final = (aiohttp.ClientError, TimeoutError, OSError)
 LINE_BYTES_MAX: Final = 1_048_576
-"""Larger than any message on a topic, even if JSON escapes each of its bytes."""
+"""Maximum length of a line in a stream, in bytes. It exceeds the size of any topic message, even if
+JSON escapes every byte.
+"""
 CONNECT_SHARE: Final = 0.9
-"""The part of the timeout for connecting. It expires first, which proves that nothing was sent."""
+"""Fraction of the timeout that is allowed for connecting. The connect timeout expires first, which
+proves that nothing was sent.
+"""
 
 
 class AsyncLineStream:
-    """A response that consists of lines and has no end."""
+    """A streaming HTTP response that is read line by line."""
 
     def __init__(self, response: aiohttp.ClientResponse) -> None:
         self._response = response
@@ -51,7 +55,9 @@ class AsyncLineStream:
 
 
 class AsyncTransport:
-    """Sends requests over connections that it reuses. Create it inside the event loop."""
+    """An asynchronous HTTP transport that reuses its connections. It must be created inside the
+    event loop.
+    """
 
     def __init__(
         self, timeout_s: float, *, token: str = "", tls: bool | SSLContext = False
@@ -101,7 +107,9 @@ class AsyncTransport:
     async def open_stream(
         self, address: str, request: Request
     ) -> tuple[HttpReply, AsyncLineStream | None]:
-        """Send a request for a stream, which exists if the status is 200. Raises TransportError."""
+        """Send a request and return the response with its stream, which is None unless the status
+        is 200. Raises TransportError.
+        """
         try:
             async with asyncio.timeout(self._timeout_s):
                 response = await self._get_stream_session().get(

@@ -26,7 +26,7 @@ ErrorKind = Literal[
 
 
 class ClientError(Exception):
-    """The fields that `RequestError` and `OutcomeUnknownError` share."""
+    """Base class of `RequestError` and `OutcomeUnknownError`."""
 
     def __init__(
         self,

@@ -27,7 +27,9 @@ if TYPE_CHECKING:
     from ssl import SSLContext
 
 TIMEOUT_S: Final = 6.0
-"""The default time for one attempt. It exceeds the longest deadline of a node, which is 5 seconds."""
+"""Default timeout of one attempt, in seconds. It exceeds a node's longest internal timeout, which
+is 5 seconds.
+"""
 RETRY_FOR_S: Final = 5.0
 FIRST_PAUSE_S: Final = 0.05
 PAUSE_MAX_S: Final = 1.0
@@ -58,7 +60,9 @@ class Attempt(NamedTuple):
 
 
 Operation = Generator[Attempt | float, HttpReply | TransportError | None, T]
-"""Yields an attempt and receives its result, or yields a pause in seconds and receives None."""
+"""A client operation as a generator. It yields an attempt and receives its result, or yields a
+pause in seconds and receives None.
+"""
 
 
 def join_addresses(addresses: str | Iterable[str]) -> str:
@@ -94,7 +98,9 @@ def parse_addresses(
 
 
 class Failover:
-    """The nodes of one client. A request goes first to the node that responded last."""
+    """Selects the node for each attempt of a client's requests, starting with the node that
+    responded last.
+    """
 
     def __init__(
         self, addresses: tuple[str, ...], retry_for_s: float, clock: Callable[[], float]
@@ -132,7 +138,7 @@ class Failover:
                 if _is_accepted(result, accept, required_header):
                     assert isinstance(result, HttpReply)
                     return result
-                failure = _describe(address, result, accept, changes=effect != "read")
+                failure = _error_for_attempt(address, result, accept, changes=effect != "read")
                 if isinstance(failure, OutcomeUnknownError):
                     unknown = failure
                 elif failure.kind not in ("unreachable", "tls", "protocol", "unavailable"):
@@ -141,9 +147,9 @@ class Failover:
                 if unknown is not None and effect == "non-idempotent":
                     raise unknown
                 failures.append(failure)
-            unavailable = next((each for each in failures if each.kind == "unavailable"), None)
+            unavailable = next((error for error in failures if error.kind == "unavailable"), None)
             if unavailable is None or self._clock() + pause_s > deadline:
-                # Any other failure says more than a connection error does.
+                # Any other failure is more informative than a connection error.
                 raise unknown or unavailable or min(failures, key=lambda e: e.kind == "unreachable")
             yield pause_s
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
@@ -160,7 +166,7 @@ def _gossip_port_error(address: str, advice: str, response: HttpReply | None) ->
     return RequestError(message, "protocol", GOSSIP_PORT, advice, response)
 
 
-def _describe(
+def _error_for_attempt(
     address: str, result: HttpReply | TransportError, accept: Collection[int], *, changes: bool
 ) -> ClientError:
     """Return the error for a failed attempt. `changes` is whether the request can change data."""

@@ -29,15 +29,17 @@ ValueType = Literal["counter", "set", "map", "register", "lww"]
 Keep = Literal["memory", "heir", "checkpoint"]
 
 SEEN_MAX: Final = 20_000
-"""Message identifiers that a subscription remembers to drop duplicates after a failover."""
+"""Maximum number of message identifiers that a subscription stores to drop duplicates after a
+failover.
+"""
 _NAME_IN: Final = {"kv": "a key", "rooms": "a room name", "topics": "a topic"}
 
 
 def _path(collection: str, name: Key, **query: object) -> str:
     check_type(_NAME_IN[collection], name, str | bytes, "str or bytes")
-    given = {parameter: value for parameter, value in query.items() if value is not None}
+    parameters = {parameter: value for parameter, value in query.items() if value is not None}
     path = f"/{collection}/{quote(name, safe='')}"
-    return f"{path}?{urlencode(given)}" if given else path
+    return f"{path}?{urlencode(parameters)}" if parameters else path
 
 
 def _to_bytes(value: object) -> bytes:
@@ -159,7 +161,7 @@ def request(nodes: Failover, raw: Request, accept: Collection[int]) -> Operation
 
 
 class TopicReader:
-    """The state of a subscription that outlives its connections."""
+    """The state of a subscription that is preserved across reconnections."""
 
     def __init__(self, nodes: Failover, topic: str, history: bool) -> None:
         self._nodes = nodes

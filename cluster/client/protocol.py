@@ -42,7 +42,7 @@ TransportErrorKind = Literal[
 
 
 class TransportError(Exception):
-    """One request to one node got no response."""
+    """An error that is raised when a request to one node receives no response."""
 
     def __init__(
         self, address: str, kind: TransportErrorKind, cause: BaseException, *, sent: bool

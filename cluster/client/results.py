@@ -18,7 +18,7 @@ ROOM_TOKEN_HEADER: Final = "X-Masterless-Room-Token"
 
 
 class KeyResult:
-    """The fields that reads and writes share."""
+    """Base class for the results of reads and writes."""
 
     def __init__(self, key: str | bytes, response: HttpReply) -> None:
         self.key = key
@@ -29,7 +29,7 @@ class KeyResult:
 
     @property
     def replicas(self) -> tuple[str, ...]:
-        """The nodes that answered the read or stored the write."""
+        """The nodes that served the read or stored the write."""
         return tuple(parse_json(self.response.header(PROOF_HEADER))["replicas"])
 
 
@@ -43,13 +43,17 @@ class ReadResult(KeyResult):
 
     @property
     def values(self) -> tuple[bytes, ...]:
-        """All values: none if the key is absent, and several after concurrent writes."""
+        """All values of the key. There are none if the key is absent, and several after concurrent
+        writes.
+        """
         status, _, body = self.response
         if status == 404:
             return ()
         if status == 300:
             siblings = parse_json(body)["siblings"]
-            return tuple(a2b_base64(each["value"]) for each in siblings if not each["deleted"])
+            return tuple(
+                a2b_base64(sibling["value"]) for sibling in siblings if not sibling["deleted"]
+            )
         if self.type is not None:
             return (json.dumps(parse_json(body)["value"], ensure_ascii=False).encode(),)
         return (body,)

@@ -241,7 +241,7 @@ class Subscription:
         raise StopIteration
 
     def close(self) -> None:
-        """End the subscription. An iteration that waits in another thread ends too."""
+        """End the subscription. This also stops an iteration that is waiting in another thread."""
         self._closed = True
         self._disconnect()
 

@@ -13,7 +13,7 @@ T = TypeVar("T")
 
 
 class TracingClient(AsyncClient):
-    """An `AsyncClient` that asks for a trace of each request that uses `traced_method`."""
+    """An `AsyncClient` that requests a trace of each request whose HTTP method is `traced_method`."""
 
     traced_method = "PUT"
     """Only one HTTP method is traced, so that the read before a write doesn't appear as an operation."""
@@ -22,8 +22,8 @@ class TracingClient(AsyncClient):
         transport = self._get_transport()
 
         async def send(address: str, request: Request) -> HttpReply:
-            wish = "1" if request.method == self.traced_method else "0"
-            headers = {**(request.headers or {}), TRACE_HEADER: wish}
+            header_value = "1" if request.method == self.traced_method else "0"
+            headers = {**(request.headers or {}), TRACE_HEADER: header_value}
             return await transport.send(address, request._replace(headers=headers))
 
         return await _drive(operation, send)

@@ -21,23 +21,25 @@ from cluster.client.protocol import HttpReply, Request, TransportError, Transpor
 from cluster.client.tls import client_context
 
 SLOWEST_BYTES_PER_S: Final = 10_000
-"""A response that arrives more slowly than this times out."""
+"""Minimum transfer rate in bytes per second. A slower response times out."""
 ANSWER_WITHIN_S: Final = 30.0
 ANSWER_BYTES_MAX: Final = 64 * 1_048_576
-"""A server that sends more than this, or for longer than `ANSWER_WITHIN_S`, is not a node."""
+"""Maximum size of a response in bytes. A server that sends more, or sends for longer than
+`ANSWER_WITHIN_S`, is not a node.
+"""
 IDLE_CONNECTIONS_MAX: Final = 8
-"""Connections per node that stay open for reuse."""
+"""Maximum number of idle connections per node that stay open for reuse."""
 
 
 class EndlessAnswerError(OSError):
-    """The response is longer than any that a node sends."""
+    """An error for a response that exceeds the size or duration of any valid response from a node."""
 
 
 class AnswerInTime(RawIOBase):
     """Reads a response within a deadline, because a socket's own timeout restarts with every byte.
 
-    Each byte extends the deadline a little, but never beyond `patience_s` from now. Reading raises
-    TimeoutError or EndlessAnswerError.
+    Each byte extends the deadline slightly, but never beyond `patience_s` seconds from now. Reading
+    raises TimeoutError or ResponseTooLongError.
     """
 
     def __init__(self, sock: socket.socket, patience_s: float) -> None:
@@ -53,10 +55,10 @@ class AnswerInTime(RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int | None:
-        left_s = self._deadline - monotonic()
-        if left_s <= 0:
+        remaining_s = self._deadline - monotonic()
+        if remaining_s <= 0:
             raise TimeoutError("timed out")
-        self._socket.settimeout(left_s)
+        self._socket.settimeout(remaining_s)
         count = self._received.readinto(buffer)
         self._bytes_left -= count or 0
         if self._bytes_left < 0 or (count and monotonic() > self._final_deadline):
@@ -71,7 +73,7 @@ class AnswerInTime(RawIOBase):
 
 
 class LineStream:
-    """A response that consists of lines and has no end."""
+    """A streaming HTTP response that is read line by line."""
 
     def __init__(
         self, connection: HTTPConnection, sock: socket.socket, response: HTTPResponse
@@ -110,7 +112,7 @@ class LineStream:
             self._socket.settimeout(self._connection.timeout)
 
     def close(self) -> None:
-        """End the stream. A `read_line` call that waits in another thread returns."""
+        """Close the stream. This also unblocks a `read_line` call in another thread."""
         with suppress(OSError):
             # SSLSocket.shutdown would discard the TLS state that the reading thread still uses.
             socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
@@ -127,7 +129,9 @@ def _read_body(response: HTTPResponse) -> bytes:
 
 
 class Transport:
-    """Sends requests over connections that it reuses. Several threads can share one transport."""
+    """A synchronous HTTP transport that reuses its connections. Several threads can share one
+    transport.
+    """
 
     def __init__(
         self, timeout_s: float, *, token: str = "", tls: bool | ssl.SSLContext = False
@@ -185,7 +189,9 @@ class Transport:
         return reply
 
     def open_stream(self, address: str, request: Request) -> tuple[HttpReply, LineStream | None]:
-        """Send a request for a stream, which exists if the status is 200. Raises TransportError."""
+        """Send a request and return the response with its stream, which is None unless the status
+        is 200. Raises TransportError.
+        """
         connection = self._connect(address)
         sock, stream = connection.sock, None
         try:

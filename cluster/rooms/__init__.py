@@ -1,1 +1,1 @@
-"""Named processes: each runs once, wherever the ring puts it."""
+"""Rooms: named, stateful processes that each run on one node, which the ring selects."""

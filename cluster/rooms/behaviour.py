@@ -1,15 +1,16 @@
-"""Rooms as programs see them: callbacks, the record on disk, and the fencing token.
+"""The room programming model: callbacks, the stored record and the fencing token.
 
-A room is a named process. Its record in the key/value store says who was the last to claim the name, under
-which fencing token, and holds the state at the last checkpoint. So names survive what keys survive, and there is
-no second replicated table that could lose them. Tokens are ordered, and no two processes ever get the same one.
+A room is a named process. Its record in the key-value store identifies the last node that claimed
+the name, with that claim's fencing token and the state at the last checkpoint. Room names are
+therefore as durable as keys, and need no separate replicated table. Tokens are totally ordered, and
+no two processes ever get the same token.
 
-A behaviour is a set of pure functions in the manner of Erlang's `gen_server` (Erlang/OTP, gen_server(3);
-`checkpoint`, `restored` and `merge` have no counterpart there). Each callback takes the state and returns a
-`CallbackResult`. One that raises has crashed, and the supervisor takes over. While the cluster is split two
-processes of one name may run. `merge` makes one state of both, so it must be commutative, associative and
-idempotent, and a behaviour that counts must count under `CallbackContext.actor`, which is unique to a
-process.
+A behaviour is a set of pure functions modelled on Erlang/OTP's `gen_server`, which has no
+counterparts of `checkpoint`, `restored` and `merge`. Each callback takes the state and returns a
+`CallbackResult`. If a callback raises an exception, the room crashes and its supervisor restarts
+it. During a network partition, two processes with the same name can run. `merge` combines their
+states, so it must be commutative, associative and idempotent. A behaviour must key its counters by
+`CallbackContext.actor`, which is unique to each process.
 """
 
 from __future__ import annotations
@@ -26,25 +27,29 @@ from cluster.undecodable import UNDECODABLE
 
 ROOM_NAME_PATTERN: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
 RoomName = Annotated[str, Meta(pattern=ROOM_NAME_PATTERN)]
-"""A room's name as the wire accepts it. None begins with a dot: URLs lose `.` and `..` on the way."""
+"""A valid room name. It can't start with a dot, because URL normalization removes `.` and `..`."""
 BEHAVIOUR_NAME_PATTERN: Final = r"^[a-z0-9_-]{1,32}\Z"
 BehaviourName = Annotated[str, Meta(pattern=BEHAVIOUR_NAME_PATTERN)]
 
 PREFIX: Final = b"room/"
-"""Keys of rooms' records. Clients may read them; only rooms write them."""
+"""Key prefix of room records. Clients can read these keys, but only rooms can write them."""
 CONTENT_TYPE: Final = "application/x-masterless.room"
 
 FENCED: Final = "fenced"
 """The error code of a write that is rejected because another process holds a higher token."""
 
 Keep = Literal["memory", "heir", "checkpoint"]
-"""What the state outlives. `memory`: nothing, it dies with the process. `heir`: a crash of the process, but
-not of its node (`supervisor.StateHeirs`). `checkpoint`: the node, as it is in the key/value store before
-anybody is answered."""
+"""Durability of a room's state. With `memory`, the state is lost when the room's process exits.
+With `heir`, it survives a crash of the process but not of its node (`runner.StateHeirs`). With
+`checkpoint`, it survives a node failure, because it is written to the key-value store before any
+reply is sent.
+"""
 
 
 class Token(Struct, frozen=True, array_like=True, order=True):
-    """A fencing token: the number of the claim, and who made it. The higher fences off the lower."""
+    """A fencing token, which consists of a claim's sequence number and the claiming node. A higher
+    token invalidates all lower ones.
+    """
 
     number: Count = 0
     node: NameOrNobody = NodeId("")
@@ -62,22 +67,28 @@ NO_TOKEN: Final = Token()
 
 
 class Checkpoint(Struct, frozen=True, array_like=True):
-    """The record of a room: the value of its key."""
+    """The record of a room, which is stored as the value of the room's key."""
 
     behaviour: BehaviourName
     keep: Keep
     token: Token
     argument: bytes
-    """What it was opened with."""
+    """The argument with which the room was opened."""
     state: bytes | None
-    """By the behaviour's own `checkpoint`; None: nothing is kept but the name."""
+    """The state as serialized by the behaviour's `checkpoint` method, or None if the state isn't
+    persisted.
+    """
     failed: bool = False
-    """Given up by its supervisor: it stays closed until somebody opens it again."""
+    """Whether the supervisor has stopped restarting the room. It stays stopped until a client opens
+    it again.
+    """
     reason: str = ""
     """Why a user-defined room is quarantined, if `failed` is set."""
 
     def rank(self) -> tuple[Token, bool]:
-        """The highest is the latest. A process is given up after all that it wrote, some of which may arrive later."""
+        """Return a sort key that orders records from oldest to newest. A failed record sorts after
+        all other records with the same token, even if those arrive later.
+        """
         return self.token, self.failed
 
 
@@ -90,16 +101,16 @@ def room_key(name: str) -> bytes:
 
 
 def room_of(key: bytes) -> str | None:
-    """The room that a key belongs to; None: it is no room's."""
+    """Return the name of the room whose record has this key, or None if the key isn't a room key."""
     return key[len(PREFIX) :].decode("utf-8", "replace") if key.startswith(PREFIX) else None
 
 
 ROOM_TOPICS: Final = "room/"
-"""The beginning of the topics on which only rooms publish."""
+"""Prefix of the topics on which only rooms can publish."""
 
 
 def room_topic(name: str) -> str:
-    """The topic on which subscribers get what the room's behaviour publishes."""
+    """Return the name of the topic on which a room publishes its events."""
     return ROOM_TOPICS + name
 
 
@@ -108,7 +119,9 @@ def encode_checkpoint(checkpoint: Checkpoint) -> bytes:
 
 
 def decode_checkpoint(sibling: Sibling) -> Checkpoint | None:
-    """None for a tombstone, and for a value that is no checkpoint."""
+    """Decode the room record in a sibling. Return None for a tombstone or a value that isn't a room
+    record.
+    """
     if sibling.value is None or sibling.content_type != CONTENT_TYPE:
         return None
     try:
@@ -118,8 +131,8 @@ def decode_checkpoint(sibling: Sibling) -> Checkpoint | None:
 
 
 def highest_token(versions: Versions) -> Token:
-    found = (decode_checkpoint(s) for s in versions.siblings)
-    return max((c.token for c in found if c is not None), default=NO_TOKEN)
+    checkpoints = (decode_checkpoint(s) for s in versions.siblings)
+    return max((c.token for c in checkpoints if c is not None), default=NO_TOKEN)
 
 
 def fence_text(above: Token, where: str) -> str:
@@ -132,8 +145,8 @@ def fence_text(above: Token, where: str) -> str:
 
 def fence_number(text: str) -> int:
     """Parse the token number out of the message of a release 0.1 node. Return 0 if it has none."""
-    found = re.match(rf"{FENCED} by token (\d{{1,16}}) ", text)
-    return int(found.group(1)) if found else 0
+    match = re.match(rf"{FENCED} by token (\d{{1,16}}) ", text)
+    return int(match.group(1)) if match else 0
 
 
 def read_fence(fence: int, text: str) -> int:
@@ -146,17 +159,18 @@ def read_fence(fence: int, text: str) -> int:
 
 
 def fencing_token(held: Versions, coming: Versions) -> Token:
-    """The token that forbids a write: it is stored, its writer has never seen it, and it is above the
-    writer's own. `NO_TOKEN`: the write is allowed.
+    """Return the stored token that fences off a write, or `NO_TOKEN` if the write is allowed.
 
-    This check at the storage is what makes a token a fencing token: a process that was paused while
-    another took over its name cannot write any more, and cannot notice the pause by itself.
+    A write is rejected if the stored versions `held` contain a token that the writer hasn't seen
+    and that is higher than the token in the incoming versions `coming`. The storage layer must make
+    this check, because a process that was paused while another took over its name can't detect that
+    by itself.
     """
     unseen = tuple(s for s in held.siblings if coming.context.get(s.actor, 0) < s.counter)
     if not unseen:
         return NO_TOKEN
-    above = highest_token(Versions({}, unseen))
-    return above if above > highest_token(coming) else NO_TOKEN
+    unseen_token = highest_token(Versions({}, unseen))
+    return unseen_token if unseen_token > highest_token(coming) else NO_TOKEN
 
 
 S = TypeVar("S")
@@ -164,78 +178,92 @@ S = TypeVar("S")
 
 class CallbackContext(Struct, frozen=True):
     now: int
-    """Microseconds since 1970 by the clock of the node that runs it."""
+    """Current Unix time in microseconds, on the clock of the node that runs the room."""
     room: str
     actor: str
-    """Unique to this process: what is counted under it was counted by nobody else."""
+    """Identifier that is unique to this process of the room. No other process updates a counter
+    under this key.
+    """
 
 
 class RoomTimer(Struct, frozen=True):
-    """Calls `handle_info(word)` after `after_us`; replaces the timer of the same word. -1 cancels it."""
+    """A request to call `handle_info(word)` after `after_us` microseconds. It replaces any timer
+    with the same name. A delay of -1 cancels that timer.
+    """
 
     word: str
     after_us: int
 
 
 class CallbackResult(Struct, Generic[S], frozen=True):
-    """The next state, the reply, and what else should happen."""
+    """The result of a room callback: the next state, the reply, timers and events."""
 
     state: S
-    """The same object as before if nothing has changed."""
+    """The next state. It must be the same object as the previous state if nothing has changed."""
     reply: bytes = b""
-    """To a call. Sent once the state it rests on is safe (see `Keep`)."""
+    """The reply to a call. It is sent once the state is as durable as the room's `Keep` setting
+    requires.
+    """
     wakes: tuple[RoomTimer, ...] = ()
     publish: tuple[bytes, ...] = ()
-    """For the room's subscribers."""
+    """Events to publish to the room's subscribers."""
 
 
 class UnknownMessageError(Exception):
-    """The message makes no sense to this behaviour. It is refused with 400; the process goes on."""
+    """Raised by a callback to reject an invalid message. The caller receives status 400, and the
+    room keeps running.
+    """
 
 
 class CrashError(Exception):
-    """A crash whose text is shown as it is. Of other exceptions the type is shown too."""
+    """A crash whose message is reported verbatim. For other exceptions, the report also includes
+    the type name.
+    """
 
 
 class Behaviour(Protocol[S]):
-    """One kind of room. States are never changed in place."""
+    """The callbacks that implement one kind of room. They must never modify a state in place."""
 
     @property
     def name(self) -> str:
-        """The name with which clients open such a room."""
+        """The name that clients use to open a room of this kind."""
         ...
 
     def init(self, argument: bytes, moment: CallbackContext) -> CallbackResult[S]:
-        """A new room's state. Raises `UnknownMessageError` if the argument makes no sense."""
+        """Return the initial state of a new room. Raise `UnknownMessageError` if the argument is
+        invalid.
+        """
         ...
 
     def awake(self, state: S, moment: CallbackContext) -> CallbackResult[S]:
-        """The room continues from an earlier state: after a crash, a move, or a merge.
+        """Resume a room from an existing state after a crash, a move or a merge.
 
-        Timers are gone by then, so this sets them again as the state demands.
+        Timers don't survive these events, so this callback must recreate them from the state.
         """
         ...
 
     def handle_call(self, state: S, message: bytes, moment: CallbackContext) -> CallbackResult[S]:
-        """A message whose sender waits for a reply."""
+        """Handle a message whose sender is waiting for a reply."""
         ...
 
     def handle_cast(self, state: S, message: bytes, moment: CallbackContext) -> CallbackResult[S]:
-        """A message whose sender does not wait."""
+        """Handle a message whose sender doesn't wait for a reply."""
         ...
 
     def handle_info(self, state: S, word: str, moment: CallbackContext) -> CallbackResult[S]:
-        """The timer of this word came due."""
+        """Handle the expiry of the timer named `word`."""
         ...
 
     def merge(self, a: S, b: S) -> S:
-        """One state of two: of processes that ran side by side, or of a process and an older state of it."""
+        """Merge two states, which come from concurrent processes or from different times in one
+        process.
+        """
         ...
 
     def checkpoint(self, state: S) -> bytes:
-        """The state as bytes, for `restored`."""
+        """Serialize a state to bytes that `restored` can read."""
         ...
 
     def restored(self, blob: bytes) -> S:
-        """Raises `ValueError` for bytes that are no such state."""
+        """Deserialize a state. Raise `ValueError` if the bytes aren't a valid state."""
         ...

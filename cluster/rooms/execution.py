@@ -17,7 +17,9 @@ from cluster.rooms.json_room import JsonBehaviour, JsonRoom, TookTooLongError, e
 from cluster.undecodable import UNDECODABLE
 
 EVENTS_MAX: Final = RoomsConfig().mailbox_max
-"""Number of events that one callback can publish. The oldest of any more are dropped."""
+"""Maximum number of events that one callback can publish. If it publishes more, the oldest are
+dropped.
+"""
 _encode: Final = msgspec.msgpack.Encoder().encode
 
 
@@ -68,16 +70,16 @@ def _classify(cause: BaseException | None) -> JobFailure:
 
 
 def _run(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
-    step = _call(behaviour, job)
-    changed = job.callback in ("merge", "default-merge") or (step.state,) != job.states
-    if changed and len(step.state) > job.state_bytes_max:
-        size = f"{len(step.state)} of {job.state_bytes_max} bytes"
+    result = _call(behaviour, job)
+    changed = job.callback in ("merge", "default-merge") or (result.state,) != job.states
+    if changed and len(result.state) > job.state_bytes_max:
+        size = f"{len(result.state)} of {job.state_bytes_max} bytes"
         return failed("too-large", f"the room's state would be {size}")
     return JobResult(
-        state=step.state if changed else None,
-        reply=step.reply,
-        reminders=tuple({timer.word: timer.after_us for timer in step.wakes}.items()),
-        events=step.publish[-EVENTS_MAX:],
+        state=result.state if changed else None,
+        reply=result.reply,
+        reminders=tuple({timer.word: timer.after_us for timer in result.wakes}.items()),
+        events=result.publish[-EVENTS_MAX:],
     )
 
 

@@ -1,13 +1,16 @@
-"""Hands running rooms over to their new home, with their state, while their messages wait.
+"""Hand off running rooms, with their state, to their new home node.
 
-The giver stops serving, lets the checkpoint under way end, and sends the state. The receiver claims the
-name with a higher token, or merges the state into its own process of that name, and confirms when that is on
-W disks (`claims`). Only then does the giver's process end: it answers the callers that still wait, and tells
-those whose messages came meanwhile where to ask. The state is sent again until it is confirmed. If the receiver is lost,
-the room is claimed here anew, since nobody knows what the receiver had written. A process that was fenced off is
-handed over in the same way, so its callers are still answered.
+The sender stops serving the room, waits for any checkpoint in progress, and sends the state. The
+receiver claims the name with a higher token, or merges the state into its own process of that room.
+It acknowledges the handoff once the state is on W replicas (see `claims`). Only then does the
+sender's process exit. It replies to the callers that are still waiting, and redirects the messages
+that arrived during the move.
 
-Rooms are handed over at a bounded rate, and only those whose home is another node.
+The state is resent until it is acknowledged. If the receiver fails, the sender claims the room
+again, because it can't know what the receiver has written. A process that was fenced off is handed
+off in the same way, so its callers still get replies.
+
+Only rooms whose home is another node are handed off, and the rate is limited.
 """
 
 from __future__ import annotations
@@ -25,39 +28,46 @@ from cluster.rooms.runner import RoomProcess, RoomRunner
 
 
 class Handoffs:
+    """Sends the rooms of one node to their home nodes."""
+
     def __init__(self, out: Outbox, members: Membership, runner: RoomRunner) -> None:
         self._out = out
         self._members = members
         self._runner = runner
         self._config = runner.config
-        self._wanted: dict[str, None] = {}
-        """Rooms whose home is another node, in the order in which that was found."""
+        self._queued: dict[str, None] = {}
+        """Names of the rooms whose home is another node, in the order in which they were detected.
+        """
         self._moving: dict[str, RoomProcess] = {}
         self._budget = 0.0
         self._budget_at = 0
         self.on_lost: Callable[[RoomProcess], None] = lambda _p: None
-        """Called when nobody knows whether the receiver has it: the room has to be claimed anew."""
+        """Callback for a handoff with an unknown outcome, after which the room must be claimed
+        again.
+        """
 
     def want(self, process: RoomProcess) -> None:
-        """Hand this room over when its turn comes."""
+        """Queue a room to be handed off."""
         if process.name not in self._moving:
-            self._wanted.setdefault(process.name)
+            self._queued.setdefault(process.name)
 
     def review(self) -> None:
-        """Homes may have changed: find the rooms to hand over, and those that can stay."""
-        homes, me = self._runner.homes, self._out.name
-        self._wanted.clear()
+        """Recompute which rooms must be handed off, after their home nodes may have changed."""
+        homes, own_name = self._runner.homes, self._out.name
+        self._queued.clear()
         for process in self._runner.running.values():
             home = homes.of(process.partition)
             if process.name in self._moving:
                 if home != process.to:
                     self._redirect(process, home)
-            elif home not in (me, None):
-                self._wanted[process.name] = None
+            elif home not in (own_name, None):
+                self._queued[process.name] = None
         self.pump()
 
     def _redirect(self, process: RoomProcess, home: NodeId | None) -> None:
-        """The receiver is not, or no longer, the room's home."""
+        """Redirect a handoff whose receiver is no longer the room's home, or cancel it if there is
+        no other home.
+        """
         if home is None or home == self._out.name:
             del self._moving[process.name]
             self._out.emit(
@@ -67,41 +77,43 @@ class Handoffs:
             self.on_lost(process)
         else:
             process.to = home
-            self._give(process)
+            self._send_state(process)
 
     def pump(self) -> bool:
-        """Begin as many handovers as allowed. Returns whether any is under way or waits."""
+        """Start as many handoffs as the limits allow. Return whether any handoff is in progress or
+        queued.
+        """
         now = self._out.now
         rate = self._config.moves_per_s
         self._budget = min(float(rate), self._budget + (now - self._budget_at) * rate / SECOND)
         self._budget = min(self._budget, max(1.0, rate / 10))
         self._budget_at = now
-        for name in list(self._wanted):
+        for name in list(self._queued):
             if len(self._moving) >= self._config.moves_parallel or self._budget < 1:
                 break
             process = self._runner.running.get(name)
             home = self._runner.homes.home(name)
             if process is None or home in (self._out.name, None):
-                del self._wanted[name]
+                del self._queued[name]
             elif process.status != "moving" and process.stay_until <= now and not process.closer:
-                del self._wanted[name]
+                del self._queued[name]
                 self._budget -= 1
                 self._begin(process, NodeId(home or ""))
-        return bool(self._wanted or self._moving)
+        return bool(self._queued or self._moving)
 
     def _begin(self, process: RoomProcess, to: NodeId) -> None:
         process.status, process.to, process.since = "moving", to, self._out.now
         process.given_at = 0
         self._moving[process.name] = process
         if not process.writing:
-            self._give(process)
+            self._send_state(process)
 
     def written(self, process: RoomProcess) -> None:
-        """A checkpoint has ended: if the room moves, its state can be sent."""
+        """Send the state of a moving room now that its checkpoint has finished."""
         if process.status == "moving" and not process.given_at:
-            self._give(process)
+            self._send_state(process)
 
-    def _give(self, process: RoomProcess) -> None:
+    def _send_state(self, process: RoomProcess) -> None:
         blob = process.blob()
         if not process.given_at:
             began = RoomMoveBegan(process.name, process.token, process.to, len(blob))
@@ -112,7 +124,7 @@ class Handoffs:
         self.send(process, again=again)
 
     def send(self, process: RoomProcess, *, again: bool) -> None:
-        give = RoomHandoff(
+        handoff = RoomHandoff(
             process.name,
             process.behaviour.name,
             process.keep,
@@ -122,65 +134,70 @@ class Handoffs:
             process.context,
             again,
         )
-        self._out.send(process.to, self._members.address(process.to), "stream", give)
+        self._out.send(process.to, self._members.address(process.to), "stream", handoff)
 
-    # --- what comes back ------------------------------------------------------------------------
+    # --- acknowledgements -----------------------------------------------------------------------
 
     def taken(self, body: RoomHandoffAck, sender: NodeId) -> None:
-        """The receiver has confirmed, or refused."""
+        """Handle the receiver's acknowledgement or rejection of a handoff."""
         process = self._moving.get(body.room)
         if process is None or process.to != sender or process.token != body.token:
             return
         if body.refused:
-            self._stay(process, body.refused)
+            self._cancel_move(process, body.refused)
             return
         del self._moving[process.name]
         if body.by == NO_TOKEN:
             self._runner.remove(process, "closed", f"after it had moved to {sender}")
-            self._refuse_queue(process, sender)
+            self._redirect_queued(process, sender)
             self.pump()
             return
         out, waiters = self._out, process.waiting
-        # The state is on W disks as part of the receiver's: replies that rest on it are safe.
+        # The receiver has persisted the state on W replicas, so the pending replies are safe to
+        # send.
         process.waiting = []
         self._runner.publish(process, process.events)
         for waiter in waiters:
             self._runner.answer(waiter.caller, RoomResponse(waiter.reply, sender, body.by))
-        lost = out.now - process.since
+        downtime_us = out.now - process.since
         if body.twin:
             out.emit(NameLost(process.name, process.token, sender))
         out.emit(
-            RoomMoved(process.name, process.token, sender, process.size, lost, len(process.queue))
+            RoomMoved(
+                process.name, process.token, sender, process.size, downtime_us, len(process.queue)
+            )
         )
         self._runner.remove(process, "lost" if body.twin else "moved", f"to {sender}")
-        self._refuse_queue(process, sender)
+        self._redirect_queued(process, sender)
         self.pump()
 
-    def _refuse_queue(self, process: RoomProcess, to: NodeId) -> None:
-        """Refuses the requests that came while the room moved: their callers are told where to ask."""
+    def _redirect_queued(self, process: RoomProcess, to: NodeId) -> None:
+        """Redirect the requests that arrived during the move to the room's new node."""
         for message in process.queue:
             self._runner.answer(message.caller, Refusal(421, "elsewhere", to))
         process.queue.clear()
 
-    def _stay(self, process: RoomProcess, why: str) -> None:
+    def _cancel_move(self, process: RoomProcess, reason: str) -> None:
         del self._moving[process.name]
-        self._out.emit(RoomMoveFailed(process.name, process.token, process.to, why))
+        self._out.emit(RoomMoveFailed(process.name, process.token, process.to, reason))
         process.stay_until = self._out.now + self._config.move_timeout_us
-        self._wanted[process.name] = None
+        self._queued[process.name] = None
         process.status = "starting"
-        self.on_lost(process)  # a second copy on its way may still be accepted
+        self.on_lost(process)  # A resent handoff that is in flight might still be accepted.
 
     def forget(self, process: RoomProcess) -> None:
-        """The process has ended for another reason."""
+        """Cancel the handoff of a process that has exited for another reason."""
         self._moving.pop(process.name, None)
-        self._wanted.pop(process.name, None)
+        self._queued.pop(process.name, None)
 
     def tick(self) -> bool:
-        """Send again what is not confirmed. Returns whether any handover is under way or waits."""
+        """Resend unacknowledged handoffs and start queued ones. Return whether any handoff is in
+        progress or queued.
+        """
         now = self._out.now
         for process in list(self._moving.values()):
             if not self._runner.homes.reachable(process.to):
                 self._redirect(process, self._runner.homes.home(process.name))
             elif process.given_at and now - process.given_at >= self._config.move_timeout_us:
-                self._give(process)
+                self._send_state(process)
         return self.pump()

@@ -25,21 +25,27 @@ from cluster.rooms.json_room import JsonBehaviour
 
 JOB_TIMER: Final = ("rooms", "job")
 IN_PROCESS_JOB_US: Final = 200
-"""Virtual time that a job takes without a worker."""
+"""Simulated duration of a job that runs without a worker, in microseconds."""
 NOTICES_MAX: Final = 64
 YIELD_US: Final = SECOND
-"""Time for which a kind yields to the other kinds after one of its jobs has stalled the worker."""
+"""Microseconds for which a kind of room has a lower priority after one of its jobs has stalled the
+worker.
+"""
 
 
 class PendingJob(Struct, frozen=True):
     behaviour: JsonBehaviour
     build: Callable[[], RoomJob | None]
-    """Called when it is the job's turn. Returns None if nothing is left to do."""
+    """Function that builds the job just before it runs. It returns None if there is nothing left to
+    do.
+    """
     on_result: Callable[[RoomJob, JobResult], None]
 
 
 class JobQueue:
-    """The jobs of one node. Each room and each claim has at most one job here."""
+    """The queued jobs of one node's user-defined rooms. Each room and each claim has at most one
+    job in the queue.
+    """
 
     def __init__(self, out: Outbox) -> None:
         self._out = out
@@ -50,14 +56,14 @@ class JobQueue:
         self._notices: deque[str] = deque(maxlen=NOTICES_MAX)
         self._dispatching = False
         self.worker_error = ""
-        """Why no worker can be started. Empty if one can."""
+        """Reason that the worker can't be started, or an empty string if it can."""
 
     def submit(self, pending: PendingJob) -> None:
         self._queues.setdefault(pending.behaviour.name, deque()).append(pending)
         self._dispatch()
 
     def warn(self, message: str) -> None:
-        """Have a warning logged the next time that the worker is idle."""
+        """Queue a warning to be logged the next time that the worker is idle."""
         self._notices.append(message)
         self._dispatch()
 

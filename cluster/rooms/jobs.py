@@ -19,13 +19,17 @@ from cluster.rooms.behaviour import CallbackContext
 
 REPLY_BYTES_MAX: Final = 8 * 1_048_576
 MEMORY_STATE_BYTES_MAX: Final = 8 * 1_048_576
-"""Size limit of a state that is not checkpointed. It must fit in one frame when its room moves."""
+"""Maximum size in bytes of a state that isn't checkpointed. The state must fit in one frame when
+its room moves.
+"""
 EVENT_BYTES_MAX: Final = SpreadConfig().payload_bytes_max
 REMINDERS_MAX: Final = 10_000
-"""Number of pending reminders that one room may have."""
+"""Maximum number of pending reminders per room."""
 REMINDER_NAME_CHARS_MAX: Final = 1_024
 REMINDER_US_MIN: Final = 1_000
-"""Shortest delay. Without one, a reminder that renews itself would stop virtual time."""
+"""Minimum delay of a reminder in microseconds. Without it, a reminder that renews itself would stop
+virtual time.
+"""
 REMINDER_US_MAX: Final = 100 * 365 * 86_400 * SECOND
 DETAIL_CHARS_MAX: Final = 200
 RESULT_BYTES_MAX: Final = 48 * 1_048_576
@@ -42,13 +46,13 @@ _Reminder = tuple[
 
 
 class RoomJob(Struct, frozen=True, array_like=True, gc=False):
-    """One callback to run."""
+    """A request for the worker to run one callback of a user-defined room."""
 
     kind: str
     callback: Callback
     context: CallbackContext
     states: tuple[bytes, ...]
-    """No state for `init`, several for a merge, and otherwise one."""
+    """The input states: none for `init`, several for a merge, and otherwise one."""
     state_bytes_max: int
     argument: bytes = b""
     """The message, the argument of `init`, or the name of the reminder."""
@@ -60,7 +64,7 @@ class JobResult(Struct, frozen=True, array_like=True, gc=False):
     failure: JobFailure | None = None
     detail: Annotated[str, Meta(max_length=DETAIL_CHARS_MAX)] = ""
     state: bytes | None = None
-    """None if the state is unchanged."""
+    """The new state, or None if the state is unchanged."""
     reply: Annotated[bytes, Meta(max_length=REPLY_BYTES_MAX)] = b""
     reminders: Annotated[tuple[_Reminder, ...], Meta(max_length=REMINDERS_MAX)] = ()
     """The name and the delay in microseconds of each reminder."""
@@ -73,18 +77,22 @@ class JobResult(Struct, frozen=True, array_like=True, gc=False):
 
 
 class WorkerReport(Struct, frozen=True, gc=False):
-    """The request with which a worker returns a result, asks for a job, or both."""
+    """The request with which a worker returns a result, requests a job, or both."""
 
     result: JobResult | None = None
     """The result of the job that is running, if there is one."""
     ready: bool = True
-    """If true, the response is the next job or notice. Otherwise it is None, and immediate."""
+    """Whether the worker is ready for the next job or notice. If it isn't, the core responds
+    immediately with None.
+    """
     error: str = ""
-    """Why no worker can be started. Empty if one can."""
+    """Reason that the worker can't be started, or an empty string if it can."""
 
 
 class WorkerNotice(Struct, frozen=True, gc=False):
-    """A response in place of a job: a warning for the node's log, which the core cannot write."""
+    """A warning that is sent to the worker instead of a job, because the core can't write to the
+    node's log.
+    """
 
     message: str
 

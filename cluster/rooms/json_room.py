@@ -1,12 +1,13 @@
-"""Rooms of one's own: a class with one method, whose state and messages are JSON.
+"""User-defined rooms, which are classes whose state and messages are JSON.
 
-`cluster/api/ROOMS.md` shows how to write one. Between two messages the state is its JSON with sorted keys. So a method
-may change the state that it is given, one that raises has changed nothing, and a state that says the same as before is
-not written again.
+`cluster/api/ROOMS.md` shows how to write one. Between messages, the state is stored as JSON text
+with sorted keys. A method can therefore modify the state that it receives, and a method that raises
+an exception changes nothing. An unchanged state isn't written again.
 
-After a split there are two states, and `merge` makes one of them. Unless a room has its own, it is the join of a
-lattice (Shapiro et al., "Conflict-free Replicated Data Types", 2011, 2.3): objects key by key, of anything else the
-greater. So nothing is lost of a state that only grows.
+After a network partition, `merge` combines the two states of a room. The default merge is the join
+of a lattice (Shapiro et al., "Conflict-free Replicated Data Types", 2011, section 2.3). Objects are
+merged key by key, and for all other values the greater one wins. A state that only grows therefore
+loses nothing.
 """
 
 from __future__ import annotations
@@ -42,26 +43,32 @@ __all__ = ("JsonRoom", "RoomContext", "UnknownMessageError")
 
 State = dict[str, Any]
 MESSAGE_CHARS_MAX: Final = 130
-"""Characters of an exception's message that are reported, which leaves space for the source line."""
+"""Maximum number of characters of an exception's message to report, which leaves space for the
+source line.
+"""
 RESTARTS_WINDOW_US: Final = RoomsConfig().restarts_window_us
 """Microseconds within which the crashes of a room are counted together, by default."""
 
 
 class RoomContext:
-    """The room that a method is called for, and what it asks for besides its reply."""
+    """The context of a room callback. It identifies the room, and collects the events and reminders
+    that the callback creates.
+    """
 
     def __init__(self, moment: CallbackContext) -> None:
         self.name = moment.room
         self.now_s = moment.now / 1_000_000
-        """Seconds since 1970 by the clock of the node that runs it."""
+        """Current Unix time in seconds, on the clock of the node that runs the room."""
         self.actor = moment.actor
-        """Unique to this process: a number kept under it is counted by nobody else."""
+        """Identifier that is unique to this process of the room. No other process updates a counter
+        under this key.
+        """
         self.timers: list[RoomTimer] = []
         self.events: list[bytes] = []
 
     def publish(self, event: Any) -> None:
-        """Send JSON to all who follow the room's feed."""
-        text = _text(event, "event")
+        """Publish a JSON-serializable event to all subscribers of the room."""
+        text = _encode_json(event, "event")
         if len(text) > EVENT_BYTES_MAX:
             raise ValueError(
                 f"an event has at most {EVENT_BYTES_MAX:,} bytes, this one {len(text):,}"
@@ -69,7 +76,9 @@ class RoomContext:
         self.events.append(text)
 
     def remind(self, word: str, after_s: float) -> None:
-        """Have `handle_info` called with this word; replaces its earlier reminder."""
+        """Schedule a call of `handle_info` with `word` after `after_s` seconds, replacing any
+        pending reminder with that name.
+        """
         if not isinstance(word, str):
             raise TypeError(f"a reminder's name must be a string, not {type(word).__name__}")
         if len(word) > REMINDER_NAME_CHARS_MAX:
@@ -86,37 +95,53 @@ class RoomContext:
 
 
 class JsonRoom:
-    """One kind of room. Its object is shared by all rooms of the kind: what belongs to a room is in `state`."""
+    """Base class for a user-defined kind of room. All rooms of the kind share one instance, so
+    per-room data must be stored in `state`.
+    """
 
     name: str = ""
-    """With which such rooms are opened."""
+    """The name that clients use to open a room of this kind."""
 
     def init(self, state: State, argument: Any, room: RoomContext) -> None:
-        """Fill the empty state of a new room. `argument` is what it was opened with, {} if nothing."""
+        """Initialize the empty state of a new room. `argument` is the value with which the room was
+        opened, or {} if there was none.
+        """
 
     def awake(self, state: State, room: RoomContext) -> None:
-        """The room begins to run, for the first time or again elsewhere: reminders are set here."""
+        """Set the room's reminders. This method is called whenever the room starts, including after
+        a restart or a move.
+        """
 
     def handle_call(self, state: State, message: Any, room: RoomContext) -> Any:  # noqa: ARG002
-        """Change the state, and return the reply. `UnknownMessageError` refuses the message; any other error is a
-        crash, after which the room goes on from its last state."""
+        """Handle a message by updating `state`, and return the reply.
+
+        Raise `UnknownMessageError` to reject the message. Any other exception crashes the room,
+        which then restarts from its last state.
+        """
         raise UnknownMessageError(f"{type(self).__name__} has no method handle_call")
 
     def handle_cast(self, state: State, message: Any, room: RoomContext) -> None:
-        """A message whose sender does not wait for a reply."""
+        """Handle a message whose sender doesn't wait for a reply. By default, this calls
+        `handle_call`.
+        """
         self.handle_call(state, message, room)
 
     def handle_info(self, state: State, word: str, room: RoomContext) -> None:
-        """A reminder is due."""
+        """Handle the reminder named `word` when it is due."""
 
     def merge(self, a: State, b: State) -> State:
-        """One state of two that grew apart, or of one and an older one: the order must not matter, nor how often
-        they are merged."""
+        """Merge two states of the room and return the result.
+
+        The states might have diverged, or one might be an older version of the other. The merge
+        must be commutative, associative and idempotent.
+        """
         return join(a, b)
 
 
 def join(a: Any, b: Any) -> Any:
-    """The least JSON that says no less than both."""
+    """Return the least upper bound of two JSON values. Objects are merged by key, and otherwise the
+    greater value wins.
+    """
     root: State = {"": a}
     pending: list[tuple[State, State]] = [(root, {"": b})]
     while pending:  # Recursion would overflow the stack for states that are still valid JSON.
@@ -133,7 +158,9 @@ def join(a: Any, b: Any) -> Any:
 
 
 def _rank(value: Any) -> tuple[int, Any, bytes]:
-    """A total order of all JSON but objects, which are above the rest; the longer of two lists is the greater."""
+    """Return a sort key for a JSON value. Values are ordered by type first, with objects highest,
+    and lists are ordered by length.
+    """
     text = _encode(value)
     match value:
         case None:
@@ -151,15 +178,17 @@ def _rank(value: Any) -> tuple[int, Any, bytes]:
 
 
 class TookTooLongError(BaseException):
-    """Raised inside a room's method that exceeds its time limit; no `except Exception` keeps it."""
+    """Raised inside a room's method when it exceeds its time limit. `except Exception` doesn't
+    catch it.
+    """
 
 
 Run = Callable[[Callable[[], Any]], Any]
-"""Calls a function, and may raise `TookTooLongError` in the midst of it."""
+"""A function that calls its argument, and can interrupt that call with `TookTooLongError`."""
 
 
 class JsonBehaviour:
-    """A `JsonRoom` as rooms are run: its state is JSON text."""
+    """Adapts a `JsonRoom` to the `Behaviour` protocol, with the state stored as JSON text."""
 
     def __init__(
         self,
@@ -167,54 +196,66 @@ class JsonBehaviour:
         run: Run = lambda method: method(),
         report: Callable[[str], object] = lambda _: None,
     ) -> None:
-        """`report` is told of each crash: of a reminder's no caller hears. ValueError: its name will not do."""
+        """Wrap a `JsonRoom`. Raise ValueError if its name is invalid.
+
+        `report` is called with a message for each crash, because a crash in a reminder has no
+        caller to notify.
+        """
         self._kind = kind
         self._run = run
         self._report = report
         self.name = kind.name
         if not isinstance(kind.name, str) or not re.match(BEHAVIOUR_NAME_PATTERN, kind.name):
-            wanted = "1 to 32 lower-case letters, digits, - and _"
-            raise ValueError(f"{type(kind).__name__} needs a name of {wanted}, not {kind.name!r}")
+            requirement = "1 to 32 lower-case letters, digits, - and _"
+            raise ValueError(
+                f"{type(kind).__name__} needs a name of {requirement}, not {kind.name!r}"
+            )
 
     def init(self, argument: bytes, moment: CallbackContext) -> CallbackResult[bytes]:
-        given = _message(argument or b"{}")
-        return self._step(b"{}", moment, lambda state, room: self._kind.init(state, given, room))
+        decoded = _decode_message(argument or b"{}")
+        return self._run_callback(
+            b"{}", moment, lambda state, room: self._kind.init(state, decoded, room)
+        )
 
     def awake(self, state: bytes, moment: CallbackContext) -> CallbackResult[bytes]:
-        return self._step(state, moment, self._kind.awake)
+        return self._run_callback(state, moment, self._kind.awake)
 
     def handle_call(
         self, state: bytes, message: bytes, moment: CallbackContext
     ) -> CallbackResult[bytes]:
-        said = _message(message)
-        return self._step(
-            state, moment, lambda held, room: self._kind.handle_call(held, said, room)
+        decoded = _decode_message(message)
+        return self._run_callback(
+            state, moment, lambda current, room: self._kind.handle_call(current, decoded, room)
         )
 
     def handle_cast(
         self, state: bytes, message: bytes, moment: CallbackContext
     ) -> CallbackResult[bytes]:
-        said = _message(message)
-        return self._step(
-            state, moment, lambda held, room: self._kind.handle_cast(held, said, room)
+        decoded = _decode_message(message)
+        return self._run_callback(
+            state, moment, lambda current, room: self._kind.handle_cast(current, decoded, room)
         )
 
     def handle_info(
         self, state: bytes, word: str, moment: CallbackContext
     ) -> CallbackResult[bytes]:
-        return self._step(
-            state, moment, lambda held, room: self._kind.handle_info(held, word, room)
+        return self._run_callback(
+            state, moment, lambda current, room: self._kind.handle_info(current, word, room)
         )
 
     def merge(self, a: bytes, b: bytes) -> bytes:
         if a == b:
             return a
-        one, other = sorted((a, b))
+        first, second = sorted((a, b))
         try:
-            return _state(self._run(lambda: self._kind.merge(_decode(one), _decode(other))))
+            return _encode_state(
+                self._run(lambda: self._kind.merge(_decode(first), _decode(second)))
+            )
         except BaseException as error:
-            self._report(f"merge of {self.name}, whose rule is not used: {self._text_of(error)}")
-            return self.merge_by_default(one, other)
+            self._report(
+                f"merge of {self.name}, whose rule is not used: {self._describe_error(error)}"
+            )
+            return self.merge_by_default(first, second)
 
     def merge_by_default(self, a: bytes, b: bytes) -> bytes:
         """Merge two states without running any of the user's code."""
@@ -225,11 +266,11 @@ class JsonBehaviour:
 
     def restored(self, blob: bytes) -> bytes:
         try:
-            return _state(_decode(blob))
+            return _encode_state(_decode(blob))
         except (TypeError, *UNDECODABLE) as error:
             raise ValueError(f"no state of a {self.name}: {error}") from None
 
-    def _step(
+    def _run_callback(
         self,
         before: bytes,
         moment: CallbackContext,
@@ -237,11 +278,11 @@ class JsonBehaviour:
     ) -> CallbackResult[bytes]:
         state, room = _decode(before), RoomContext(moment)
         try:
-            answer = self._run(lambda: method(state, room))
-            after = _state(state)
+            result = self._run(lambda: method(state, room))
+            after = _encode_state(state)
             if after != before and _decode(after) != state:
-                _refuse_other_than_json(state, "state")
-            reply = _text(answer, "reply")
+                _check_json_value(state, "state")
+            reply = _encode_json(result, "reply")
             if len(reply) > REPLY_BYTES_MAX:
                 raise ValueError(f"a reply can have at most {REPLY_BYTES_MAX:,} bytes")
             if len({timer.word for timer in room.timers}) > REMINDERS_MAX:
@@ -249,21 +290,26 @@ class JsonBehaviour:
         except (UnknownMessageError, CrashError):
             raise
         except BaseException as error:  # This includes SystemExit and KeyboardInterrupt.
-            why = self._text_of(error)
-            self._report(f"{moment.room} crashed: {why}")
-            raise CrashError(why) from error
-        same = before if after == before else after
-        return CallbackResult(same, reply, tuple(room.timers), tuple(room.events))
+            detail = self._describe_error(error)
+            self._report(f"{moment.room} crashed: {detail}")
+            raise CrashError(detail) from error
+        next_state = before if after == before else after
+        return CallbackResult(next_state, reply, tuple(room.timers), tuple(room.events))
 
-    def _text_of(self, error: BaseException) -> str:
+    def _describe_error(self, error: BaseException) -> str:
         kind = "" if isinstance(error, TookTooLongError) else f"{type(error).__name__}: "
-        return f"{kind}{error_message(error)[:MESSAGE_CHARS_MAX]}{self._place(error)}"
+        return f"{kind}{error_message(error)[:MESSAGE_CHARS_MAX]}{self._source_location(error)}"
 
-    def _place(self, error: BaseException) -> str:
-        """The line of the room's class where it was raised: whoever wrote it is told over HTTP."""
-        classes = [each for each in type(self._kind).__mro__ if each is not JsonRoom]
+    def _source_location(self, error: BaseException) -> str:
+        """Return the source location in the room's class at which the exception was raised, for the
+        error that the client receives.
+        """
+        classes = [member for member in type(self._kind).__mro__ if member is not JsonRoom]
         methods = [
-            each for cls in classes for each in vars(cls).values() if isinstance(each, FunctionType)
+            member
+            for cls in classes
+            for member in vars(cls).values()
+            if isinstance(member, FunctionType)
         ]
         files = {method.__code__.co_filename for method in methods}
         file, line, frame = "", 0, error.__traceback__
@@ -286,37 +332,39 @@ _encode: Final = msgspec.json.Encoder(order="sorted").encode
 _decode: Final = msgspec.json.Decoder().decode
 
 
-def _state(value: object) -> bytes:
+def _encode_state(value: object) -> bytes:
     if not isinstance(value, dict):
         raise TypeError("a state is a JSON object")
-    return _text(value, "state")
+    return _encode_json(value, "state")
 
 
-def _text(value: object, place: str) -> bytes:
+def _encode_json(value: object, path: str) -> bytes:
     try:
         return _encode(value)
     except TypeError:
-        _refuse_other_than_json(value, place)
+        _check_json_value(value, path)
         raise
 
 
-def _refuse_other_than_json(value: Any, place: str) -> None:
-    """Raise for what the next message would find changed: a set becomes a list, infinity null. A tuple may stay."""
+def _check_json_value(value: Any, path: str) -> None:
+    """Raise TypeError for a value that wouldn't survive a JSON round trip, such as a set or
+    infinity. Tuples are allowed.
+    """
     if isinstance(value, dict):
-        for key, inner in value.items():
+        for key, item in value.items():
             if not isinstance(key, str):
-                raise TypeError(f"keys are text in JSON, but {place} has {key!r}")
-            _refuse_other_than_json(inner, f"{place}[{key!r}]")
+                raise TypeError(f"keys are text in JSON, but {path} has {key!r}")
+            _check_json_value(item, f"{path}[{key!r}]")
     elif isinstance(value, list | tuple):  # pyrefly: ignore
-        for index, inner in enumerate(value):
-            _refuse_other_than_json(inner, f"{place}[{index}]")
+        for index, item in enumerate(value):
+            _check_json_value(item, f"{path}[{index}]")
     elif isinstance(value, float) and not isfinite(value):
-        raise TypeError(f"{place} is {value}, which JSON cannot hold")
+        raise TypeError(f"{path} is {value}, which JSON cannot hold")
     elif value is not None and not isinstance(value, str | int | float):
-        raise TypeError(f"{place} is a {type(value).__name__}, which JSON cannot hold")
+        raise TypeError(f"{path} is a {type(value).__name__}, which JSON cannot hold")
 
 
-def _message(text: bytes) -> Any:
+def _decode_message(text: bytes) -> Any:
     try:
         return _decode(text)
     except UNDECODABLE as error:

@@ -1,14 +1,15 @@
-"""The bundled room behaviour: a quiz that players join, in which a host asks and everybody answers.
+"""The built-in quiz room, in which a host asks questions and players answer them.
 
-Messages are JSON objects with one key. All of them may be sent twice, so that a client that got no reply can
-simply ask again: a player joins once, a question is asked once by its number (which has to grow), and a
-player's answer to a question is counted once.
+Messages are JSON objects with one key. They are idempotent, so a client that gets no reply can
+retry. A player joins only once, a question is asked only once per number (the numbers must
+increase), and each player's answer to a question is counted only once.
 
-Counts are a G-Counter (Shapiro et al., "A comprehensive study of Convergent and Commutative Replicated Data
-Types", 2011, 3.1.1). Each process of the room counts in an entry of its own that only grows. A merge takes the
-higher of each entry, and people see the sum, so the scores after a split are the sum of both sides. The price is
-an entry for each process that ever counted, as long as the room lives: another side may still bring a higher
-one. The limits below are those of one process. A merge of two full rooms may exceed them.
+Counts are G-Counters (Shapiro et al., "A comprehensive study of Convergent and Commutative
+Replicated Data Types", 2011, section 3.1.1). Each process of the room increments its own entry. A
+merge takes the maximum of each entry and clients see the sum, so the scores after a network
+partition include both sides. The room must keep an entry for every process that ever counted,
+because a later merge can still bring a higher value. The limits in this module apply to one
+process, so a merge of two full rooms can exceed them.
 """
 
 from __future__ import annotations
@@ -31,55 +32,67 @@ from cluster.rooms.behaviour import (
 from cluster.undecodable import UNDECODABLE
 
 REMEMBERED: Final = 2
-"""For so many questions it is kept who answered, to recognise a repeated answer: the current one and the one
-before, as clients retry within a question's time. Each costs about 4 bytes a player."""
+"""Number of recent questions for which the room stores who answered, to detect duplicates. The
+current and the previous question are enough, because clients retry within the duration of one
+question. Each question costs about 4 bytes per player.
+"""
 
 CounterValue = Annotated[int, Meta(ge=0, le=2**62)]
 NameIndex = Annotated[int, Meta(ge=0)]
 
 
 class QuizQuestion(Struct, frozen=True, array_like=True, order=True):
-    """The current or last question. In a merge the greater one wins."""
+    """The current or most recent question of a quiz. In a merge, the greater question wins."""
 
     number: Annotated[int, Meta(ge=1)]
     actor: str
-    """The process that asked it: both sides of a split may ask a number 4."""
+    """The process that asked the question. Both sides of a network partition can use the same
+    number.
+    """
     closed: bool
-    """Compared after number and actor: of the same question, closed wins over open."""
+    """Whether the question is closed. When two copies of one question are merged, the closed copy
+    wins.
+    """
     text: str
     choices: tuple[str, ...]
     right: int
     points: CounterValue
     closes_at: int = -1
-    """Microseconds since 1970 by the clock of the node that took it; -1: nothing closes it."""
+    """Unix time in microseconds at which the question closes, on the clock of the node that
+    received it. -1 means never.
+    """
 
 
 class ProcessCounts(Struct, frozen=True):
-    """The counts of one process. No number ever falls."""
+    """The counters of one process of a quiz room. They never decrease."""
 
     answers: int = 0
     right: int = 0
     cheers: int = 0
     scores: dict[str, int] = {}
-    """Points by player, without those who have none."""
+    """Points by player, omitting players who have none."""
 
 
 class Quiz(Struct, frozen=True):
-    """The state of a quiz room. Never changed in place."""
+    """The immutable state of a quiz room."""
 
     title: str = ""
     players: frozenset[str] = frozenset()
     question: QuizQuestion | None = None
     ledgers: dict[str, ProcessCounts] = {}
-    """By actor."""
+    """Counters of each process, by actor."""
     given: dict[int, dict[str, bool]] = {}
-    """Of the last `REMEMBERED` questions, by number: who answered, and whether that was right."""
+    """Whether each player's answer was correct, for the last `REMEMBERED_QUESTIONS` questions by
+    number.
+    """
 
     def score(self, player: str) -> int:
         return sum(ledger.scores.get(player, 0) for ledger in self.ledgers.values())
 
     def scores(self) -> dict[str, int]:
-        """The points of all players who have any, the most first, then by name."""
+        """Return the total points of each player who has any, sorted by descending score and then
+        by name.
+        """
         total: dict[str, int] = {}
         for ledger in self.ledgers.values():
             for player, points in ledger.scores.items():
@@ -101,22 +114,24 @@ def with_player(game: Quiz, player: str) -> Quiz:
 
 
 def with_question(game: Quiz, question: QuizQuestion) -> Quiz:
-    given = _latest({**game.given, question.number: game.given.get(question.number, {})})
+    given = _keep_latest({**game.given, question.number: game.given.get(question.number, {})})
     return structs.replace(game, question=question, given=given)
 
 
 def with_answer(game: Quiz, actor: str, player: str, question: QuizQuestion, right: bool) -> Quiz:
-    """Count an answer for `actor`. The player joins by answering."""
+    """Return the quiz with one more answer counted under `actor`. A new player joins the quiz by
+    answering.
+    """
     ledger = game.ledgers.get(actor, ProcessCounts())
     scores = ledger.scores
     if right:
         scores = {**scores, player: scores.get(player, 0) + question.points}
     ledger = ProcessCounts(ledger.answers + 1, ledger.right + right, ledger.cheers, scores)
-    told = {**game.given.get(question.number, {}), player: right}
+    results = {**game.given.get(question.number, {}), player: right}
     return structs.replace(
         with_player(game, player) if player not in game.players else game,
         ledgers={**game.ledgers, actor: ledger},
-        given={**game.given, question.number: told},
+        given={**game.given, question.number: results},
     )
 
 
@@ -127,36 +142,38 @@ def with_cheer(game: Quiz, actor: str) -> Quiz:
 
 
 def merge_quizzes(a: Quiz, b: Quiz) -> Quiz:
-    """One state of two. Commutative, associative, idempotent.
+    """Merge two quiz states. The merge is commutative, associative and idempotent.
 
-    A player who answered a question on both sides of a split is counted on both, and remembered as right if one
-    answer was.
+    A player who answered the same question on both sides of a network partition is counted twice,
+    and is recorded as correct if either answer was.
     """
     ledgers = {
-        actor: _higher(a.ledgers.get(actor, ProcessCounts()), b.ledgers.get(actor, ProcessCounts()))
+        actor: _merge_counts(
+            a.ledgers.get(actor, ProcessCounts()), b.ledgers.get(actor, ProcessCounts())
+        )
         for actor in sorted({*a.ledgers, *b.ledgers})
     }
-    given = {number: dict(told) for number, told in a.given.items()}
-    for number, told in b.given.items():
-        both = given.setdefault(number, {})
-        for player, right in told.items():
-            both[player] = both.get(player, False) or right
+    given = {number: dict(results) for number, results in a.given.items()}
+    for number, results in b.given.items():
+        merged = given.setdefault(number, {})
+        for player, right in results.items():
+            merged[player] = merged.get(player, False) or right
     return Quiz(
         title=max(a.title, b.title),
         players=a.players | b.players,
-        question=_later(a.question, b.question),
+        question=_max_question(a.question, b.question),
         ledgers=ledgers,
-        given=_latest(given),
+        given=_keep_latest(given),
     )
 
 
-def _later(a: QuizQuestion | None, b: QuizQuestion | None) -> QuizQuestion | None:
+def _max_question(a: QuizQuestion | None, b: QuizQuestion | None) -> QuizQuestion | None:
     if a is None or b is None:
         return b if a is None else a
     return max(a, b)
 
 
-def _higher(a: ProcessCounts, b: ProcessCounts) -> ProcessCounts:
+def _merge_counts(a: ProcessCounts, b: ProcessCounts) -> ProcessCounts:
     scores = {
         player: max(a.scores.get(player, 0), b.scores.get(player, 0))
         for player in sorted({*a.scores, *b.scores})
@@ -166,8 +183,10 @@ def _higher(a: ProcessCounts, b: ProcessCounts) -> ProcessCounts:
     )
 
 
-def _latest(given: dict[int, dict[str, bool]]) -> dict[int, dict[str, bool]]:
-    """Keep the highest numbers of the union, so that merges commute."""
+def _keep_latest(given: dict[int, dict[str, bool]]) -> dict[int, dict[str, bool]]:
+    """Return the entries with the highest question numbers. Choosing by number keeps merges
+    commutative.
+    """
     return {number: given[number] for number in sorted(given)[-REMEMBERED:]}
 
 
@@ -179,14 +198,14 @@ class _PackedLedger(Struct, frozen=True, array_like=True):
 
 
 class _Packed(Struct, frozen=True, array_like=True):
-    """A quiz as it is stored: names are written once, and referred to by index."""
+    """The stored form of a quiz, in which each player name appears once and is referenced by index."""
 
     title: str
     names: tuple[str, ...]
     question: QuizQuestion | None
     ledgers: dict[str, _PackedLedger]
     given: dict[int, tuple[tuple[NameIndex, ...], tuple[NameIndex, ...]]]
-    """By number: who was wrong, who was right."""
+    """Indexes of the players who answered incorrectly and correctly, by question number."""
 
 
 _encoder: Final = msgspec.msgpack.Encoder()
@@ -194,50 +213,57 @@ _decoder: Final = msgspec.msgpack.Decoder(_Packed)
 
 
 def encode_quiz(game: Quiz) -> bytes:
-    """Equal states give equal bytes. The size is about that of the names and 5 bytes a score."""
+    """Serialize a quiz deterministically. The result takes about the size of the player names plus
+    5 bytes per score.
+    """
     names = tuple(sorted(game.players))
-    place = {name: index for index, name in enumerate(names)}
+    index_of = {name: index for index, name in enumerate(names)}
     ledgers = {
         actor: _PackedLedger(
             ledger.answers,
             ledger.right,
             ledger.cheers,
-            tuple(sorted((place[name], points) for name, points in ledger.scores.items())),
+            tuple(sorted((index_of[name], points) for name, points in ledger.scores.items())),
         )
         for actor, ledger in sorted(game.ledgers.items())
     }
     given = {
-        number: (_places(told, place, False), _places(told, place, True))
-        for number, told in sorted(game.given.items())
+        number: (
+            _player_indexes(results, index_of, False),
+            _player_indexes(results, index_of, True),
+        )
+        for number, results in sorted(game.given.items())
     }
     return _encoder.encode(_Packed(game.title, names, game.question, ledgers, given))
 
 
-def _places(told: dict[str, bool], place: dict[str, int], right: bool) -> tuple[int, ...]:
-    return tuple(sorted(place[name] for name, was in told.items() if was == right))
+def _player_indexes(
+    results: dict[str, bool], index_of: dict[str, int], right: bool
+) -> tuple[int, ...]:
+    return tuple(sorted(index_of[name] for name, correct in results.items() if correct == right))
 
 
 def decode_quiz(blob: bytes) -> Quiz:
-    """Raises `ValueError` for bytes that are no quiz."""
+    """Deserialize a quiz. Raise `ValueError` if the bytes aren't a valid quiz."""
     try:
-        kept = _decoder.decode(blob)
-        names = kept.names
+        packed = _decoder.decode(blob)
+        names = packed.names
         return Quiz(
-            title=kept.title,
+            title=packed.title,
             players=frozenset(names),
-            question=kept.question,
+            question=packed.question,
             ledgers={
                 actor: ProcessCounts(
                     ledger.answers,
                     ledger.right,
                     ledger.cheers,
-                    {names[place]: points for place, points in ledger.scores},
+                    {names[index]: points for index, points in ledger.scores},
                 )
-                for actor, ledger in kept.ledgers.items()
+                for actor, ledger in packed.ledgers.items()
             },
             given={
-                number: {names[place]: bool(right) for right in (0, 1) for place in told[right]}
-                for number, told in kept.given.items()
+                number: {names[index]: bool(right) for right in (0, 1) for index in results[right]}
+                for number, results in packed.given.items()
             },
         )
     except (IndexError, *UNDECODABLE) as error:
@@ -245,24 +271,32 @@ def decode_quiz(blob: bytes) -> Quiz:
 
 
 PLAYERS_MAX: Final = 2_000
-"""Players of one room. The whole state is written at every counted answer: with names of 16 letters
-this many make about 60 kB of the 262 kB that a node takes (`RoomsConfig.state_bytes_max`)."""
+"""Maximum number of players per room. The whole state is written for each answer. With 16-character
+names, a full room takes about 60 kB of the 262 kB limit (`RoomsConfig.state_bytes_max`).
+"""
 PLAYER_CHARS_MAX: Final = 32
-"""Keeps full rooms below that limit, and tables on a screen narrow."""
+"""Maximum length of a player name. It keeps full rooms within the state size limit, and score
+tables narrow.
+"""
 TEXT_CHARS_MAX: Final = 500
-"""Of a title or a question: what a phone shows without scrolling."""
+"""Maximum length of a title or a question, which is about what a phone displays without scrolling.
+"""
 CHOICE_CHARS_MAX: Final = 200
 CHOICES_MAX: Final = 8
 POINTS_MAX: Final = 1_000
 NUMBER_MAX: Final = 2**31
 CLOSES_MS_MAX: Final = 86_400_000
-"""A day: who wants a question open for longer sets no timer."""
+"""Maximum time for which a timed question stays open, in milliseconds (one day). For longer, omit
+the timer.
+"""
 TOP: Final = 5
-"""Players published with a closed question. Who wants all of them asks for the scores."""
+"""Number of leading players whose scores are published when a question closes. The `scores` call
+returns all players.
+"""
 CLOSE: Final = "close"
-"""The word of the timer that closes a question."""
+"""Name of the timer that closes a question."""
 
-# \Z, because $ also takes a newline at the end.
+# The pattern uses \Z because $ would also accept a trailing newline.
 _Player = Annotated[str, Meta(pattern=rf"^[^\x00-\x1f\x7f]{{1,{PLAYER_CHARS_MAX}}}\Z")]
 _Text = Annotated[str, Meta(min_length=1, max_length=TEXT_CHARS_MAX)]
 _Choice = Annotated[str, Meta(min_length=1, max_length=CHOICE_CHARS_MAX)]
@@ -277,13 +311,15 @@ class OpenQuiz(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class JoinQuiz(Struct, frozen=True, forbid_unknown_fields=True):
-    """A player takes part. Answered with how many do."""
+    """A message that adds a player to the quiz. The reply contains the number of players."""
 
     player: _Player
 
 
 class AskQuestion(Struct, frozen=True, forbid_unknown_fields=True):
-    """The host asks. Replaces the current question if its number is higher."""
+    """A message with which the host asks a question. It replaces the current question if its number
+    is higher.
+    """
 
     number: _Number
     question: _Text
@@ -294,7 +330,9 @@ class AskQuestion(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class AnswerQuestion(Struct, frozen=True, forbid_unknown_fields=True):
-    """A player answers, and joins by that. Counted once for each player and question."""
+    """A message with a player's answer, which also joins the quiz. It is counted once per player
+    and question.
+    """
 
     player: _Player
     question: _Number
@@ -302,15 +340,15 @@ class AnswerQuestion(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class ShowScores(Struct, frozen=True, forbid_unknown_fields=True):
-    """Ask for the scores."""
+    """A message that requests the current scores."""
 
 
 class CrashQuiz(Struct, frozen=True, forbid_unknown_fields=True):
-    """Crash on purpose: the talk shows with it what a supervisor is for."""
+    """A message that crashes the room on purpose, which the talk uses to demonstrate supervision."""
 
 
 class SendCheer(Struct, frozen=True, forbid_unknown_fields=True):
-    """A player claps. Sent without a reply, so it may be lost."""
+    """A message with a player's applause. It gets no reply, so it can be lost."""
 
     player: _Player
 
@@ -327,8 +365,8 @@ class _Cast(Struct, frozen=True, forbid_unknown_fields=True):
     cheer: SendCheer
 
 
-class _QuestionShown(Struct, frozen=True):
-    """A question as players see it: without the right choice."""
+class _QuestionView(Struct, frozen=True):
+    """The view of a question that is sent to players, which omits the correct choice."""
 
     number: int
     question: str
@@ -337,14 +375,14 @@ class _QuestionShown(Struct, frozen=True):
 
 
 class CrashAskedError(CrashError):
-    """Somebody asked this quiz to crash, and it did."""
+    """Raised when a quiz room receives the `crash` message."""
 
 
 T = TypeVar("T")
 _encode: Final = msgspec.json.Encoder().encode
-_openings: Final = msgspec.json.Decoder(OpenQuiz)
-_calls: Final = msgspec.json.Decoder(_Call)
-_casts: Final = msgspec.json.Decoder(_Cast)
+_open_decoder: Final = msgspec.json.Decoder(OpenQuiz)
+_call_decoder: Final = msgspec.json.Decoder(_Call)
+_cast_decoder: Final = msgspec.json.Decoder(_Cast)
 
 
 class QuizBehaviour:
@@ -353,32 +391,34 @@ class QuizBehaviour:
     def init(self, argument: bytes, moment: CallbackContext) -> CallbackResult[Quiz]:
         del moment
         return CallbackResult(
-            Quiz(title=_read(_openings, argument or b"{}", "is opened with").title)
+            Quiz(title=_decode_message(_open_decoder, argument or b"{}", "is opened with").title)
         )
 
     def awake(self, state: Quiz, moment: CallbackContext) -> CallbackResult[Quiz]:
         """Set the timer that closes the open question."""
-        return CallbackResult(state, wakes=(_timer(state.question, moment),))
+        return CallbackResult(state, wakes=(_close_timer(state.question, moment),))
 
     def handle_call(
         self, state: Quiz, message: bytes, moment: CallbackContext
     ) -> CallbackResult[Quiz]:
-        match _only(_read(_calls, message, "is asked (join, ask, answer or scores)")):
+        match _single_request(
+            _decode_message(_call_decoder, message, "is asked (join, ask, answer or scores)")
+        ):
             case JoinQuiz(player):
-                return _join(state, player)
+                return _handle_join(state, player)
             case AskQuestion() as ask:
-                return _ask(state, ask, moment)
+                return _handle_ask(state, ask, moment)
             case AnswerQuestion() as answer:
-                return _answer(state, answer, moment)
+                return _handle_answer(state, answer, moment)
             case ShowScores():
-                return CallbackResult(state, _encode(_shown(state)))
+                return CallbackResult(state, _encode(_scoreboard(state)))
             case CrashQuiz():
                 raise CrashAskedError(f"{moment.room} was asked to crash")
 
     def handle_cast(
         self, state: Quiz, message: bytes, moment: CallbackContext
     ) -> CallbackResult[Quiz]:
-        _read(_casts, message, "is told")
+        _decode_message(_cast_decoder, message, "is told")
         return CallbackResult(with_cheer(state, moment.actor))
 
     def handle_info(self, state: Quiz, word: str, moment: CallbackContext) -> CallbackResult[Quiz]:
@@ -388,8 +428,8 @@ class QuizBehaviour:
             return CallbackResult(state)
         closed = structs.replace(state, question=structs.replace(question, closed=True))
         top = dict(list(state.scores().items())[:TOP])
-        told = {"closed": {"number": question.number, "right": question.right, "scores": top}}
-        return CallbackResult(closed, publish=(_encode(told),))
+        event = {"closed": {"number": question.number, "right": question.right, "scores": top}}
+        return CallbackResult(closed, publish=(_encode(event),))
 
     def merge(self, a: Quiz, b: Quiz) -> Quiz:
         return merge_quizzes(a, b)
@@ -401,49 +441,51 @@ class QuizBehaviour:
         return decode_quiz(blob)
 
 
-def _read(decoder: msgspec.json.Decoder[T], message: bytes, does: str) -> T:
+def _decode_message(decoder: msgspec.json.Decoder[T], message: bytes, description: str) -> T:
     try:
         return decoder.decode(message)
     except UNDECODABLE as error:
-        raise UnknownMessageError(f"this is not what a quiz {does}: {error}") from error
+        raise UnknownMessageError(f"this is not what a quiz {description}: {error}") from error
 
 
-def _only(call: _Call) -> JoinQuiz | AskQuestion | AnswerQuestion | ShowScores | CrashQuiz:
-    said = [
+def _single_request(
+    call: _Call,
+) -> JoinQuiz | AskQuestion | AnswerQuestion | ShowScores | CrashQuiz:
+    requests = [
         part
         for part in (call.join, call.ask, call.answer, call.scores, call.crash)
         if not isinstance(part, UnsetType)
     ]
-    if len(said) != 1:
+    if len(requests) != 1:
         raise UnknownMessageError(
-            f"a quiz is asked one thing at a time, of join, ask, answer, scores: not {len(said)}"
+            f"a quiz is asked one thing at a time, of join, ask, answer, scores: not {len(requests)}"
         )
-    return said[0]
+    return requests[0]
 
 
-def _timer(question: QuizQuestion | None, moment: CallbackContext) -> RoomTimer:
+def _close_timer(question: QuizQuestion | None, moment: CallbackContext) -> RoomTimer:
     if question is None or question.closed or question.closes_at < 0:
         return RoomTimer(CLOSE, -1)
     return RoomTimer(CLOSE, max(question.closes_at - moment.now, 0))
 
 
-def _full(state: Quiz, player: str) -> bool:
+def _is_full(state: Quiz, player: str) -> bool:
     return player not in state.players and len(state.players) >= PLAYERS_MAX
 
 
-def _refused(state: Quiz) -> CallbackResult[Quiz]:
-    why = f"this room has {len(state.players)} players, and no place for more than {PLAYERS_MAX}"
-    return CallbackResult(state, _encode({"full": why}))
+def _full_reply(state: Quiz) -> CallbackResult[Quiz]:
+    detail = f"this room has {len(state.players)} players, and no place for more than {PLAYERS_MAX}"
+    return CallbackResult(state, _encode({"full": detail}))
 
 
-def _join(state: Quiz, player: str) -> CallbackResult[Quiz]:
-    if _full(state, player):
-        return _refused(state)
+def _handle_join(state: Quiz, player: str) -> CallbackResult[Quiz]:
+    if _is_full(state, player):
+        return _full_reply(state)
     after = state if player in state.players else with_player(state, player)
     return CallbackResult(after, _encode({"players": len(after.players)}))
 
 
-def _ask(state: Quiz, ask: AskQuestion, moment: CallbackContext) -> CallbackResult[Quiz]:
+def _handle_ask(state: Quiz, ask: AskQuestion, moment: CallbackContext) -> CallbackResult[Quiz]:
     if ask.right >= len(ask.choices):
         raise UnknownMessageError(
             f"choice {ask.right} cannot be right: choices count from 0 and there are "
@@ -465,16 +507,18 @@ def _ask(state: Quiz, ask: AskQuestion, moment: CallbackContext) -> CallbackResu
     return CallbackResult(
         with_question(state, question),
         _encode({"question": ask.number}),
-        wakes=(_timer(question, moment),),
-        publish=(_encode({"asked": _show(question)}),),
+        wakes=(_close_timer(question, moment),),
+        publish=(_encode({"asked": _question_view(question)}),),
     )
 
 
-def _answer(state: Quiz, answer: AnswerQuestion, moment: CallbackContext) -> CallbackResult[Quiz]:
+def _handle_answer(
+    state: Quiz, answer: AnswerQuestion, moment: CallbackContext
+) -> CallbackResult[Quiz]:
     player = answer.player
-    before = state.given.get(answer.question, {}).get(player)
-    if before is not None:
-        return CallbackResult(state, _judged(before, state.score(player), again=True))
+    previous = state.given.get(answer.question, {}).get(player)
+    if previous is not None:
+        return CallbackResult(state, _answer_reply(previous, state.score(player), again=True))
     question = state.question
     if question is None or question.closed or question.number != answer.question:
         return CallbackResult(state, _encode({"late": True}))
@@ -483,61 +527,62 @@ def _answer(state: Quiz, answer: AnswerQuestion, moment: CallbackContext) -> Cal
             f"question {question.number} has no choice {answer.choice}: they count from 0 and "
             f"there are {len(question.choices)}"
         )
-    if _full(state, player):
-        return _refused(state)
+    if _is_full(state, player):
+        return _full_reply(state)
     right = answer.choice == question.right
     after = with_answer(state, moment.actor, player, question, right)
-    told = {"answered": {"player": player, "answers": after.answers()}}
+    event = {"answered": {"player": player, "answers": after.answers()}}
     return CallbackResult(
-        after, _judged(right, after.score(player), again=False), publish=(_encode(told),)
+        after, _answer_reply(right, after.score(player), again=False), publish=(_encode(event),)
     )
 
 
-def _judged(right: bool, score: int, *, again: bool) -> bytes:
+def _answer_reply(right: bool, score: int, *, again: bool) -> bytes:
     return _encode({"right": right, "score": score, "again": again})
 
 
-def _show(question: QuizQuestion) -> _QuestionShown:
-    return _QuestionShown(
-        question.number, question.text, question.choices, open=not question.closed
-    )
+def _question_view(question: QuizQuestion) -> _QuestionView:
+    return _QuestionView(question.number, question.text, question.choices, open=not question.closed)
 
 
-def _shown(state: Quiz) -> dict[str, object]:
+def _scoreboard(state: Quiz) -> dict[str, object]:
     return {
         "scores": state.scores(),
         "answers": state.answers(),
         "right": state.right(),
         "players": len(state.players),
         "cheers": state.cheers(),
-        "question": None if state.question is None else _show(state.question),
+        "question": None if state.question is None else _question_view(state.question),
     }
 
 
-# A short round of a quiz as messages: one question, an answer of each player, a count. Experiments and the talk
-# use it to see what a room still has after a crash or a split.
+# The messages of a short quiz round: one question, one answer per player, and a count. The
+# experiments and the talk use them to check how much state a room retains after a crash or a
+# network partition.
 
 PLAYERS: Final = 20
 NUMBER: Final = 1
-"""Of the question."""
+"""Number of the only question in the short quiz round."""
 ASK: Final = b'{"ask": {"number": 1, "question": "What outlives a crash?", "choices": ["yes", "no"], "right": 0}}'
 COUNT: Final = b'{"scores": {}}'
 
 
-class _Judged(Struct, frozen=True):
+class _AnswerReply(Struct, frozen=True):
     right: bool
 
 
-class _Scores(Struct, frozen=True):
+class _ScoresReply(Struct, frozen=True):
     answers: int
 
 
-_judged_short: Final = msgspec.json.Decoder(_Judged)
-_scores: Final = msgspec.json.Decoder(_Scores)
+_answer_reply_decoder: Final = msgspec.json.Decoder(_AnswerReply)
+_scores_decoder: Final = msgspec.json.Decoder(_ScoresReply)
 
 
 def short_quiz(room: str, keep: Keep) -> tuple[RoomRequest, ...]:
-    """Open a room that keeps its state so, ask one question in it, and have all players answer."""
+    """Return requests that open a quiz room with the durability `keep`, ask one question and submit
+    an answer for each player.
+    """
     calls = (ASK, *(answer(player) for player in range(1, PLAYERS + 1)))
     return (
         RoomRequest(room, "open", b"{}", keep=keep, again=True),
@@ -550,28 +595,31 @@ def answer(player: int) -> bytes:
 
 
 def counted(reply: bytes) -> bool:
-    """Whether a reply says that the answer was counted."""
+    """Return whether a quiz room's reply confirms that an answer was counted."""
     try:
-        _judged_short.decode(reply)
+        _answer_reply_decoder.decode(reply)
     except UNDECODABLE:
         return False
     return True
 
 
 def held(reply: bytes) -> int:
-    """The number of answers that the room has, by its reply to `COUNT`; -1: this is no such reply."""
+    """Return the number of answers in a quiz room's reply to `COUNT`, or -1 if the reply is
+    invalid.
+    """
     try:
-        return _scores.decode(reply).answers
+        return _scores_decoder.decode(reply).answers
     except UNDECODABLE:
         return -1
 
 
 BEHAVIOURS: Final[dict[str, Behaviour[Any]]] = {"quiz": QuizBehaviour()}
-"""The kinds of rooms that this node knows, by the name with which they are opened: the bundled one, and those of its
-`--rooms`. All nodes of a cluster need the same ones, as a room may move to any of them."""
+"""The kinds of room that this node can run, by name: the built-in quiz and those from `--rooms`.
+All nodes of a cluster need the same kinds, because a room can move to any node.
+"""
 
 
 def unknown_behaviour(node: str, name: str) -> str:
-    """The reason a node cannot run a room, and what to do."""
-    way = "start all nodes with the same --rooms FILE"
-    return f"{node} knows no rooms of kind {name!r}, only {', '.join(BEHAVIOURS)}; {way}"
+    """Return the error message for a kind of room that the node doesn't know."""
+    advice = "start all nodes with the same --rooms FILE"
+    return f"{node} knows no rooms of kind {name!r}, only {', '.join(BEHAVIOURS)}; {advice}"

@@ -1,12 +1,13 @@
-"""The home node of each room, and the rooms that a node knows of.
+"""The home node of each room, and the registry of rooms whose records a node stores.
 
-A room's home is the first usable node for the partition of its record: the owners in their order, then the
-fallbacks. A suspected node still counts, so that a false alarm moves nothing; a dead one does not. Every
-node computes homes from its own view, so each finds a room in one hop. Where views differ for a moment, two
-nodes may both run a room. The process at the home then goes on, with a new token above both, and gets the state of
-the other. If the higher token won, rooms would stay away from home after every healed split.
+A room's home is the first usable node for the partition of its record. The owners are tried in
+order, followed by the fallback nodes. A suspect node is still usable, so that a false alarm moves
+no rooms, but a dead node isn't. Each node computes homes from its own view of the cluster, and so
+reaches any room in one hop.
 
-A node knows the rooms whose records are on its disk.
+While views differ, two nodes can run the same room. The process on the home node then continues
+with a token that is higher than both, and merges the other process's state. If the higher token won
+instead, rooms would remain away from their homes after every network partition.
 """
 
 from __future__ import annotations
@@ -33,83 +34,93 @@ from cluster.store.versions import Record
 
 
 class RoomHomes:
+    """Computes and caches the home node of each room from the ring and the membership."""
+
     def __init__(self, config: Config, members: Membership, placement: Placement) -> None:
         self._partitions = config.ring.partitions
         self._members = members
         self._placement = placement
-        self._kept: dict[int, NodeId | None] = {}
-        self._kept_for = ("", -1)
+        self._cache: dict[int, NodeId | None] = {}
+        self._cached_view = ("", -1)
 
     @property
     def view(self) -> tuple[str, int]:
-        """Two values that differ whenever a home may have changed."""
+        """The ring digest and the membership version, which change whenever a room's home might
+        have changed.
+        """
         return (self._placement.ring.digest, self._members.version)
 
     def partition(self, room: str) -> int:
         return partition_of(room_key(room), self._partitions)
 
     def owners(self, room: str) -> int:
-        """The number of nodes that own the room's record."""
+        """Return the number of nodes that own the room's record."""
         return len(self._placement.ring.owners[self.partition(room)])
 
     def home(self, room: str) -> NodeId | None:
-        """None: no usable node is left."""
+        """Return the room's home node, or None if no node is usable."""
         return self.of(self.partition(room))
 
     def of(self, partition: int) -> NodeId | None:
-        if self._kept_for != self.view:
-            self._kept_for = self.view
-            self._kept.clear()
-        if partition not in self._kept:
-            self._kept[partition] = self._first(partition)
-        return self._kept[partition]
+        if self._cached_view != self.view:
+            self._cached_view = self.view
+            self._cache.clear()
+        if partition not in self._cache:
+            self._cache[partition] = self._first_usable(partition)
+        return self._cache[partition]
 
-    def _first(self, partition: int) -> NodeId | None:
+    def _first_usable(self, partition: int) -> NodeId | None:
         owners = self._placement.ring.owners[partition]
         for name in owners:
             if name == self._members.me or self.reachable(name):
                 return name
-        rest = self._placement.ring.ranking(partition) if self._placement.spares else ()
-        for name in rest:
+        fallbacks = self._placement.ring.ranking(partition) if self._placement.spares else ()
+        for name in fallbacks:
             if name == self._members.me or self.reachable(name):
                 return name
         return None
 
     def reachable(self, name: NodeId) -> bool:
-        """Whether it is alive or only suspected."""
+        """Return whether the named member is alive or only suspect."""
         state = self._members.state(name)
         return state is not None and state <= SUSPECT
 
     def lives(self, token: Token) -> bool:
-        """Whether the process that claimed this token may still run: its node has not restarted since."""
+        """Return whether the process that claimed `token` might still be running, because its node
+        is reachable and hasn't restarted.
+        """
         claim = self._members.claims.get(NodeId(token.node))
         return claim is not None and self.reachable(claim.name) and claim.epoch == token.epoch
 
 
 class KnownRoom(Struct):
-    """A room as a record on this node's disk describes it."""
+    """A summary of a room record that is stored on this node."""
 
     partition: int
     token: Token
     failed: bool
     behaviour: str
     reason: str = ""
-    """Why the room is quarantined."""
+    """Reason that the room is quarantined, or an empty string."""
 
 
 class RoomRegistry:
-    """The rooms whose records are on this node's disk."""
+    """An index of the rooms whose records are stored on this node."""
 
     def __init__(self, config: Config, records: Records) -> None:
         self._records = records
         self._partitions = config.ring.partitions
-        self._bytes = config.rooms.boot_scan_bytes
+        self._page_bytes = config.rooms.boot_scan_bytes
         self.known: dict[str, KnownRoom] = {}
-        self._at = (0, b"")
-        """How far the disk has been read: a partition, and the last key in it."""
+        self._scan_position = (0, b"")
+        """Position of the startup scan of the disk: a partition, and the last key that was read
+        from it.
+        """
 
     def changed(self, partition: int, key: bytes, record: Record | None) -> str | None:
-        """A record has changed; None: it is gone. Returns the room that it belongs to, if any."""
+        """Update the index after a record has changed, or has been removed if `record` is None.
+        Return the room's name, or None if the key isn't a room key.
+        """
         room = room_of(key)
         if room is None:
             return None
@@ -131,18 +142,18 @@ class RoomRegistry:
         return known.token if known is not None else NO_TOKEN
 
     def read_on(self) -> bool:
-        """Read one more page of the disk; False when all of it was read."""
-        partition, after = self._at
+        """Scan the next page of records on disk. Return False if the scan is complete."""
+        partition, after = self._scan_position
         while partition < self._partitions and not self._records.keys(partition):
             partition, after = partition + 1, b""
         if partition >= self._partitions:
             return False
-        page = self._records.scan(partition, after, self._bytes)
+        page = self._records.scan(partition, after, self._page_bytes)
         for key, record in page:
             room = room_of(key)
             if room is not None and room not in self.known:
                 self.changed(partition, key, record)
-        self._at = (partition, page[-1][0]) if page else (partition + 1, b"")
+        self._scan_position = (partition, page[-1][0]) if page else (partition + 1, b"")
         return True
 
     def __iter__(self) -> Iterator[tuple[str, KnownRoom]]:

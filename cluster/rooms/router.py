@@ -1,13 +1,14 @@
-"""Routes calls to rooms, and is the entrance to all that a node does with rooms.
+"""Route calls to rooms, and dispatch all room-related inputs of a node.
 
-A client may ask any node. `RoomRouter` computes which node is the room's home (`registry`) and sends the
-call there in one hop. A node that is not the home answers with the one that it believes to be. A call that
-was certainly not done is then sent on; one that may have been done is sent again only if its sender allows
-(`RoomRequest.again`), else its caller is told that nobody knows. The highest token seen of each room travels
-with its calls, so that a process that missed its own replacement does no work.
+A client can send a call to any node. `RoomRouter` computes the room's home node (see `registry`)
+and forwards the call there in one hop. A node that isn't the home responds with the node that it
+considers the home. A call that is known not to have been applied is forwarded again. A call that
+might have been applied is resent only if it is idempotent (`RoomRequest.again`), and otherwise
+fails with an unknown outcome. Each call carries the highest known token of its room, so that a
+process that has been replaced without noticing does no work.
 
-`RoomService` hands messages, timers and changed records to whom they concern: `claims` starts a room here,
-`runner` runs it, `handoff` gives it to another node, `supervisor` decides after a crash.
+`RoomService` dispatches messages, timers and record changes. `claims` starts a room on this node,
+`runner` runs and supervises it, and `handoff` moves it to another node.
 """
 
 from __future__ import annotations
@@ -74,37 +75,39 @@ from cluster.store.versions import Record
 from cluster.streams.topics import Topics
 
 HOPS_MAX = 8
-"""A call that was sent on so often waits before it is sent again: views differ."""
+"""Number of redirects after which a call pauses before it is sent again, because the nodes' views
+evidently differ.
+"""
 SAME_EVERYWHERE = (400, 413)
-"""Status codes that say something about the call itself: every node would refuse it so."""
+"""Status codes for an invalid call, which every node would reject in the same way."""
 FENCES_MAX = 20_000
 SURVEYS_MAX = 64
 LISTED_ROOMS_MAX = 16
-"""Number of room names in each list of a `RoomCode`."""
+"""Maximum number of room names in each list of a `RoomCode`."""
 SURVEY_US = 1_000 * MS
 MAY_RUN_ROOMS = (MemberState.ALIVE, MemberState.SUSPECT, MemberState.DEAD)
 
 
 class OpenCall(Struct):
-    """A call of a client of this node, until it is answered."""
+    """A pending room call from a client of this node."""
 
     request_id: RequestId
     request: RoomRequest
     at: int
     sent_to: NodeId = NOBODY
     hint: NodeId = NOBODY
-    """Where a node said that the room is."""
+    """The node to which the last redirect pointed."""
     hops: int = 0
     retry_at: int = 0
-    """When it is routed again; 0: it is on its way."""
+    """Time at which the call is routed again, or 0 while it is in flight."""
     asked: bool = False
-    """Some node may have done it already."""
+    """Whether the current attempt was sent to another node, which might have applied it."""
     doubted: bool = False
-    """It was sent, nobody knows what came of that, and it was sent again."""
+    """Whether the call was resent after an attempt whose outcome is unknown."""
 
 
 class _Survey(Struct):
-    """One question to all members which rooms they run."""
+    """A pending query that collects the list of running rooms from all members."""
 
     request_id: RequestId
     due: int
@@ -115,7 +118,7 @@ class _Survey(Struct):
 
 
 class RoomRouter:
-    """Calls of this node's clients, until they are answered."""
+    """Forwards the room calls of this node's clients, and tracks each call until it has a response."""
 
     def __init__(
         self,
@@ -130,31 +133,31 @@ class RoomRouter:
         self._members = members
         self._homes = homes
         self._runner = runner
-        self._open: dict[int, OpenCall] = {}
+        self._calls: dict[int, OpenCall] = {}
         self._surveys: dict[int, _Survey] = {}
         self._fences: dict[str, Token] = {}
         self.on_here: Callable[[Caller, RoomRequest, Token], None] = lambda _c, _r, _t: None
-        """Called with a call for a room whose home is this node."""
+        """Callback that handles a call for a room whose home is this node."""
         self.rows: Callable[[], list[RoomRow]] = list
 
     # --- calls ----------------------------------------------------------------------------------
 
     def ask(self, request_id: RequestId, request: RoomRequest) -> None:
-        refusal = self._refuse(request)
+        refusal = self._check_request(request)
         if refusal is not None:
             self._out.reply(request_id, refusal)
             return
         number = self._runner.ids.next()
-        call = self._open[number] = OpenCall(request_id, request, self._out.now)
+        call = self._calls[number] = OpenCall(request_id, request, self._out.now)
         self._route(number, call)
 
-    def _refuse(self, request: RoomRequest) -> Refusal | None:
+    def _check_request(self, request: RoomRequest) -> Refusal | None:
         if len(request.message) > self._config.message_bytes_max:
-            limit = f"a message to a room has at most {self._config.message_bytes_max} bytes"
-            return Refusal(413, "message too long", limit)
-        if len(self._open) >= self._config.calls_max:
-            full = "not done: too many calls of this node's clients wait, try again"
-            return Refusal(503, "overload", full)
+            size_detail = f"a message to a room has at most {self._config.message_bytes_max} bytes"
+            return Refusal(413, "message too long", size_detail)
+        if len(self._calls) >= self._config.calls_max:
+            detail = "not done: too many calls of this node's clients wait, try again"
+            return Refusal(503, "overload", detail)
         if self._members.leaving:
             return Refusal(503, "leaving", "not done: this node is leaving, ask another")
         return None
@@ -175,28 +178,30 @@ class RoomRouter:
         self._out.send(home, self._members.address(home), "stream", body)
 
     def answered(self, number: int, response: RoomResponse | Refusal) -> None:
-        """The room has answered, or a node that does not run it."""
-        call = self._open.get(number)
+        """Handle the response to a call, which comes from the room or from a node that doesn't run
+        it.
+        """
+        call = self._calls.get(number)
         if call is None:
             return
         if isinstance(response, Refusal) and response.status == 421:
-            self._elsewhere(number, call, NodeId(response.detail))
+            self._on_redirect(number, call, NodeId(response.detail))
             return
-        del self._open[number]
+        del self._calls[number]
         if (
             call.doubted
             and isinstance(response, Refusal)
             and response.status not in SAME_EVERYWHERE
         ):
-            # This try was not done. An earlier one may have been.
-            why = f"nobody knows whether it was done: asked again, {response.detail}"
-            response = Refusal(504, "unknown", why[:256])
+            # This attempt wasn't applied, but an earlier one might have been.
+            detail = f"nobody knows whether it was done: asked again, {response.detail}"
+            response = Refusal(504, "unknown", detail[:256])
         if isinstance(response, RoomResponse) and response.token.number:
-            self._remember(call.request.room, response.token)
+            self._record_token(call.request.room, response.token)
         self._out.reply(call.request_id, response)
 
-    def _elsewhere(self, number: int, call: OpenCall, home: NodeId) -> None:
-        """The node that was asked does not run the room, and has not done anything."""
+    def _on_redirect(self, number: int, call: OpenCall, home: NodeId) -> None:
+        """Handle a redirect from a node that doesn't run the room and hasn't applied the call."""
         call.hops += 1
         call.asked = False
         known = home == self._out.name or home in self._members.claims
@@ -207,69 +212,71 @@ class RoomRouter:
             call.hops = 0
             call.retry_at = self._out.now + self._config.tick_us
 
-    def _remember(self, room: str, token: Token) -> None:
+    def _record_token(self, room: str, token: Token) -> None:
         if len(self._fences) >= FENCES_MAX:
-            self._fences.clear()  # the next answers bring them back
+            self._fences.clear()  # Later responses restore the tokens.
         if token > self._fences.get(room, NO_TOKEN):
             self._fences[room] = token
 
-    def _lost(self, number: int, call: OpenCall) -> None:
-        """The node that was asked is gone, and may have done it."""
+    def _on_target_lost(self, number: int, call: OpenCall) -> None:
+        """Handle the failure of the node that received a call. Retry if that is safe, and otherwise
+        report an unknown outcome.
+        """
         if call.request.again or not call.asked or call.request.act in ("open", "close"):
             call.doubted = call.doubted or call.asked
             call.retry_at = self._out.now
             return
-        del self._open[number]
-        why = f"nobody knows whether it was done: {call.sent_to} was lost while it was asked"
-        self._out.reply(call.request_id, Refusal(504, "unknown", why))
+        del self._calls[number]
+        detail = f"nobody knows whether it was done: {call.sent_to} was lost while it was asked"
+        self._out.reply(call.request_id, Refusal(504, "unknown", detail))
 
     def tick(self) -> bool:
-        """Send what waits and give up what is too old. Returns whether anything is open."""
+        """Retry and expire pending calls and queries. Return whether any are still pending."""
         now = self._out.now
-        for number, call in list(self._open.items()):
+        for number, call in list(self._calls.items()):
             if now - call.at >= self._config.call_timeout_us:
-                del self._open[number]
-                self._out.reply(call.request_id, self._late(call))
+                del self._calls[number]
+                self._out.reply(call.request_id, self._timeout_error(call))
             elif call.retry_at:
                 if call.retry_at <= now:
                     self._route(number, call)
             elif call.sent_to != self._out.name and not self._homes.reachable(call.sent_to):
-                self._lost(number, call)
+                self._on_target_lost(number, call)
         for survey in list(self._surveys.values()):
-            # A member that has left runs no rooms. One that has died is not waited for but stays among the
-            # silent: its rooms may not be on anybody's list yet.
+            # A member that has left runs no rooms. The query doesn't wait for a dead member but
+            # reports it as silent, because no other node might list its rooms yet.
             survey.silent = {n for n in survey.silent if self._members.state(n) in MAY_RUN_ROOMS}
             if survey.due <= now or not any(map(self._homes.reachable, survey.silent)):
-                self._end(survey)
-        return bool(self._open or self._surveys)
+                self._finish_survey(survey)
+        return bool(self._calls or self._surveys)
 
-    def _late(self, call: OpenCall) -> Refusal:
+    def _timeout_error(self, call: OpenCall) -> Refusal:
         seconds = self._config.call_timeout_us / 1e6
         if call.asked or call.doubted or call.sent_to == self._out.name:
-            why = f"nobody knows whether it was done: no answer within {seconds:g} s"
-            return Refusal(504, "unknown", why)
-        why = f"not done: no node that could run {call.request.room} was found in {seconds:g} s"
-        return Refusal(503, "no home", why)
+            detail = f"nobody knows whether it was done: no answer within {seconds:g} s"
+            return Refusal(504, "unknown", detail)
+        detail = f"not done: no node that could run {call.request.room} was found in {seconds:g} s"
+        return Refusal(503, "no home", detail)
 
-    # --- who runs what --------------------------------------------------------------------------
+    # --- listing rooms --------------------------------------------------------------------------
 
     def survey(self, request_id: RequestId) -> None:
         if len(self._surveys) >= SURVEYS_MAX:
-            why = "too many are asking which rooms there are, try again"
-            self._out.reply(request_id, Refusal(503, "overload", why))
+            detail = "too many are asking which rooms there are, try again"
+            self._out.reply(request_id, Refusal(503, "overload", detail))
             return
         number = self._runner.ids.next()
         others = self._members.others(MemberState.SUSPECT)
         unasked = frozenset(self._members.others(MemberState.DEAD)) - set(others)
         rows = [(self._out.name, row) for row in self.rows()]
-        due = self._out.now + SURVEY_US
+        deadline = self._out.now + SURVEY_US
         self._surveys[number] = survey = _Survey(
-            request_id, due, set(others), unasked, [self._out.name], rows
+            request_id, deadline, set(others), unasked, [self._out.name], rows
         )
         for name in others:
             self._out.send(name, self._members.address(name), "stream", RoomListAsk(number))
         if not others:
-            self._end(survey)
+            self._finish_survey(survey)
 
     def told(self, number: int, rows: tuple[RoomRow, ...], sender: NodeId) -> None:
         survey = self._surveys.get(number)
@@ -279,19 +286,20 @@ class RoomRouter:
         survey.heard.append(sender)
         survey.rows += [(sender, row) for row in rows]
         if not survey.silent:
-            self._end(survey)
+            self._finish_survey(survey)
 
-    def _end(self, survey: _Survey) -> None:
-        self._surveys = {n: each for n, each in self._surveys.items() if each is not survey}
-        rows = sorted(survey.rows, key=lambda each: (each[1].room, each[0]))
-        # Death is a belief: who is only cut off from here runs its rooms on, for others.
+    def _finish_survey(self, survey: _Survey) -> None:
+        self._surveys = {n: entry for n, entry in self._surveys.items() if entry is not survey}
+        rows = sorted(survey.rows, key=lambda entry: (entry[1].room, entry[0]))
+        # A member that is considered dead might only be partitioned, and still run rooms for other
+        # clients.
         state = self._members.state
         unasked = [n for n in sorted(survey.unasked) if state(n) in MAY_RUN_ROOMS]
         removed = [n for n in sorted(self._members.claims) if state(n) is MemberState.REMOVED]
         silent = tuple(sorted(survey.silent))
         heard = tuple(sorted(survey.heard))
-        told = ClusterRooms(tuple(rows), silent, tuple(unasked), tuple(removed), heard)
-        self._out.reply(survey.request_id, told)
+        listing = ClusterRooms(tuple(rows), silent, tuple(unasked), tuple(removed), heard)
+        self._out.reply(survey.request_id, listing)
 
 
 RoomMessage = (
@@ -311,7 +319,9 @@ SCAN = ("rooms", "scan")
 
 
 class RoomService:
-    """All that one node does with rooms."""
+    """The room subsystem of one node, which connects the router, claims, runner, handoffs and
+    supervisor.
+    """
 
     def __init__(
         self,
@@ -325,7 +335,7 @@ class RoomService:
     ) -> None:
         self._out = out
         self._config = config.rooms
-        self._disks = config.data.write_quorum
+        self._write_quorum = config.data.write_quorum
         self._members = members
         self.policy: Policy = coordinator.policy
         self.homes = RoomHomes(config, members, placement)
@@ -340,20 +350,22 @@ class RoomService:
         self.router = RoomRouter(out, config.rooms, members, self.homes, runner)
         self._supervisor = Supervisor(config.rooms)
         self._heirs: StateHeirs[Any] = StateHeirs(config.rooms)
-        self._rivals: dict[str, None] = {}
-        """Rooms of this node in whose record another process has written."""
+        self._conflicts: dict[str, None] = {}
+        """Rooms on this node whose record another process has written to."""
         self._ticking = False
-        self._looking = False
-        runner.on_crash = self._crashed
-        runner.on_late = lambda message: self._here(message.caller, message.request, NO_TOKEN)
-        runner.on_rival = self._rival
+        self._review_scheduled = False
+        runner.on_crash = self._on_crash
+        runner.on_late = lambda message: self._deliver_locally(
+            message.caller, message.request, NO_TOKEN
+        )
+        runner.on_rival = self._resolve_conflict
         runner.on_written = self.handoffs.written
         runner.on_publish = lambda room, payload: topics.announce(room_topic(room), payload)
         runner.on_local = self.router.answered
         self.handoffs.on_lost = lambda process: self.claims.start(process.name, "merged")
         self._topics = topics
         self._watch_due = 0
-        self.router.on_here = self._here
+        self.router.on_here = self._deliver_locally
         self.router.rows = self.rows
 
     @property
@@ -362,13 +374,15 @@ class RoomService:
 
     @property
     def possible(self) -> bool:
-        """Rooms need nodes that merge what each holds, or a single one."""
+        """Whether the cluster's architecture supports rooms, which requires replicas that merge
+        their data, or a single node.
+        """
         return self.policy.merges or self._out.config.architecture.kind == "single"
 
-    # --- beginning and looking ------------------------------------------------------------------
+    # --- startup and timers ---------------------------------------------------------------------
 
     def boot(self) -> None:
-        """Read from the disk which rooms there are."""
+        """Start scanning the disk for room records."""
         if self.possible:
             self._out.set_timer(SCAN, self._out.now)
 
@@ -378,11 +392,11 @@ class RoomService:
                 self._ticking = False
                 self._tick()
             case ["look"]:
-                self._looking = False
-                self._review()
+                self._review_scheduled = False
+                self._review_placement()
             case ["job"]:
                 self._jobs.on_timer()
-                self._wake()
+                self._schedule_tick()
             case ["scan"]:
                 if self.registry.read_on():
                     self._out.set_timer(SCAN, self._out.now)
@@ -391,26 +405,26 @@ class RoomService:
                 pass
 
     def _tick(self) -> None:
-        self._watch()
-        listened = bool(self._topics.subscribers.topics(ROOM_TOPICS))
+        self._send_watches()
+        has_subscribers = bool(self._topics.subscribers.topics(ROOM_TOPICS))
         busy = [
-            listened,
+            has_subscribers,
             self.claims.tick(),
             self.handoffs.tick(),
             self.runner.tick(),
             self.router.tick(),
         ]
         if any(busy):
-            self._wake()
+            self._schedule_tick()
 
     def listened(self) -> None:
-        """The subscribers of a topic at this node have changed."""
+        """Handle a change in the subscribers of a topic on this node."""
         self._watch_due = 0
-        self._watch()
-        self._wake()
+        self._send_watches()
+        self._schedule_tick()
 
-    def _watch(self) -> None:
-        """Tell the homes of rooms that they have subscribers here."""
+    def _send_watches(self) -> None:
+        """Notify the home node of each room that has subscribers on this node."""
         now = self._out.now
         if self._watch_due > now:
             return
@@ -419,44 +433,46 @@ class RoomService:
             room = topic.removeprefix(ROOM_TOPICS)
             home = self.homes.home(room)
             if home == self._out.name:
-                self._watched(room)
+                self._on_watch(room)
             elif home is not None and re.fullmatch(ROOM_NAME_PATTERN, room):
                 self._out.send(home, self._members.address(home), "stream", RoomWatch(room))
 
-    def _watched(self, room: str) -> None:
+    def _on_watch(self, room: str) -> None:
         process = self.running.get(room)
         if process is not None:
             process.watched_until = self._out.now + 2 * self._config.watch_us
 
-    def _wake(self) -> None:
+    def _schedule_tick(self) -> None:
         if not self._ticking:
             self._ticking = True
             self._out.set_timer(TICK, self._out.now + self._config.tick_us)
 
     def look(self) -> None:
-        """Something has changed: review which rooms should run here, once this input is done."""
-        if not self._looking and (self.registry.known or self.running):
-            self._looking = True
+        """Schedule a review of which rooms should run on this node, to run after the current input."""
+        if not self._review_scheduled and (self.registry.known or self.running):
+            self._review_scheduled = True
             self._out.set_timer(LOOK, self._out.now)
 
-    def _review(self) -> None:
-        me = self._out.name
+    def _review_placement(self) -> None:
+        own_name = self._out.name
         if self._members.leaving:
             return
-        rivals, self._rivals = self._rivals, {}
-        for name in rivals:
+        conflicts, self._conflicts = self._conflicts, {}
+        for name in conflicts:
             if name in self.running:
-                self._rival(self.running[name])
+                self._resolve_conflict(self.running[name])
         self.handoffs.review()
         for name, known in list(self.registry):
             if name in self.running or known.failed or name in self.claims.open:
                 continue
-            if self.homes.of(known.partition) == me:
+            if self.homes.of(known.partition) == own_name:
                 self.claims.start(name, "died")
-        self._wake()
+        self._schedule_tick()
 
     def record_changed(self, partition: int, key: bytes, record: Record | None) -> None:
-        """A record on this node's disk has changed; None: it is gone."""
+        """Handle a change to a record on this node's disk. `record` is None if the record was
+        removed.
+        """
         name = self.registry.changed(partition, key, record)
         if name is None or record is None:
             return
@@ -469,7 +485,7 @@ class RoomService:
         if any(
             (c := decode_checkpoint(s)) is not None and c.token != process.token for s in unseen
         ):
-            self._rivals.setdefault(name)
+            self._conflicts.setdefault(name)
             self.look()
 
     # --- requests -------------------------------------------------------------------------------
@@ -477,18 +493,18 @@ class RoomService:
     def request(self, request_id: RequestId, request: RoomRequest | RoomsQuery) -> None:
         if not self.possible:
             kind = self._out.config.architecture.kind
-            why = f"a {kind} cluster has no rooms: they need nodes that merge what each holds"
-            self._out.reply(request_id, Refusal(409, "no rooms", why))
+            detail = f"a {kind} cluster has no rooms: they need nodes that merge what each holds"
+            self._out.reply(request_id, Refusal(409, "no rooms", detail))
         elif isinstance(request, RoomsQuery):
             self.router.survey(request_id)
-            self._wake()
+            self._schedule_tick()
         else:
             self.router.ask(request_id, request)
-            self._wake()
+            self._schedule_tick()
 
     def on_worker_report(self, request_id: RequestId, report: WorkerReport) -> None:
         self._jobs.on_worker_report(request_id, report)
-        self._wake()
+        self._schedule_tick()
 
     def _needs_worker(self, request: RoomRequest) -> bool:
         known = self.registry.known.get(request.room)
@@ -500,121 +516,132 @@ class RoomService:
             kind = request.behaviour if request.act == "open" else ""
         return isinstance(BEHAVIOURS.get(kind), WorkerBehaviour)
 
-    def _here(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
-        """A message for a room that runs here, or should."""
+    def _deliver_locally(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
+        """Deliver a message to a room that runs on this node, or claim the room if it isn't running
+        yet.
+        """
         if self._jobs.worker_error and self._needs_worker(request):
-            why = f"not done: {self._out.name} has no worker for rooms: {self._jobs.worker_error}"
-            self.runner.answer(caller, Refusal(503, "no worker", why))
+            detail = (
+                f"not done: {self._out.name} has no worker for rooms: {self._jobs.worker_error}"
+            )
+            self.runner.answer(caller, Refusal(503, "no worker", detail))
             return
         name = request.room
         message = QueuedMessage(caller, request, self._out.now)
         process = self.running.get(name)
         if process is not None:
             if fence > process.token:
-                self._doubt(process, fence)
+                self._fence_and_resolve(process, fence)
             self.runner.deliver(process, message)
-        elif name in self.claims.open or self._has_room():
+        elif name in self.claims.open or self._has_capacity():
             self.claims.start(name, "died", messages=(message,), floor=fence.number)
         else:
-            full = f"not done: this node runs as many rooms as it may ({self._config.rooms_max})"
-            self.runner.answer(caller, Refusal(503, "too many rooms", full))
-        self._wake()
+            capacity_detail = (
+                f"not done: this node runs as many rooms as it may ({self._config.rooms_max})"
+            )
+            self.runner.answer(caller, Refusal(503, "too many rooms", capacity_detail))
+        self._schedule_tick()
 
-    def _has_room(self) -> bool:
+    def _has_capacity(self) -> bool:
         return len(self.running) + len(self.claims.open) < self._config.rooms_max
 
-    # --- messages of other nodes ----------------------------------------------------------------
+    # --- messages from other nodes --------------------------------------------------------------
 
     def heard(self, body: RoomMessage, sender: NodeId) -> None:
         match body:
             case RoomAsk(number, request, fence, _):
-                self._asked(Caller(number, sender), request, fence)
+                self._on_remote_call(Caller(number, sender), request, fence)
             case RoomAnswer(number, response):
                 self.router.answered(number, response)
             case RoomHandoff():
-                self._given(body, sender)
+                self._on_handoff(body, sender)
             case RoomHandoffAck():
                 self.handoffs.taken(body, sender)
             case RoomRecall(room, token):
-                self._bring(room, token, sender)
+                self._on_recall(room, token, sender)
             case RoomNotHere(room, token):
                 self.claims.gone(room, token)
             case RoomWatch(room):
-                self._watched(room)
+                self._on_watch(room)
                 return
             case RoomListAsk(number):
                 survey = RoomListAnswer(number, tuple(self.rows()))
                 self._out.send(sender, self._members.address(sender), "stream", survey)
             case RoomListAnswer(number, rows):
                 self.router.told(number, rows, sender)
-        self._wake()
+        self._schedule_tick()
 
-    def _asked(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
+    def _on_remote_call(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
         if not self.possible or self._members.leaving:
             self.runner.answer(caller, misdirected(None))
             return
         home = self.homes.home(request.room)
         if request.room in self.running or home == self._out.name:
-            self._here(caller, request, fence)
+            self._deliver_locally(caller, request, fence)
         else:
             self.runner.answer(caller, misdirected(home))
 
-    def _given(self, give: RoomHandoff, sender: NodeId) -> None:
-        process = self.running.get(give.room)
-        if process is not None and process.taken == give.token and process.stored:
-            told = RoomHandoffAck(give.room, give.token, process.token, twin=False)
-            self._out.send(sender, self._members.address(sender), "stream", told)
+    def _on_handoff(self, handoff: RoomHandoff, sender: NodeId) -> None:
+        process = self.running.get(handoff.room)
+        if process is not None and process.taken == handoff.token and process.stored:
+            ack = RoomHandoffAck(handoff.room, handoff.token, process.token, twin=False)
+            self._out.send(sender, self._members.address(sender), "stream", ack)
             return
-        belongs = self.homes.home(give.room) == self._out.name and not self._members.leaving
-        if not (self.possible and belongs):
-            refused = f"{self._out.name} does not take it for its home"
-            told = RoomHandoffAck(give.room, give.token, NO_TOKEN, refused)
-            self._out.send(sender, self._members.address(sender), "stream", told)
+        is_home = self.homes.home(handoff.room) == self._out.name and not self._members.leaving
+        if not (self.possible and is_home):
+            reason = f"{self._out.name} does not take it for its home"
+            ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
+            self._out.send(sender, self._members.address(sender), "stream", ack)
             return
-        self.claims.given(ReceivedRoom(give, sender))
+        self.claims.given(ReceivedRoom(handoff, sender))
 
-    def _bring(self, room: str, token: Token, sender: NodeId) -> None:
+    def _on_recall(self, room: str, token: Token, sender: NodeId) -> None:
         process = self.running.get(room)
         if process is None:
             claim = self.claims.open.get(room)
             if claim is None or claim.step == "bringing":
-                gone = RoomNotHere(room, token)
-                self._out.send(sender, self._members.address(sender), "stream", gone)
+                not_here = RoomNotHere(room, token)
+                self._out.send(sender, self._members.address(sender), "stream", not_here)
         elif self.homes.home(room) == sender:
             self.handoffs.want(process)
             self.handoffs.pump()
-        # Else the two views differ, until one changes or the room is claimed with a higher token.
+        # Otherwise, the nodes' views differ. That lasts until one view changes or the room is
+        # claimed with a higher token.
 
-    # --- rivals and crashes ---------------------------------------------------------------------
+    # --- conflicts and crashes ------------------------------------------------------------------
 
-    def _rival(self, process: RoomProcess) -> None:
-        """Another process has claimed the name, or written to its record what this one has not seen."""
+    def _resolve_conflict(self, process: RoomProcess) -> None:
+        """Resolve a conflict with another process that has claimed the room's name or written to
+        its record.
+        """
         if process.floor >= process.token.number:
             self.runner.fence(process, Token(process.floor))
         if self.homes.home(process.name) in (self._out.name, None):
             self.claims.start(process.name, "merged")
         else:
             self.handoffs.want(process)
-        self._wake()
+        self._schedule_tick()
 
-    def _doubt(self, process: RoomProcess, by: Token) -> None:
+    def _fence_and_resolve(self, process: RoomProcess, by: Token) -> None:
         self.runner.fence(process, by)
-        self._rival(process)
+        self._resolve_conflict(process)
 
     def stalled(self) -> None:
-        """This node was stopped for a while: others may have taken over its rooms."""
+        """Recheck the claims of the checkpointed rooms after this node has stalled, because other
+        nodes might have taken them over.
+        """
         for process in list(self.running.values()):
             if process.status == "serving" and process.keep == "checkpoint":
                 process.status, process.since = "starting", self._out.now
                 self.claims.start(process.name, "merged")
-        self._wake()
+        self._schedule_tick()
 
-    def _crashed(self, process: RoomProcess, why: str) -> None:
+    def _on_crash(self, process: RoomProcess, crash_message: str) -> None:
         name, queue = process.name, tuple(process.queue)
         process.queue.clear()
         if process.keep == "heir":
             self._heirs.left(name, process.token, process.state)
-        self.runner.remove(process, "crashed", why)
+        self.runner.remove(process, "crashed", crash_message)
         self.handoffs.forget(process)
         if process.pending is not None:
             if reason := self._failures.quarantine_reason(name):
@@ -634,22 +661,22 @@ class RoomService:
     def _restart(
         self,
         process: RoomProcess,
-        why: Literal["crashed", "escalated"],
+        start_reason: Literal["crashed", "escalated"],
         queue: tuple[QueuedMessage, ...],
     ) -> None:
-        table = self._heirs.handed(process.name)
-        heir = table.state if table is not None else None
-        self.claims.start(process.name, why, messages=queue, heir=heir)
+        inherited = self._heirs.handed(process.name)
+        heir = inherited.state if inherited is not None else None
+        self.claims.start(process.name, start_reason, messages=queue, heir=heir)
 
     def _escalate(
-        self, crashed: RoomProcess, queue: tuple[QueuedMessage, ...], what: Escalate
+        self, crashed: RoomProcess, queue: tuple[QueuedMessage, ...], decision: Escalate
     ) -> None:
-        """End all rooms of this node and start them again."""
+        """Stop and restart all rooms on this node."""
         children = list(self.running.values())
         config = self._config
         self._out.emit(
             SupervisorEscalated(
-                1, crashed.name, len(children) + 1, what.restarts, config.restarts_window_us
+                1, crashed.name, len(children) + 1, decision.restarts, config.restarts_window_us
             )
         )
         for process in children:
@@ -663,11 +690,11 @@ class RoomService:
         self._restart(crashed, "escalated", queue)
 
     def _give_up(
-        self, process: RoomProcess, queue: tuple[QueuedMessage, ...], what: GiveUp
+        self, process: RoomProcess, queue: tuple[QueuedMessage, ...], decision: GiveUp
     ) -> None:
-        """Keep the room closed, on whatever node, until somebody opens it again."""
+        """Stop restarting the room, on any node, until a client opens it again."""
         window = self._config.restarts_window_us
-        self._out.emit(SupervisorEscalated(2, process.name, 1, what.restarts, window))
+        self._out.emit(SupervisorEscalated(2, process.name, 1, decision.restarts, window))
         self._quarantine(process, queue, "")
 
     def _quarantine(
@@ -681,17 +708,19 @@ class RoomService:
             self.runner.store_failed(process.name, record, process.context)
         else:
             self.claims.user_rooms.quarantine(process.name, record, process.context)
-        why = quarantine_message(process.name, reason)
+        detail = quarantine_message(process.name, reason)
         for message in queue:
-            self.runner.answer(message.caller, Refusal(409, "given up", why))
+            self.runner.answer(message.caller, Refusal(409, "given up", detail))
 
-    # --- what observers are told ----------------------------------------------------------------
+    # --- reporting ------------------------------------------------------------------------------
 
     def rows(self) -> list[RoomRow]:
-        """Every room that runs or starts here, or was given up and would run here."""
+        """Return a row for each room that is running or starting on this node, or that is stopped
+        and has its home here.
+        """
         rows = [process.row() for process in self.running.values()] + self.claims.rows()
-        if len(self._members.others(MemberState.SUSPECT)) + 1 < self._disks:
-            # It can be read. A change would find no quorum.
+        if len(self._members.others(MemberState.SUSPECT)) + 1 < self._write_quorum:
+            # The rooms can be read, but a change can't reach a write quorum.
             rows = [replace(r, blocked=r.keep in ("", "checkpoint")) for r in rows]
         if error := self._jobs.worker_error:
             rows = [
@@ -706,18 +735,18 @@ class RoomService:
 
     def _stopped_rows(self) -> list[RoomRow]:
         """Return the rooms whose home is this node, but that are quarantined or of an unknown kind."""
-        me = self._out.name
+        own_name = self._out.name
         rows: list[RoomRow] = []
         for name, known in self.registry:
             if not known.failed and known.behaviour in BEHAVIOURS:
                 continue
-            if name in self.running or self.homes.of(known.partition) != me:
+            if name in self.running or self.homes.of(known.partition) != own_name:
                 continue
             row = RoomRow(name, known.behaviour, known.token, "starting", 0, 0, 0)
             if known.failed:
                 rows.append(replace(row, state="failed", error="given up", detail=known.reason))
             else:
-                detail = unknown_behaviour(me, known.behaviour)
+                detail = unknown_behaviour(own_name, known.behaviour)
                 rows.append(replace(row, error="unknown behaviour", detail=detail))
         return rows
 
@@ -742,7 +771,9 @@ class RoomService:
         return self.runner.tally(len(self.claims.rows()))
 
     def left(self) -> str:
-        """The room that a leaving node waits for, because it still runs here. Empty if none does."""
+        """Describe the room handoff that a leaving node is waiting for. Return an empty string if
+        no rooms run here.
+        """
         if not self.running:
             return ""
         process = next(iter(self.running.values()))

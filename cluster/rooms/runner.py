@@ -1,14 +1,14 @@
-"""Runs the rooms of one node: delivers messages, stores checkpoints, answers callers.
+"""Run the rooms of one node: deliver messages, write checkpoints and send replies.
 
-Messages run through the behaviour one at a time. A reply is held back until the state it rests on is safe:
-on W disks, or at once if the room keeps its state in memory, and never under a token that was fenced off.
-While a checkpoint is being written further messages run, and the next checkpoint covers all of them (group
-commit without a timer). A checkpoint that finds no quorum is tried again as long as callers wait; whoever
-has waited too long is told that nobody knows whether it was done.
+A room's behaviour handles one message at a time. A reply is delayed until the state that it depends
+on is safe, which means persisted on W replicas under a token that hasn't been fenced off. If the
+room keeps its state in memory, the reply is sent immediately. Further messages are handled while a
+checkpoint is being written, and the next checkpoint covers all of them (group commit without a
+timer). A checkpoint that fails to reach a quorum is retried. A caller that times out in the
+meantime receives an error with an unknown outcome.
 
-The callbacks of built-in rooms run here directly. Those of user-defined rooms are jobs (`user_rooms`).
-
-Which rooms run here is decided elsewhere: `claims`, `handoff`.
+The callbacks of built-in rooms run directly in this module, and those of user-defined rooms run as
+jobs (`user_rooms`). `claims` and `handoff` decide which rooms run on this node.
 """
 
 from __future__ import annotations
@@ -57,146 +57,162 @@ from cluster.store.coordinator import Coordinator
 from cluster.store.operations import ClientResponse, DataRequest, ReplyTo
 from cluster.store.versions import Context, join_contexts
 
-# Supervision of rooms: who is restarted after a crash, and when a room is given up.
+# Supervision decides which rooms are restarted after a crash, and when to stop restarting a room.
 #
-# Two supervisors stand above the rooms of a node, as in Erlang. Level 1 has all rooms as its children, level
-# 2 has level 1 as its only child. Each bears a number of restarts in a window, counted over all its children:
-# "if more than MaxR number of restarts occur in the last MaxT seconds, the supervisor terminates all the
-# child processes and then itself" (Erlang/OTP, supervisor(3), "Maximum Restart Intensity"). So the 4th crash
-# within 5 s, of whatever rooms, ends all rooms of this node, and level 2 restarts level 1 with all its
-# children and an empty window.
+# As in Erlang, each node has a tree of two supervisors. Level 1 supervises all rooms, and level 2
+# supervises level 1. Each level tolerates a number of restarts per time window, counted over all
+# its children: "if more than MaxR number of restarts occur in the last MaxT seconds, the supervisor
+# terminates all the child processes and then itself" (Erlang/OTP, supervisor(3), "Maximum Restart
+# Intensity"). The fourth crash of any rooms within 5 seconds therefore stops all rooms on the node,
+# and level 2 restarts level 1 with all its children and an empty window.
 #
-# When level 2 has had enough too, OTP stops the application, and with it the node. Here the room is given up
-# instead (`Checkpoint.failed`) and the node goes on: a room moves to another node when its node dies, so a
-# room that always crashes would stop one node after the other.
+# When level 2 also exceeds its limit, OTP stops the application and the node. Here, the room is
+# marked as failed instead (`Checkpoint.failed`) and the node keeps running. A room moves when its
+# node dies, so a room that always crashes would otherwise stop every node in turn.
 #
-# The supervisors count only the crashes of built-in rooms. For user-defined rooms, see `quarantine`.
+# The supervisors count only the crashes of built-in rooms. For user-defined rooms, see
+# `quarantine`.
 
 S = TypeVar("S")
 
 
 class Restart(Struct, frozen=True):
-    """Start the room again; no other room notices."""
+    """A supervisor's decision to restart only the room that crashed."""
 
     restarts: int
-    """Of all rooms within the window, with this one."""
+    """Number of restarts of all rooms within the time window, including this one."""
 
 
 class Escalate(Struct, frozen=True):
-    """Level 1 is past its limit: end all rooms of this node, then start all of them again."""
+    """A supervisor's decision to restart all rooms on this node, because level 1 has exceeded its
+    restart limit.
+    """
 
     restarts: int
-    """Asked of level 1 within the window."""
+    """Number of restarts that level 1 was asked to perform within the time window."""
 
 
 class GiveUp(Struct, frozen=True):
-    """Level 2 is past its limit: the room that crashed stays closed, the others are left alone."""
+    """A supervisor's decision to leave the crashed room stopped, because level 2 has exceeded its
+    restart limit. Other rooms keep running.
+    """
 
     restarts: int
-    """Asked of level 2 within the window: how often all rooms would have been restarted."""
+    """Number of times within the time window that level 2 was asked to restart all rooms."""
 
 
 SupervisorDecision = Restart | Escalate | GiveUp
 
 
 class Supervisor:
-    """Both levels of one node."""
+    """The two-level supervisor of one node's built-in rooms, which decides how to respond to each
+    crash.
+    """
 
     def __init__(self, config: RoomsConfig) -> None:
-        self._max = config.restarts_max
-        self._window = config.restarts_window_us
-        self._rooms: deque[int] = deque()
-        """When level 1 restarted a room."""
-        self._levels: deque[int] = deque()
-        """When level 2 restarted level 1."""
-        self._crashed: deque[tuple[int, str]] = deque(maxlen=(self._max + 1) ** 2)
-        """As many crashes as both levels bear together, to tell which room is at fault."""
+        self._restarts_max = config.restarts_max
+        self._window_us = config.restarts_window_us
+        self._room_restarts: deque[int] = deque()
+        """Times at which level 1 restarted a room."""
+        self._escalations: deque[int] = deque()
+        """Times at which level 2 restarted level 1."""
+        self._crashes: deque[tuple[int, str]] = deque(maxlen=(self._restarts_max + 1) ** 2)
+        """Recent crashes as (time, room), up to the combined limit of both levels. They identify
+        the room that is at fault.
+        """
 
     def exited(self, room: str, now: int) -> SupervisorDecision:
-        """Decide what follows from a crash at `now` (microseconds, never running backwards).
+        """Return the decision for a crash of `room` at the monotonic time `now`, in microseconds.
 
-        A room is given up only if no other has crashed more often lately: one that crashes once, in the
-        middle of another's many crashes, is restarted.
+        The supervisor gives up on a room only if no other room has recently crashed more often. A
+        room that crashes once while another is in a crash loop is restarted.
         """
-        self._crashed.append((now, room))
-        if (restarts := self._restarts(self._rooms, now)) <= self._max:
+        self._crashes.append((now, room))
+        if (restarts := self._record_restart(self._room_restarts, now)) <= self._restarts_max:
             return Restart(restarts)
-        escalations = self._restarts(self._levels, now)
-        if escalations <= self._max:
-            self._rooms.clear()
+        escalations = self._record_restart(self._escalations, now)
+        if escalations <= self._restarts_max:
+            self._room_restarts.clear()
             return Escalate(restarts)
-        # Level 2 stays at its limit while its window lasts, so that a second room that always crashes is
-        # given up at level 1's limit, without ending all the others three times more.
-        self._levels.pop()
+        # Level 2 stays at its limit for the rest of its window. A second room in a crash loop is
+        # then stopped at level 1's limit, without three more restarts of all rooms.
+        self._escalations.pop()
         if self._at_fault(room, now):
-            self._rooms.clear()
-            others = [crash for crash in self._crashed if crash[1] != room]
-            self._crashed = deque(others, self._crashed.maxlen)
+            self._room_restarts.clear()
+            others = [crash for crash in self._crashes if crash[1] != room]
+            self._crashes = deque(others, self._crashes.maxlen)
             return GiveUp(escalations)
-        self._rooms.pop()
+        self._room_restarts.pop()
         return Restart(restarts)
 
-    def _restarts(self, past: deque[int], now: int) -> int:
-        """Count one more restart within the window. OTP's window includes both its ends."""
-        while past and now - past[0] > self._window:
+    def _record_restart(self, past: deque[int], now: int) -> int:
+        """Record a restart and return the number of restarts within the time window. As in OTP,
+        both ends of the window are inclusive.
+        """
+        while past and now - past[0] > self._window_us:
             past.popleft()
         past.append(now)
         return len(past)
 
     def _at_fault(self, room: str, now: int) -> bool:
-        lately: dict[str, int] = {}
-        for at, crashed in self._crashed:
-            if now - at <= self._window:
-                lately[crashed] = lately.get(crashed, 0) + 1
-        return lately[room] == max(lately.values())
+        crash_counts: dict[str, int] = {}
+        for at, crashed in self._crashes:
+            if now - at <= self._window_us:
+                crash_counts[crashed] = crash_counts.get(crashed, 0) + 1
+        return crash_counts[room] == max(crash_counts.values())
 
 
 class InheritedState(Struct, Generic[S], frozen=True):
     """The state that a crashed process left to its successor."""
 
     token: Token
-    """Of the process that crashed."""
+    """Fencing token of the process that crashed."""
     state: S
 
 
 class StateHeirs(Generic[S]):
-    """Keeps the state of crashed rooms with `keep="heir"` for their next process.
+    """Stores the state of crashed rooms that have `keep="heir"` until they restart.
 
-    As an ETS table has an heir (Erlang/OTP, ets(3), `{heir, Pid, HeirData}`). It also outlives a restart
-    of all rooms, as the heir is no child of their supervisor, and dies with the node. A room that is
-    closed, given up or moves away must be forgotten, or it would come back to an old state.
+    This is modelled on the heir of an ETS table (Erlang/OTP, ets(3), `{heir, Pid, HeirData}`). The
+    states survive a restart of all rooms, because the heir isn't a child of their supervisor, but
+    they don't survive the node. The caller must call `forget` for a room that is closed, fails
+    permanently or moves, or the room could later restart with an old state.
     """
 
     def __init__(self, config: RoomsConfig) -> None:
         self._rooms_max = config.rooms_max
-        self._tables: dict[str, InheritedState[S]] = {}
+        self._states: dict[str, InheritedState[S]] = {}
 
     def __len__(self) -> int:
-        return len(self._tables)
+        return len(self._states)
 
     def left(self, room: str, token: Token, state: S) -> bool:
-        """Keep the state of a crashed process. False: no space, or a later process has left one."""
-        held = self._tables.get(room)
-        if held is None and len(self._tables) >= self._rooms_max:
+        """Store the state of a crashed process. Return False if the store is full or has a state
+        with a higher token.
+        """
+        existing = self._states.get(room)
+        if existing is None and len(self._states) >= self._rooms_max:
             return False
-        if held is not None and held.token > token:
+        if existing is not None and existing.token > token:
             return False
-        self._tables[room] = InheritedState(token, state)
+        self._states[room] = InheritedState(token, state)
         return True
 
     def handed(self, room: str) -> InheritedState[S] | None:
-        """Hand the state to the room's next process, and keep nothing."""
-        return self._tables.pop(room, None)
+        """Remove and return the stored state of a room, or return None if there is none."""
+        return self._states.pop(room, None)
 
     def forget(self, room: str) -> None:
-        self._tables.pop(room, None)
+        self._states.pop(room, None)
 
 
 RoomStatus = Literal["starting", "serving", "moving"]
 
 
 class Caller(Struct, frozen=True):
-    """The one who gets an answer: an open call of this node, or of `node`."""
+    """The recipient of a room's response: a call number, and the node that made the call if it
+    isn't this node.
+    """
 
     number: int
     node: NodeId = NOBODY
@@ -209,32 +225,34 @@ class QueuedMessage(Struct, frozen=True):
 
 
 class WaitingReply(Struct, frozen=True):
-    """A reply that is ready and waits for the disks."""
+    """A reply that has been computed, and is waiting for the room's state to be persisted."""
 
     caller: Caller
     reply: bytes
     at: int
 
 
-def _no_messages() -> deque[QueuedMessage]:
+def _empty_queue() -> deque[QueuedMessage]:
     return deque()
 
 
 class PendingCallbacks(Struct):
-    """The callbacks that a user-defined room has yet to run, besides those for its mailbox."""
+    """The callbacks that a user-defined room has yet to run, apart from those for the messages in
+    its mailbox.
+    """
 
     behaviour: JsonBehaviour
     awake: bool = False
     reminders: dict[str, int] = {}
-    """The reminders that are due, oldest first, and the time at which each came due."""
+    """The due time of each reminder that is due, by name and oldest first."""
     scheduled: bool = False
-    """The room has a job that is queued or running."""
+    """Whether the room has a job that is queued or running."""
     message: QueuedMessage | None = None
     """The message for which the running job was built."""
 
 
 class RoomProcess(Struct):
-    """One room at the node that runs it: its state, its mailbox, and who waits for what."""
+    """A running room, with its state, its mailbox and its pending replies."""
 
     name: str
     partition: int
@@ -244,55 +262,65 @@ class RoomProcess(Struct):
     token: Token
     state: Any
     safe: Any
-    """The last state known to be safe; the same object as `state` if that is safe."""
+    """The last state that is known to be persisted. It is the same object as `state` if there are
+    no unsaved changes.
+    """
     context: Context
-    """The versions that its next checkpoint replaces: those that are part of its state."""
+    """Causal context of the stored versions that the state includes. The next checkpoint replaces
+    these versions.
+    """
     since: int
     status: RoomStatus = "serving"
     to: NodeId = NOBODY
-    """Where it moves to."""
+    """Node to which the room is moving, if any."""
     size: int = 0
-    """Of its last checkpoint."""
+    """Size of the last checkpoint in bytes."""
     writing: bool = False
     stored: bool = True
-    """Whether its present token is in its record."""
+    """Whether the current token has been written to the room's record."""
     over: Token = NO_TOKEN
-    """The highest token before its own."""
+    """The highest token that preceded this process's token."""
     waiting: list[WaitingReply] = []
-    """Replies for the next checkpoint to cover."""
+    """Replies that are waiting for the next checkpoint."""
     under_way: list[WaitingReply] = []
-    """Replies that the checkpoint being written covers."""
+    """Replies that are waiting for the checkpoint in progress."""
     events: list[bytes] = []
-    """For subscribers, once the next checkpoint covers what they tell."""
+    """Events to publish after the next checkpoint."""
     events_under_way: list[bytes] = []
-    queue: deque[QueuedMessage] = field(default_factory=_no_messages)
-    """Messages that came while it does not serve."""
+    queue: deque[QueuedMessage] = field(default_factory=_empty_queue)
+    """Messages that haven't been handled yet, for example because the room is starting or moving.
+    """
     floor: int = 0
-    """The number of the token that fenced it off."""
+    """Number of the highest token that has fenced off this process."""
     givers: list[tuple[NodeId, Token, bool]] = []
-    """Processes that were handed over and merged into this one: by whom, under which token, and whether
-    both had run. Their givers are told once that is on disk."""
+    """Handoffs that were merged into this process and are acknowledged once it is persisted. Each
+    entry has the sender, its token, and whether both processes were running at once.
+    """
     taken: Token = NO_TOKEN
-    """The token of the last process that was handed over to it."""
+    """Token of the last process that was handed off to this one."""
     watched_until: int = 0
-    """Until then somebody subscribes to it, as far as is known here."""
+    """Time until which the room is assumed to have subscribers."""
     closer: QueuedMessage | None = None
-    """The request to close it."""
+    """The pending request to close the room, if any."""
     words: set[str] = set()
-    """The words of its timers."""
+    """Names of the room's active timers."""
     given_at: int = 0
-    """When its state was last sent to its new node."""
+    """Time at which the state was last sent to the room's new node."""
     stay_until: int = 0
-    """After a refused move: no other before this time."""
+    """Earliest time for another move after a rejected handoff."""
     retry_at: int = 0
-    """After a checkpoint without a quorum: the next one at this time."""
+    """Time at which to retry a checkpoint that failed to reach a quorum."""
     tries: int = 0
     reread: bool = False
-    """Its record may hold versions that are no part of its state: read it before the next checkpoint."""
+    """Whether the record must be read before the next checkpoint, because it might have versions
+    that the state doesn't include.
+    """
     beyond: Context = {}
-    """Versions in its record beside `context`. Replaced only when the room is closed."""
+    """Causal context of stored versions that `context` doesn't cover. Only closing the room
+    replaces them.
+    """
     pending: PendingCallbacks | None = None
-    """None for a built-in room."""
+    """The pending callbacks of a user-defined room, or None for a built-in room."""
 
     @property
     def dirty(self) -> bool:
@@ -306,7 +334,9 @@ class RoomProcess(Struct):
         return CallbackContext(now, self.name, self.token.actor)
 
     def step(self, message: QueuedMessage, now: int) -> CallbackResult[Any]:
-        """Run one message. Every exception is a crash, except `UnknownMessageError`."""
+        """Pass one message to the behaviour and return the result. The caller treats any exception
+        except `UnknownMessageError` as a crash.
+        """
         run = (
             self.behaviour.handle_cast
             if message.request.act == "cast"
@@ -323,11 +353,11 @@ class RoomProcess(Struct):
         return Checkpoint(name, self.keep, self.token, self.argument, state, failed, reason)
 
     def absorb(self, blob: bytes) -> None:
-        """Merge the state of another process of this name."""
+        """Merge the serialized state of another process of the same room into this process's state."""
         try:
             other = self.behaviour.restored(blob)
         except ValueError:
-            return  # not a state of this behaviour
+            return  # The bytes aren't a valid state for this behaviour.
         merged = self.behaviour.merge(self.state, other)
         if merged != self.state:
             self.state = merged
@@ -348,15 +378,17 @@ class RoomProcess(Struct):
 
 
 def expired(messages: deque[QueuedMessage], before: int) -> list[QueuedMessage]:
-    """Take out the messages that came before a moment."""
-    old: list[QueuedMessage] = []
+    """Remove and return the queued messages that arrived before the time `before`."""
+    removed: list[QueuedMessage] = []
     while messages and messages[0].at < before:
-        old.append(messages.popleft())
-    return old
+        removed.append(messages.popleft())
+    return removed
 
 
 class CallNumbers:
-    """Numbers for open calls and questions, never used twice in one life of a node."""
+    """A sequence of identifiers for pending calls and queries, which are unique until the node
+    restarts.
+    """
 
     def __init__(self, start: int) -> None:
         self._last = start
@@ -374,6 +406,8 @@ UNKNOWN_OUTCOME = Refusal(
 
 
 class RoomRunner:
+    """Delivers messages to the rooms on one node, persists their state and sends their replies."""
+
     def __init__(
         self,
         out: Outbox,
@@ -391,36 +425,39 @@ class RoomRunner:
         self.registry = registry
         self.ids = CallNumbers(out.numbers)
         self.running: dict[str, RoomProcess] = {}
-        self._asked: dict[int, OnStored] = {}
-        coordinator.operations.on_internal = self._stored
+        self._callbacks: dict[int, OnStored] = {}
+        coordinator.operations.on_internal = self._on_store_response
         self._answered = self._refused = self._checkpoints = 0
         self.on_local: Callable[[int, RoomResponse | Refusal], None] = lambda _n, _r: None
-        """Called with the answer to a call of this node."""
+        """Callback that receives the response to a call from this node."""
         self.on_crash: Callable[[RoomProcess, str], None] = lambda _p, _why: None
         self.on_rival: Callable[[RoomProcess], None] = lambda _p: None
-        """Called when a process was kept from writing, because another has claimed its name."""
+        """Callback for a process that can't write because another process has claimed its name."""
         self.on_written: Callable[[RoomProcess], None] = lambda _p: None
-        """Called when a checkpoint is stored and no other is under way."""
+        """Callback for a process whose checkpoint has finished, if no other write is in progress.
+        """
         self.on_late: Callable[[QueuedMessage], None] = lambda _message: None
-        """Called with a message for a room that has just been closed."""
+        """Callback for a message whose room has just been closed."""
         self.on_publish: Callable[[str, bytes], None] = lambda _room, _payload: None
         self.on_pending: Callable[[RoomProcess, PendingCallbacks], None] = lambda _p, _c: None
-        """Called when a user-defined room may have a callback to run."""
+        """Callback for a user-defined room that might have work to run."""
 
-    # --- the store ------------------------------------------------------------------------------
+    # --- access to the store --------------------------------------------------------------------
 
     def store(self, request: DataRequest, then: OnStored) -> None:
-        """Ask this node's own coordinator; `then` gets its answer, perhaps at once."""
+        """Submit a request to this node's coordinator. `then` receives the response, possibly
+        before this method returns.
+        """
         number = self.ids.next()
-        self._asked[number] = then
+        self._callbacks[number] = then
         self._coordinator.request(ReplyTo(internal=number), request)
 
-    def _stored(self, number: int, response: ClientResponse) -> None:
-        then = self._asked.pop(number, None)
-        if then is not None:
-            then(response)
+    def _on_store_response(self, number: int, response: ClientResponse) -> None:
+        on_response = self._callbacks.pop(number, None)
+        if on_response is not None:
+            on_response(response)
 
-    # --- answers --------------------------------------------------------------------------------
+    # --- responses ------------------------------------------------------------------------------
 
     def answer(self, caller: Caller, response: RoomResponse | Refusal) -> None:
         if caller.node == NOBODY:
@@ -440,13 +477,15 @@ class RoomRunner:
 
     def refuse_full(self, caller: Caller, room: str) -> None:
         self._refused += 1
-        full = f"not done: {self.config.mailbox_max} messages wait in {room}, try again later"
-        self.answer(caller, Refusal(503, "mailbox full", full))
+        detail = f"not done: {self.config.mailbox_max} messages wait in {room}, try again later"
+        self.answer(caller, Refusal(503, "mailbox full", detail))
 
     # --- messages -------------------------------------------------------------------------------
 
     def deliver(self, process: RoomProcess, message: QueuedMessage) -> None:
-        """Run a message, or keep it until the room serves again."""
+        """Handle a message, or queue it until the room is serving. Reject it if the mailbox is
+        full.
+        """
         if not self.has_room(process):
             self.refuse_full(message.caller, process.name)
         elif process.pending is not None:
@@ -459,7 +498,7 @@ class RoomRunner:
             process.queue.append(message)
 
     def resume(self, process: RoomProcess) -> None:
-        """Serve (again), beginning with the messages that came meanwhile."""
+        """Start or resume serving a room, beginning with its queued messages."""
         process.status, process.to, process.since = "serving", NOBODY, self._out.now
         if process.pending is not None:
             self.on_pending(process, process.pending)
@@ -469,37 +508,43 @@ class RoomRunner:
         self.flush(process)
 
     def begin(self, process: RoomProcess, *, made: bool, revived: bool = False) -> None:
-        """Begin to serve a room here. `made`: it is new; `revived`: it had been given up."""
-        self._confirm_handover(process)
-        # Within this time other nodes say again that they have subscribers.
+        """Start serving a room on this node. `made` is true for a new room, and `revived` for a
+        failed room that was reopened.
+        """
+        self._acknowledge_handoffs(process)
+        # Other nodes report their subscribers again within this time.
         process.watched_until = self._out.now + 2 * self.config.watch_us
         self.set_timers(process)
         if made or revived:
             openers = [message for message in process.queue if message.request.act == "open"]
-            if openers:  # else it has been told that it waited too long
+            if openers:  # Otherwise, the `open` request has already timed out.
                 process.queue.remove(openers[0])
                 response = RoomResponse(b"", self._out.name, process.token, made, revived)
                 self.answer(openers[0].caller, response)
         self.resume(process)
 
     def set_timers(self, process: RoomProcess) -> None:
-        """Set the timers that its state asks for. The caller must then resume a user-defined room."""
+        """Run the behaviour's `awake` callback to recreate the room's timers. For a user-defined
+        room, the caller must then resume the room.
+        """
         if process.pending is not None:
             process.pending.awake = True
             return
         try:
-            step = process.behaviour.awake(process.state, process.moment(self._out.now))
-        except Exception as error:  # A behaviour's defect is its own: let it crash.
-            self.on_crash(process, _crash_text(error))
+            result = process.behaviour.awake(process.state, process.moment(self._out.now))
+        except Exception as error:  # A bug in a behaviour crashes only its room.
+            self.on_crash(process, _crash_message(error))
             return
-        self.take(process, step)
+        self.take(process, result)
 
-    def _confirm_handover(self, process: RoomProcess) -> None:
-        """Tell the nodes that handed it over that it is on disk."""
+    def _acknowledge_handoffs(self, process: RoomProcess) -> None:
+        """Acknowledge the handoffs that were merged into the process, now that its state is
+        persisted.
+        """
         for giver, token, twin in process.givers:
             if giver in self._members.claims:
-                taken = RoomHandoffAck(process.name, token, process.token, twin=twin)
-                self._out.send(giver, self._members.address(giver), "stream", taken)
+                ack = RoomHandoffAck(process.name, token, process.token, twin=twin)
+                self._out.send(giver, self._members.address(giver), "stream", ack)
         process.givers.clear()
 
     def run(self, process: RoomProcess, message: QueuedMessage) -> None:
@@ -513,17 +558,17 @@ class RoomRunner:
             self._close(process)
             return
         try:
-            step = process.step(message, now)
+            result = process.step(message, now)
         except UnknownMessageError as error:
             self.answer(message.caller, Refusal(400, "not understood", f"not done: {error}"[:256]))
             return
-        except Exception as error:  # A behaviour's defect is its own: let it crash.
-            why = _crash_text(error)
-            self.answer(message.caller, Refusal(500, "crashed", f"not done: {why}"))
-            self.on_crash(process, why)
+        except Exception as error:  # A bug in a behaviour crashes only its room.
+            detail = _crash_message(error)
+            self.answer(message.caller, Refusal(500, "crashed", f"not done: {detail}"))
+            self.on_crash(process, detail)
             return
-        self.take(process, step)
-        self.acknowledge(process, message, step.reply)
+        self.take(process, result)
+        self.acknowledge(process, message, result.reply)
 
     def acknowledge(self, process: RoomProcess, message: QueuedMessage, reply: bytes) -> None:
         """Respond to a cast immediately, and to any other request once the state is safe."""
@@ -538,25 +583,29 @@ class RoomRunner:
 
     def take(self, process: RoomProcess, step: CallbackResult[object]) -> None:
         process.state = step.state
-        for wake in step.wakes:
-            key = ("room", process.name, wake.word)
-            if wake.after_us < 0:
-                process.words.discard(wake.word)
+        for timer in step.wakes:
+            key = ("room", process.name, timer.word)
+            if timer.after_us < 0:
+                process.words.discard(timer.word)
                 self._out.cancel_timer(key)
             else:
-                process.words.add(wake.word)
-                self._out.set_timer(key, self._out.now + wake.after_us)
+                process.words.add(timer.word)
+                self._out.set_timer(key, self._out.now + timer.after_us)
         if process.watched_until > self._out.now:
             process.events += step.publish
             del process.events[: -self.config.mailbox_max]
 
     def publish(self, process: RoomProcess, events: list[bytes]) -> None:
-        """Tell subscribers: the state that these events tell of is safe."""
+        """Publish a room's events to its subscribers. The state that produced them must already be
+        safe.
+        """
         for payload in events:
             self.on_publish(process.name, payload)
 
     def timer(self, room: str, word: str) -> None:
-        """A behaviour's timer came due. Ignored while the room does not serve: before it does, all are set anew."""
+        """Handle the expiry of a room's timer. The timer is ignored if the room isn't serving,
+        because all timers are recreated before it resumes.
+        """
         process = self.running.get(room)
         if process is None or process.status != "serving" or word not in process.words:
             return
@@ -566,17 +615,21 @@ class RoomRunner:
             self.on_pending(process, process.pending)
             return
         try:
-            step = process.behaviour.handle_info(process.state, word, process.moment(self._out.now))
-        except Exception as error:  # A behaviour's defect is its own: let it crash.
-            self.on_crash(process, _crash_text(error))
+            result = process.behaviour.handle_info(
+                process.state, word, process.moment(self._out.now)
+            )
+        except Exception as error:  # A bug in a behaviour crashes only its room.
+            self.on_crash(process, _crash_message(error))
             return
-        self.take(process, step)
+        self.take(process, result)
         self.flush(process)
 
     # --- checkpoints ----------------------------------------------------------------------------
 
     def flush(self, process: RoomProcess) -> None:
-        """Write a checkpoint if one is needed and none is under way; answer who need not wait for one."""
+        """Start a checkpoint if the room has unsaved changes, and otherwise send its pending
+        replies and events. Do nothing while a write is in progress.
+        """
         if self.running.get(process.name) is not process or process.writing:
             return
         if not process.dirty:
@@ -589,9 +642,9 @@ class RoomRunner:
             return
         blob = process.blob()
         if process.stored and len(blob) > self.config.state_bytes_max:
-            # Only if the token is stored. Else a merge is under way, and going back to the last safe state
-            # would forget what the other process had acknowledged.
-            self._too_large(process, len(blob))
+            # Roll back only if the token is stored. Otherwise a merge is in progress, and a
+            # rollback would lose changes that the other process has acknowledged.
+            self._roll_back_oversized(process, len(blob))
             return
         process.under_way, process.waiting = process.waiting, []
         process.events_under_way, process.events = process.events, []
@@ -599,22 +652,28 @@ class RoomRunner:
         state, stored = process.state, process.stored
         value = encode_checkpoint(process.record(blob))
         put = PutRequest(room_key(process.name), value, CONTENT_TYPE, process.context)
-        then = partial(self._written, process, process.token, state, len(blob), stored)
-        self.store(put, then)
+        on_response = partial(
+            self._on_checkpoint_response, process, process.token, state, len(blob), stored
+        )
+        self.store(put, on_response)
 
-    def _too_large(self, process: RoomProcess, size: int) -> None:
-        """Go back to the last safe state. Nobody has been told of what made it too large."""
-        limit = f"not done: the room's state would be {size} of {self.config.state_bytes_max} bytes"
+    def _roll_back_oversized(self, process: RoomProcess, size: int) -> None:
+        """Roll back an oversized state to the last safe state, and reject the pending calls. None
+        of the discarded changes has been acknowledged.
+        """
+        detail = (
+            f"not done: the room's state would be {size} of {self.config.state_bytes_max} bytes"
+        )
         waiting, process.waiting = process.waiting, []
         process.events.clear()
         process.state = process.safe
         for waiter in waiting:
-            self.answer(waiter.caller, Refusal(413, "room full", limit))
+            self.answer(waiter.caller, Refusal(413, "room full", detail))
         self.set_timers(process)
         if process.pending is not None:
             self.on_pending(process, process.pending)
 
-    def _written(
+    def _on_checkpoint_response(
         self,
         process: RoomProcess,
         token: Token,
@@ -632,7 +691,7 @@ class RoomRunner:
             return
         if not isinstance(response, WriteResponse) or response.outcome != "ok":
             process.events[:0] = events
-            self._not_written(process, waiters, response)
+            self._on_checkpoint_failed(process, waiters, response)
         else:
             self._checkpoints += 1
             process.safe, process.size = state, size
@@ -641,10 +700,10 @@ class RoomRunner:
             if not stored and process.token == token:
                 process.stored = True
                 self._out.emit(NameClaimed(process.name, token, process.over))
-                self._confirm_handover(process)
+                self._acknowledge_handoffs(process)
             if self._out.may_trace():
-                told = RoomCheckpointed(process.name, token, size, len(waiters))
-                self._out.emit(told)
+                fact = RoomCheckpointed(process.name, token, size, len(waiters))
+                self._out.emit(fact)
             self.publish(process, events)
             self._reply(process, waiters)
             if process.closer is not None:
@@ -656,10 +715,10 @@ class RoomRunner:
         if process.closer is None and not process.writing:
             self.on_written(process)
 
-    def _not_written(
+    def _on_checkpoint_failed(
         self, process: RoomProcess, waiters: list[WaitingReply], response: ClientResponse
     ) -> None:
-        # These replies wait on: the next checkpoint covers them too.
+        # These replies keep waiting, because the next checkpoint also covers them.
         process.waiting[:0] = waiters
         if isinstance(response, WriteResponse):
             self.learn(process, response)
@@ -675,11 +734,11 @@ class RoomRunner:
             self._close(process)
 
     def learn(self, process: RoomProcess, response: WriteResponse) -> None:
-        """Learn from the answer to a write which versions the record holds.
+        """Update the process's causal context from the response to a write.
 
-        If there is a sibling, or it is not known whether the write was stored, the answer's context covers
-        versions that this process has never seen. A checkpoint that replaced them would wipe out what
-        another process of the name had acknowledged.
+        If the record has siblings or the outcome is unknown, the response's context can cover
+        versions that this process has never read. A checkpoint must not replace those, because they
+        can contain changes that another process of the room has acknowledged.
         """
         if response.outcome == "ok" and response.siblings <= 1:
             process.context = response.context
@@ -688,22 +747,26 @@ class RoomRunner:
             process.reread = True
 
     def fence(self, process: RoomProcess, by: Token) -> None:
-        """Stop serving until it is clear who runs this name."""
+        """Stop serving a room whose process was fenced off by the token `by`, until the conflict is
+        resolved.
+        """
         if process.status == "serving":
             process.status, process.since = "starting", self._out.now
             self._out.emit(NameFenced(process.name, process.token, by))
             process.floor = max(process.floor, by.number)
 
     def _close(self, process: RoomProcess) -> None:
-        """Delete the record. Not while a checkpoint is being written, or that would bring it back."""
+        """Delete the room's record. Do nothing while a checkpoint is in progress, because that
+        write would recreate the record.
+        """
         if process.writing:
             return
-        seen = join_contexts(process.context, process.beyond)
-        delete = DeleteRequest(room_key(process.name), seen)
+        context = join_contexts(process.context, process.beyond)
+        delete = DeleteRequest(room_key(process.name), context)
         process.writing = True
-        self.store(delete, partial(self._closed, process))
+        self.store(delete, partial(self._on_record_deleted, process))
 
-    def _closed(self, process: RoomProcess, response: ClientResponse) -> None:
+    def _on_record_deleted(self, process: RoomProcess, response: ClientResponse) -> None:
         process.writing = False
         message, process.closer = process.closer, None
         if message is None or self.running.get(process.name) is not process:
@@ -715,25 +778,28 @@ class RoomRunner:
             for waiter in waiting:
                 self.answer(waiter.caller, closed)
             self.answer(message.caller, RoomResponse(b"", self._out.name, process.token))
-            for late in process.queue:  # one that opens it makes a new room
+            for late in process.queue:  # An `open` request creates a new room.
                 self.on_late(late)
             return
-        why = response if isinstance(response, Refusal) else UNKNOWN_OUTCOME
-        self.answer(message.caller, why)
+        refusal = response if isinstance(response, Refusal) else UNKNOWN_OUTCOME
+        self.answer(message.caller, refusal)
         if isinstance(response, Refusal) and response.status != 409:
             self.set_timers(process)
             self.resume(process)
             return
-        # Its record may be gone, or another's: whatever is acknowledged from now on needs a claim of its own.
+        # The record might be deleted or belong to another process, so the room needs a new claim
+        # before it acknowledges anything else.
         fenced = read_fence(response.fence, response.detail) if isinstance(response, Refusal) else 0
         process.floor = max(process.floor, process.token.number, fenced)
         process.reread = True
         self.on_rival(process)
 
-    # --- the end of a process -------------------------------------------------------------------
+    # --- stopping a process ---------------------------------------------------------------------
 
     def remove(self, process: RoomProcess, why: ExitReason, detail: str = "") -> None:
-        """End a process. Callers that still wait are told that nobody knows."""
+        """Stop a room's process and cancel its timers. Callers that are still waiting receive an
+        error with an unknown outcome.
+        """
         if self.running.get(process.name) is process:
             del self.running[process.name]
         for word in sorted(process.words):
@@ -749,23 +815,25 @@ class RoomRunner:
         put = PutRequest(room_key(room), encode_checkpoint(record), CONTENT_TYPE, context)
         self.store(put, lambda _response: None)
 
-    # --- looking after --------------------------------------------------------------------------
+    # --- periodic work --------------------------------------------------------------------------
 
     def tick(self) -> bool:
-        """Retry checkpoints and give up old messages. Returns whether anything still waits."""
+        """Retry failed checkpoints and expire old messages. Return whether any room still has
+        pending work.
+        """
         now, busy = self._out.now, False
-        before = now - self.config.call_timeout_us
+        cutoff = now - self.config.call_timeout_us
         for process in list(self.running.values()):
             idle = process.status == "serving" and not process.reread
             if idle and not (process.load or process.dirty or process.events):
                 continue
             busy = True
-            for message in expired(process.queue, before):
+            for message in expired(process.queue, cutoff):
                 self.answer(message.caller, UNKNOWN_OUTCOME)
-            old = [w for w in process.waiting if w.at < before]
-            if old:
-                process.waiting = [w for w in process.waiting if w.at >= before]
-                for waiter in old:
+            timed_out = [w for w in process.waiting if w.at < cutoff]
+            if timed_out:
+                process.waiting = [w for w in process.waiting if w.at >= cutoff]
+                for waiter in timed_out:
                     self.answer(waiter.caller, UNKNOWN_OUTCOME)
             if process.reread and not process.writing and process.retry_at <= now:
                 self.on_rival(process)
@@ -774,10 +842,12 @@ class RoomRunner:
         return busy
 
     def tally(self, starting: int) -> RoomCounts:
-        """Figures for the pulse, and begin the next interval."""
+        """Return the room statistics for the periodic report, and reset the counters for the next
+        interval.
+        """
         running = self.running.values()
         loads = [process.load for process in running]
-        told = RoomCounts(
+        counts = RoomCounts(
             serving=sum(1 for p in running if p.status == "serving"),
             starting=starting + sum(1 for p in running if p.status == "starting"),
             moving=sum(1 for p in running if p.status == "moving"),
@@ -788,9 +858,9 @@ class RoomRunner:
             checkpoints=self._checkpoints,
         )
         self._answered = self._refused = self._checkpoints = 0
-        return told
+        return counts
 
 
-def _crash_text(error: Exception) -> str:
+def _crash_message(error: Exception) -> str:
     text = str(error) if isinstance(error, CrashError) else f"{type(error).__name__}: {error}"
     return text[:200]

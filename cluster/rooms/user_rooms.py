@@ -45,7 +45,7 @@ class UserRooms:
         self.failures = FailureCounts(runner.config)
         runner.on_pending = self._schedule
 
-    # --- the state with which a room starts -----------------------------------------------------
+    # --- initial state --------------------------------------------------------------------------
 
     def initialize(
         self,
@@ -55,7 +55,7 @@ class UserRooms:
         argument: bytes,
         on_result: Callable[[JobResult], None],
     ) -> None:
-        """Run `init`."""
+        """Submit a job that runs the `init` callback, and pass its result to `on_result`."""
         job = RoomJob(behaviour.name, "init", context, (), self._state_limit(keep), argument)
         self.jobs.submit(PendingJob(behaviour, lambda: job, lambda _job, result: on_result(result)))
 
@@ -91,7 +91,7 @@ class UserRooms:
         checkpointed = keep == "checkpoint"
         return self._runner.config.state_bytes_max if checkpointed else MEMORY_STATE_BYTES_MAX
 
-    # --- rooms that serve -----------------------------------------------------------------------
+    # --- running rooms --------------------------------------------------------------------------
 
     def _is_serving(self, process: RoomProcess) -> bool:
         return process.status == "serving" and self._runner.running.get(process.name) is process
@@ -109,12 +109,12 @@ class UserRooms:
         pending.scheduled = True  # Set first, because a failed `close` resumes the room.
         pending.scheduled = self._has_callback(process, pending)
         if pending.scheduled:
-            build = partial(self._build, process, pending)
+            build = partial(self._build_job, process, pending)
             self.jobs.submit(
-                PendingJob(pending.behaviour, build, partial(self._finish, process, pending))
+                PendingJob(pending.behaviour, build, partial(self._on_job_result, process, pending))
             )
 
-    def _build(self, process: RoomProcess, pending: PendingCallbacks) -> RoomJob | None:
+    def _build_job(self, process: RoomProcess, pending: PendingCallbacks) -> RoomJob | None:
         """Return the job for `awake`, or else for the oldest reminder or message."""
         if not self._has_callback(process, pending):
             pending.scheduled = False
@@ -133,7 +133,7 @@ class UserRooms:
         context, limit = process.moment(self._out.now), self._state_limit(process.keep)
         return RoomJob(pending.behaviour.name, callback, context, (process.state,), limit, argument)
 
-    def _finish(
+    def _on_job_result(
         self, process: RoomProcess, pending: PendingCallbacks, job: RoomJob, result: JobResult
     ) -> None:
         message, pending.message = pending.message, None
@@ -145,12 +145,12 @@ class UserRooms:
         has_expired = message is not None and not (process.queue and process.queue[0] is message)
         if is_current and (result.stalled or not has_expired):
             pending.message = None if message is None or has_expired else process.queue.popleft()
-            self._apply(process, pending, job, result)
+            self._apply_result(process, pending, job, result)
         pending.scheduled = False
         self._schedule(process, pending)
         self._runner.flush(process)
 
-    def _apply(
+    def _apply_result(
         self, process: RoomProcess, pending: PendingCallbacks, job: RoomJob, result: JobResult
     ) -> None:
         message, pending.message = pending.message, None

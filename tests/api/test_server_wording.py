@@ -9,7 +9,7 @@ import pytest
 
 from cluster.api.access import Tokens
 from cluster.api.certificate import PATIENCE, Certificate
-from cluster.api.routes_kv import _kept
+from cluster.api.routes_kv import _surviving_versions_note
 from cluster.text_files import SecretError
 from tests.api.certificates import certificate
 from tests.runtime.wording import assert_wording, error_text
@@ -18,7 +18,10 @@ pytestmark = pytest.mark.wording
 
 
 def test_server_messages(tmp_path: Path) -> None:
-    messages = [_kept(2, deleted=False), _kept(1, deleted=True)]
+    messages = [
+        _surviving_versions_note(2, deleted=False),
+        _surviving_versions_note(1, deleted=True),
+    ]
     tokens = tmp_path / "tokens"
     for content in ("", "a-token-without-a-scope\n", "read short\n"):
         tokens.write_text(content)

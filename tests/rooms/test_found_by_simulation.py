@@ -155,7 +155,7 @@ def test_a_call_sent_twice_is_not_called_undone_because_one_copy_was() -> None:
     body = b'{"answer": {"player": "ada", "question": 1, "choice": 0}}'
     asked = show.world.ask(asker, RoomRequest("room-7", "call", body, again=True))
     rooms = show.world.node(asker).rooms
-    ((number, call),) = getattr(rooms.router, "_open").items()  # noqa: B009
+    ((number, call),) = getattr(rooms.router, "_calls").items()  # noqa: B009
     show.world.until(lambda: call.doubted, 5, "its home is given up, and it is asked again")
     full = Refusal(503, "mailbox full", "not done: 4 messages wait in room-7, try again later")
     rooms.heard(RoomAnswer(number, full), home)

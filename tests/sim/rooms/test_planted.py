@@ -52,7 +52,7 @@ def test_a_token_given_twice_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
         out = getattr(self, "_out")  # noqa: B009
         return Token(7, out.name, out.epoch)
 
-    monkeypatch.setattr(RoomClaims, "_token", same)
+    monkeypatch.setattr(RoomClaims, "_next_token", same)
     assert first_broken("churn") == "tokens"
 
 
@@ -61,7 +61,7 @@ def test_names_that_nobody_starts_again_are_missed(monkeypatch: pytest.MonkeyPat
     def blind(_self: RoomService) -> None:
         return None
 
-    monkeypatch.setattr(RoomService, "_review", blind)
+    monkeypatch.setattr(RoomService, "_review_placement", blind)
     assert first_broken("kills", known=6) in ("names", "liveness")
 
 
@@ -69,7 +69,7 @@ def test_a_fence_that_nobody_minds_is_noticed(monkeypatch: pytest.MonkeyPatch) -
     def forgetful(_self: RoomRouter, _room: str, _token: Token) -> None:
         return None
 
-    monkeypatch.setattr(RoomRouter, "_remember", forgetful)
+    monkeypatch.setattr(RoomRouter, "_record_token", forgetful)
     assert first_broken("vanish") == "fences"
 
 
