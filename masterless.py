@@ -112,7 +112,8 @@ _MODULE_OF = {
 ROOT = os.path.dirname(os.path.abspath(__file__))
 PACKAGES = ("cluster", "tui", "talk")
 APART = (
-    "install masterless in an environment of its own, as `uv tool install` and `pipx install` do"
+    "Install masterless in a separate environment, for example with `uv tool install` or "
+    "`pipx install`."
 )
 
 
@@ -148,7 +149,9 @@ def _import_own_package(name: str) -> None:
     if spec is not None and os.path.realpath(spec.origin or "") == os.path.realpath(own.origin):
         return
     if loaded is not None:
-        raise ImportError(f"{loaded!r} hides the package {name} of masterless; rename that module")
+        raise ImportError(
+            f"{loaded!r} shadows the {name} package of masterless. Rename that module."
+        )
     sys.modules[name] = module_from_spec(own)
     own.loader.exec_module(sys.modules[name])
 
@@ -189,9 +192,9 @@ def _cannot_import(error: ImportError) -> Never:
         others = set(packages_distributions().get(name, ())) - {"masterless"}
         if not others:
             raise error  # No other distribution conflicts, so this is a bug in masterless.
-        reason = f"{min(others)} has put a package named {name} into {ROOT} too; {APART}"
+        reason = f"{min(others)} also installs a package named {name} in {ROOT}. {APART}"
     else:
-        reason = f"the package {name} is missing or damaged ({error}); {APART}"
+        reason = f"the required package {name} is missing or damaged ({error}). {APART}"
         script = os.path.join(ROOT, "demo.sh")
         if "MASTERLESS_PROG" in os.environ and "MASTERLESS_REPAIRED" not in os.environ:
             os.environ["MASTERLESS_MISSING"] = name
@@ -296,7 +299,7 @@ def _run_command(argv: list[str] | None) -> int:
         return FINE
     except OSError as error:
         end_on_interrupt()
-        warn(f"{prog}: {error.strerror or error}; where does the output go?")
+        warn(f"{prog}: I/O error: {error.strerror or error}. Check that the output can be written.")
         discard(sys.stdout)
         return NOT_FINE
     finally:

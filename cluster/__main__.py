@@ -305,7 +305,7 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
                     new_event_loop,
                 )
             except (WrongCallError, BindError, StoreError) as error:
-                LOG.info("did not start: %s", error)
+                LOG.info("failed to start: %s", error)
                 raise
     except (WrongCallError, BindError, StoreError) as error:
         print(f"{PREFIX}{error}", file=sys.stderr)  # noqa: T201
@@ -325,26 +325,32 @@ def _build_config(options: NodeOptions) -> Config:
 
     for name, option in ((options.name, "--name"), (options.cluster, "--cluster")):
         if not NAME.match(name):
-            advice = "letters, digits, dots, dashes and underscores, at most 64"
-            raise WrongCallError(f"{option} {name!r} will not do; use {advice}.", kind="bad-name")
+            advice = (
+                "Use at most 64 letters, digits, dots, hyphens and underscores, starting with "
+                "a letter or digit"
+            )
+            raise WrongCallError(f"invalid {option} {name!r}. {advice}.", kind="bad-name")
     profile = next((p for p in PROFILES.values() if p.profile == options.profile), None)
     if profile is None:
         raise WrongCallError(
-            f"There is no profile {options.profile!r}; use demo or lan.", kind="bad-profile"
+            f"unknown profile {options.profile!r}. Use demo or lan.", kind="bad-profile"
         )
     count = options.partitions
     if not 1 <= count <= PARTITIONS_MAX or count & (count - 1):
         raise WrongCallError(
-            f"--partitions is a power of two, at most {PARTITIONS_MAX}.", kind="bad-partitions"
+            f"--partitions must be a power of two between 1 and {PARTITIONS_MAX}.",
+            kind="bad-partitions",
         )
     if not 1 <= options.replicas <= REPLICAS_MAX:
-        raise WrongCallError(f"--replicas is 1 to {REPLICAS_MAX}.", kind="bad-replicas")
+        raise WrongCallError(
+            f"--replicas must be between 1 and {REPLICAS_MAX}.", kind="bad-replicas"
+        )
     _check_bind("--gossip", options.gossip, public=options.public or bool(options.secret_file))
     _check_bind("--window", options.window, public=options.public or bool(options.token_file))
     _check_remote_addresses(options)
     if bool(options.tls_cert) != bool(options.tls_key):
         raise WrongCallError(
-            "--tls-cert and --tls-key go together: name both files.", kind="incomplete-tls"
+            "--tls-cert and --tls-key must be used together.", kind="incomplete-tls"
         )
     architecture = _build_architecture(options)
     majority = options.replicas // 2 + 1
@@ -365,7 +371,7 @@ def _open_log_file(path: str) -> LineFile | None:
         return LineFile(path) if path else None
     except OSError as error:
         raise WrongCallError(
-            f"--log {path}: {error.strerror or error}.", kind="bad-log-file"
+            f"cannot open log file {path}: {error.strerror or error}.", kind="bad-log-file"
         ) from None
 
 
@@ -374,17 +380,19 @@ def _build_architecture(options: NodeOptions) -> ArchitectureConfig:
     if kind not in get_args(ArchitectureName):
         names = ", ".join(get_args(ArchitectureName))
         raise WrongCallError(
-            f"There is no architecture {kind!r}; there are {names}.", kind="bad-architecture"
+            f"unknown architecture {kind!r}. Choose from: {names}.", kind="bad-architecture"
         )
     if kind != "masterless" and not founders:
-        advice = "name the cluster's first members, the same on every node: --founders n1,n2,n3"
+        advice = "List the same initial members on every node, for example --founders n1,n2,n3"
         raise WrongCallError(
-            f"--architecture {kind} needs --founders; {advice}.", kind="no-founders"
+            f"--architecture {kind} requires --founders. {advice}.", kind="no-founders"
         )
     if invalid := [name for name in founders if not NAME.match(name)]:
-        raise WrongCallError(f"--founders {invalid[0]!r} is no name of a node.", kind="bad-name")
+        raise WrongCallError(f"invalid node name {invalid[0]!r} in --founders.", kind="bad-name")
     if len(set(founders)) != len(founders):
-        raise WrongCallError("--founders names somebody twice.", kind="duplicate-founder")
+        raise WrongCallError(
+            "--founders lists the same node more than once.", kind="duplicate-founder"
+        )
     if options.restored and kind != "majority":
         raise WrongCallError(
             "--restored requires --architecture majority. To replace one node's disk, start the node "
@@ -392,7 +400,7 @@ def _build_architecture(options: NodeOptions) -> ArchitectureConfig:
             kind="restored-without-majority",
         )
     if options.queue < 0:
-        raise WrongCallError("--queue is 0 (no limit) or more.", kind="bad-queue")
+        raise WrongCallError("--queue must not be negative. Use 0 for no limit.", kind="bad-queue")
     return ArchitectureConfig(
         kind=cast("ArchitectureName", kind), founders=founders, queue_max=options.queue
     )
@@ -405,13 +413,16 @@ def _check_bind(option: str, address: str, *, public: bool) -> None:
     endpoint = None if numeric is None else parse_address(numeric)
     if endpoint is None:
         raise WrongCallError(
-            f"{option} {address} is not an address; write it as 127.0.0.1:7400.", kind="bad-address"
+            f"invalid {option} address {address}. Use HOST:PORT, where HOST is an address of "
+            "this machine.",
+            kind="bad-address",
         )
     if not public and not is_loopback(endpoint[0]):
         file = "--secret-file" if option == "--gossip" else "--token-file"
-        advice = f"give all nodes a {file}, or add --public if everybody may come in"
+        advice = f"Start every node with {file}, or add --public to allow unauthenticated access"
         raise WrongCallError(
-            f"{option} {address} can be reached by others; {advice}.", kind="unprotected-address"
+            f"refusing to listen on {option} {address} without authentication. {advice}.",
+            kind="unprotected-address",
         )
 
 
@@ -430,13 +441,14 @@ def _check_remote_addresses(options: NodeOptions) -> None:
         endpoint = split_name(address)
         if address and (endpoint is None or (option == "--join" and not endpoint[1])):
             raise WrongCallError(
-                f"{option} {address} is not an address; write it as HOST:PORT.", kind="bad-address"
+                f"invalid {option} address {address}. Use the form HOST:PORT.", kind="bad-address"
             )
     advertised = options.advertise or options.gossip
     if is_wildcard((split_name(advertised) or ("", 0))[0]):
-        advice = "say with --advertise HOST:PORT where others find this node"
+        advice = "Use --advertise HOST:PORT to specify an address that other nodes can connect to"
         raise WrongCallError(
-            f"{advertised} is no address to be found at; {advice}.", kind="wildcard-address"
+            f"cannot advertise the wildcard address {advertised}. {advice}.",
+            kind="wildcard-address",
         )
 
 
@@ -505,7 +517,8 @@ def warn_if_open(options: NodeOptions) -> None:
             " and ".join(dict.fromkeys(item)) for item in zip(*missing, strict=True)
         )
         warning = (
-            f"without {flags} whoever reaches {addresses} can read, change and stop everything"
+            f"authentication is disabled: anyone who can connect to {addresses} can read or modify "
+            f"data and stop nodes. Use {flags} to enable it."
         )
         LOG.warning(warning)
 
@@ -633,10 +646,10 @@ def _print_ready(ready: Ready) -> None:
 def _log_start(options: NodeOptions, gossip: str, http_address: str) -> None:
     from cluster.runtime.node_log import LOG
 
-    details = f"gossip {gossip}, window {http_address}, data {options.data}"
-    LOG.info("started as process %d of cluster %s: %s", os.getpid(), options.cluster, details)
+    details = f"gossip address {gossip}, HTTP address {http_address}, data directory {options.data}"
+    LOG.info("started with PID %d in cluster %s: %s", os.getpid(), options.cluster, details)
     if options.join:
-        LOG.info("joins through %s", ", ".join(options.join))
+        LOG.info("joining the cluster through %s", ", ".join(options.join))
 
 
 async def _wait_for_shutdown(
@@ -656,22 +669,24 @@ async def _wait_for_shutdown(
     if driver.halted.done():
         pass
     elif shutdown.reason.result() == "stdin":
-        reason = "whoever started it is gone"
+        reason = "standard input was closed"
     elif not leaves:
-        reason = f"{shutdown.reason.result()} stops it, and it keeps its places"
+        reason = (
+            f"received {shutdown.reason.result()}; not leaving the cluster because of --no-leave"
+        )
     else:
-        LOG.info("is told to end by %s: leaves the cluster", shutdown.reason.result())
+        LOG.info("received %s; leaving the cluster", shutdown.reason.result())
         leaving = asyncio.create_task(driver.request(LeaveCommand()))
         longest_us = config.data.drain_max_us + config.membership.leave_linger_us
         linger_s = longest_us / 1e6 + LEAVE_S
         await asyncio.wait((driver.halted,), timeout=linger_s)
         leaving.cancel()
-        reason = "nobody heard its farewell"
+        reason = "timed out while leaving the cluster"
     if not driver.halted.done():
-        LOG.info("ended: %s", reason)
+        LOG.info("stopped: %s", reason)
         return False
     halt = driver.halted.result()
-    LOG.log(logging.ERROR if halt.failed else logging.INFO, "ended: %s", halt.reason)
+    LOG.log(logging.ERROR if halt.failed else logging.INFO, "stopped: %s", halt.reason)
     if halt.failed and json_errors:
         _print_failure(halt.kind, halt.reason)
     return halt.failed
@@ -689,7 +704,7 @@ def main() -> int:
 
     class Parser(OptionParser):
         def error(self, message: str) -> NoReturn:
-            self.exit(2, f"{PREFIX}{message}; see --help.\n")
+            self.exit(2, f"{PREFIX}{message} (see --help)\n")
 
     command = "python -m cluster"  # verbatim
     parser = Parser(prog=command, description="Run a single node in the foreground.")

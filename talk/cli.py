@@ -50,7 +50,9 @@ def looks(args: argparse.Namespace) -> bool:
     if args.notes is None or not args.notes.isdecimal():
         return args.notes is not None
     if not (args.notes.isascii() and int(args.notes[:9]) <= PORT_MAX):
-        raise CommandError(f"--notes: {args.notes} is not a port from 0 to {PORT_MAX}", WRONG_CALL)
+        raise CommandError(
+            f"invalid --notes port {args.notes}: must be between 0 and {PORT_MAX}", WRONG_CALL
+        )
     return False
 
 
@@ -64,7 +66,11 @@ def look(args: argparse.Namespace) -> int:
     except NotesError as error:
         raise CommandError(str(error), WRONG_CALL) from None
     if not sys.stdout.isatty():
-        raise CommandError("the presenter's view needs a terminal, or a browser", WRONG_CALL)
+        raise CommandError(
+            "the presenter view requires a terminal. Run this command in a terminal, or open "
+            "the URL in a browser.",
+            WRONG_CALL,
+        )
     app = PresenterApp(line, appearance_of(args))
     code = app.run()
     if app.never:
@@ -85,10 +91,10 @@ async def serve_notes(app: StageApp, args: argparse.Namespace) -> Notes | None:
     except (NotesError, TimingError) as error:
         raise CommandError(str(error), WRONG_CALL) from None
     app.on_tick.append(notes.changed)
-    warning = "" if host == LOOPBACK else " Whoever has this address can lead the talk."
-    say(f"the presenter's view: {notes.address}")
-    say(f"  in a browser, or in another terminal: talk --notes ADDRESS.{warning}")
-    say("  the audience should not see this address")
+    warning = "" if host == LOOPBACK else " Anyone with this URL can control the talk."
+    say(f"Presenter view: {notes.address}")
+    say(f"  Open it in a browser, or run `talk --notes URL` in another terminal.{warning}")
+    say("  Do not show this URL to the audience.")
     return notes
 
 
@@ -96,7 +102,7 @@ async def enter() -> None:
     """Wait for the user to press Enter, without blocking the web servers."""
     import asyncio
 
-    say("enter begins the talk")
+    say("Press Enter to start the talk.")
 
     if not sys.stdin.isatty():
         return
@@ -151,7 +157,10 @@ async def serve_hall(app: StageApp, args: argparse.Namespace) -> HallPage | None
 BUNDLED: Final = Path(__file__).resolve().parent / "slides" / "road.md"
 SIZE: Final = (120, 36)
 """Size of exported slides and of a talk without a terminal, in columns and rows."""
-STAGE_UNSEEN: Final = "the stage needs a terminal; --check does without, and so do --serve PORT and --notes PORT together"
+STAGE_UNSEEN: Final = (
+    "presenting requires a terminal. To run without one, use --check, or use both --serve PORT "
+    "and --notes PORT."
+)
 ENDS: Final = """\
 keyboard shortcuts:
   Space  Go to the next step, or wait for the current live demo
@@ -296,52 +305,54 @@ def _load_deck(path: Path) -> Deck:
         return open_deck(str(path), measures=MEASURES, pairs=pairs)
     except DeckError as error:
         more = len(mistakes(str(path), measures=MEASURES, pairs=pairs)) - 1
-        hint = f" ({more} more: --lint says all)" if more > 0 else ""
+        hint = f" ({more} more; use --lint to list all errors)" if more > 0 else ""
         raise CommandError(f"{error}{hint}", DECK_WRONG) from None
 
 
 def _validate_options(args: argparse.Namespace) -> None:
     """Raise `CommandError` if options conflict or would have no effect."""
     if args.real and args.simulated:
-        raise CommandError("--real and --simulated exclude each other", WRONG_CALL)
+        raise CommandError("--real and --simulated cannot be used together", WRONG_CALL)
     if args.check and args.stage is not None:
-        raise CommandError("--check takes --slide N, or the whole deck", WRONG_CALL)
+        raise CommandError(
+            "--stage cannot be used with --check. Use --slide N to check a single slide.",
+            WRONG_CALL,
+        )
     checked = args.check or args.export is not None
     if checked and (args.serve is not None or args.serve_host is not None):
-        raise CommandError("--serve is for the stage: nobody looks on at a check", WRONG_CALL)
+        raise CommandError("--serve cannot be used with --check or --export", WRONG_CALL)
     if args.serve_host is not None and args.serve is None:
-        raise CommandError("--serve-host says for whom the page is: add --serve PORT", WRONG_CALL)
+        raise CommandError("--serve-host requires --serve PORT", WRONG_CALL)
     if args.notes_host is not None and (args.notes is None or looks(args)):
-        raise CommandError(
-            "--notes-host says for whom the presenter's view is: add --notes PORT", WRONG_CALL
-        )
+        raise CommandError("--notes-host requires --notes PORT", WRONG_CALL)
     if args.with_notes and args.export is None:
-        raise CommandError(
-            "--with-notes puts the notes on the exported page: add --export FILE.html", WRONG_CALL
-        )
+        raise CommandError("--with-notes requires --export FILE.html", WRONG_CALL)
     if args.check and args.notes is not None:
-        raise CommandError("--notes is for the stage: nobody presents a check", WRONG_CALL)
+        raise CommandError("--notes cannot be used with --check", WRONG_CALL)
     if args.serve and args.notes is not None and args.notes == str(args.serve):
-        raise CommandError("--serve and --notes need a port each", WRONG_CALL)
+        raise CommandError("--serve and --notes must use different ports", WRONG_CALL)
     if args.recorded is not None and args.shipped:
-        raise CommandError("--from and --recorded exclude each other", WRONG_CALL)
+        raise CommandError("--from and --recorded cannot be used together", WRONG_CALL)
     if (args.recorded is not None or args.shipped) and args.rehearse is not None:
-        raise CommandError("--from tells a recording: there is nothing to rehearse", WRONG_CALL)
+        raise CommandError("--rehearse cannot be used with --from or --recorded", WRONG_CALL)
     if not (args.check or args.export) and (args.json or args.junit):
-        raise CommandError("--json and --junit say what --check found: add --check", WRONG_CALL)
+        raise CommandError("--json and --junit require --check", WRONG_CALL)
 
 
 def _first_slide_index(deck: Deck, args: argparse.Namespace) -> int:
     """Return the index of the first slide to show."""
     if args.slide is not None:
         if not 1 <= args.slide <= len(deck.slides):
-            raise CommandError(f"there are slides 1 to {len(deck.slides)}", WRONG_CALL)
+            raise CommandError(f"--slide must be between 1 and {len(deck.slides)}", WRONG_CALL)
         return args.slide - 1
     if args.stage is not None:
         stages = {slide.stage: index for index, slide in enumerate(deck.slides) if slide.stage}
         if args.stage not in stages:
             known = ", ".join(map(str, sorted(stages))) or "none"
-            raise CommandError(f"the stages of this deck are: {known}", WRONG_CALL)
+            raise CommandError(
+                f"the deck has no section {args.stage}. Valid values for --stage: {known}",
+                WRONG_CALL,
+            )
         return stages[args.stage]
     return 0
 
@@ -513,8 +524,8 @@ async def _watch_overlay(args: argparse.Namespace) -> int:
     from tui.terminal import can_draw
 
     if not can_draw():
-        raise CommandError("nobody could see it here; start it in a terminal", WRONG_CALL)
-    warn("playing a thousand peers, some seconds…")
+        raise CommandError("the overlay command requires an interactive terminal", WRONG_CALL)
+    warn("Simulating 1,000 peers; this takes a few seconds...")
     try:
         film = await filmed(args.seed)
     except FilmError as error:

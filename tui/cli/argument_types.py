@@ -53,12 +53,12 @@ def _parse_address(text: str) -> str:
     host, _, port = text.removesuffix("/").rpartition(":")
     valid_host = len(host) <= 253 and re.fullmatch(HOST, host)
     if not separator and ERLANG.match(text):
-        raise argparse.ArgumentTypeError(f"of Erlang nodes write erlang://{text}")
+        raise argparse.ArgumentTypeError(f"to connect to an Erlang node, use erlang://{text}")
     if not valid_host or not (port.isascii() and port.isdigit() and 0 < int(port) < 65_536):
         raise argparse.ArgumentTypeError(
             # Omit everything before the last @, because it might contain a password.
-            f"{text.rpartition('@')[2]!r} is not a node's window; write HOST:PORT, "
-            f"or {', '.join(examples())}"
+            f"invalid address {text.rpartition('@')[2]!r}. Use HOST:PORT for a node's HTTP "
+            f"API, or one of {', '.join(examples())}"
         )
     if scheme == "https":
         from cluster.api.http_client import speak_tls
@@ -71,28 +71,32 @@ def _parse_address(text: str) -> str:
 
 def room_name(text: str) -> str:
     if not re.match(ROOM_NAME, text):
-        advice = "1 to 64 letters, digits, - _ . ~, not beginning with a dot"
-        raise argparse.ArgumentTypeError(f"{text!r} is not a room's name: {advice}")
+        advice = (
+            "use 1 to 64 letters, digits or the characters - _ . ~, and do not start with a dot"
+        )
+        raise argparse.ArgumentTypeError(f"invalid room name {text!r}: {advice}")
     return text
 
 
 def header_text(text: str) -> str:
     """Validate a value for an HTTP header, such as a causal context or a content type."""
     if not (text.isascii() and text.isprintable()):
-        raise argparse.ArgumentTypeError("this must be printable ASCII, as a read gave it")
+        raise argparse.ArgumentTypeError("the value must contain only printable ASCII characters")
     return text
 
 
 def node_count(text: str) -> int:
     if not (text.isascii() and text.isdigit() and 1 <= int(text) <= 30):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number of nodes from 1 to 30")
+        raise argparse.ArgumentTypeError(
+            f"invalid number of nodes {text!r}: must be between 1 and 30"
+        )
     return int(text)
 
 
 def port(text: str) -> int:
     """Parse a TCP port number. Port 0 selects a free port."""
     if not (text.isascii() and text.isdigit() and int(text) <= 65_535):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a port from 0 to 65535")
+        raise argparse.ArgumentTypeError(f"invalid port {text!r}: must be between 0 and 65535")
     return int(text)
 
 
@@ -103,7 +107,9 @@ def seconds(text: str) -> float:
     except ValueError:
         value = 0.0
     if not 0 < value < 1e6:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number of seconds")
+        raise argparse.ArgumentTypeError(
+            f"invalid duration {text!r}: must be a positive number of seconds, less than 1000000"
+        )
     return value
 
 
@@ -113,13 +119,13 @@ def share(text: str) -> float:
     except ValueError:
         value = -1.0
     if not 0 <= value <= 1:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a share from 0 to 1")
+        raise argparse.ArgumentTypeError(f"invalid fraction {text!r}: must be between 0 and 1")
     return value
 
 
 def whole_number(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 12):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number")
+        raise argparse.ArgumentTypeError(f"invalid number {text!r}: must be a non-negative integer")
     return int(text)
 
 
@@ -127,7 +133,7 @@ def milliseconds(text: str) -> int:
     """Parse an integer number of milliseconds between 0 and 60,000."""
     if not (text.isascii() and text.isdigit() and int(text) <= 60_000):
         raise argparse.ArgumentTypeError(
-            f"{text!r} is not a number of milliseconds from 0 to 60000"
+            f"invalid duration {text!r}: must be between 0 and 60000 milliseconds"
         )
     return int(text)
 
@@ -135,7 +141,7 @@ def milliseconds(text: str) -> int:
 def standard_input() -> bytes:
     """Read all of standard input, for an argument that was given as `-`."""
     if sys.stdin.name == os.devnull:  # `masterless.main` substitutes this for a closed stream.
-        raise CommandError("standard input is closed: nothing can be read there", WRONG_CALL)
+        raise CommandError("cannot read the value because standard input is closed", WRONG_CALL)
     try:
         return read_stream(sys.stdin.buffer, "standard input", STANDARD_INPUT_BYTES_MAX)
     except InputLimitError as error:
@@ -146,11 +152,13 @@ def new_file(text: str) -> str:
     """Check that an output file can be written, without creating it."""
     folder = os.path.dirname(text) or "."
     if os.path.isdir(text):
-        raise argparse.ArgumentTypeError(f"{text!r} is a directory; name a file")
+        raise argparse.ArgumentTypeError(f"{text!r} is a directory, not a file")
     if not os.path.isdir(folder):
-        raise argparse.ArgumentTypeError(f"{text!r} cannot be written: there is no {folder!r}")
+        raise argparse.ArgumentTypeError(
+            f"cannot write {text!r}: directory {folder!r} does not exist"
+        )
     if not os.access(text if os.path.exists(text) else folder, os.W_OK):
-        raise argparse.ArgumentTypeError(f"{text!r} cannot be written: no permission")
+        raise argparse.ArgumentTypeError(f"cannot write {text!r}: permission denied")
     return text
 
 
@@ -160,7 +168,7 @@ def new_folder(text: str) -> str:
     while not os.path.lexists(nearest):
         nearest = os.path.dirname(nearest)
     if not os.path.isdir(nearest):
-        raise argparse.ArgumentTypeError(f"{text!r} cannot be made: {nearest!r} is no directory")
+        raise argparse.ArgumentTypeError(f"cannot create {text!r}: {nearest!r} is not a directory")
     if not os.access(nearest, os.W_OK | os.X_OK):
-        raise argparse.ArgumentTypeError(f"{text!r} cannot be written: no permission")
+        raise argparse.ArgumentTypeError(f"cannot write to {text!r}: permission denied")
     return text

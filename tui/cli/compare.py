@@ -109,14 +109,14 @@ def _add_export(command: Parser) -> None:
 def _export_file(text: str) -> str:
     if not text.lower().endswith((".svg", ".html")):
         raise argparse.ArgumentTypeError(
-            f"{text!r} ends in neither .svg nor .html, which say what it becomes"
+            f"unsupported file type {text!r}: the file name must end in .svg or .html"
         )
     return new_file(text)
 
 
 def _check_theme_option(args: argparse.Namespace) -> None:
     if args.export is None and args.theme is not None:
-        raise CommandError("--theme is for a file: add --export FILE", WRONG_CALL)
+        raise CommandError("--theme requires --export FILE", WRONG_CALL)
 
 
 def compare(args: argparse.Namespace) -> int:
@@ -156,7 +156,7 @@ def _run_simulated(request: _ComparisonRequest, output: _ComparisonOutput, jobs:
             output.add(comparison)
     except WorkerDiedError as error:
         output.bar.clear()
-        message = "a process that played a world died; its own message is above"
+        message = "a simulation worker crashed; see its error above"
         raise CommandError(message, NOT_FINE) from error
 
 
@@ -206,7 +206,7 @@ class _ComparisonOutput:
         report = document(self.found)
         show(json.dumps(report, indent=2) if self._json else "\n" + legend(self._width()))
         for message in report["broken"]:
-            warn(f"broken: {message}")
+            warn(f"guarantee violated: {message}")
         return FINE if report["fine"] else NOT_FINE
 
 
@@ -249,7 +249,7 @@ def add_pair(words: Commands) -> None:
 
 def seed(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 12):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a seed; write a whole number")
+        raise argparse.ArgumentTypeError(f"invalid seed {text!r}: must be a non-negative integer")
     return int(text)
 
 
@@ -262,7 +262,7 @@ def pair(args: argparse.Namespace) -> int:
 
     _check_theme_option(args)
     if args.name is None and args.export is not None:
-        raise CommandError("--export draws what was played: name a pair, or all", WRONG_CALL)
+        raise CommandError("--export requires the name of an experiment, or 'all'", WRONG_CALL)
     if args.name is None:
         rows = list(PAIRS.values())
         entries = [{"name": p.name, "number": p.number, "dont": p.dont, "do": p.do} for p in rows]
@@ -274,7 +274,7 @@ def pair(args: argparse.Namespace) -> int:
         try:
             record = play(name, args.seed, lambda line, n=name: output.progress(f"{n}: {line}"))
         except NotReachedError as error:
-            message = f"{name} could not be played with seed {args.seed}: {error}"
+            message = f"experiment {name} failed to run with seed {args.seed}: {error}"
             raise CommandError(message, NOT_FINE) from error
         if not args.json:
             output.say(*([""] if records else []), *pair_text(record))

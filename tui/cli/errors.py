@@ -62,6 +62,6 @@ class NotANodeError(CommandError):
     """Raised when the server at an address is not a masterless node."""
 
     def __init__(self, at: str) -> None:
-        advice = "look for it in what `up` printed"
-        message = f"something answers at {at} that is no node's window; {advice}"
+        advice = "Use a node's HTTP address, which `up` and `node` print at startup."
+        message = f"the server at {at} is not a masterless node. {advice}"
         super().__init__(message, NO_ANSWER, "no-node")

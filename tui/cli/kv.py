@@ -120,17 +120,19 @@ def change(args: argparse.Namespace) -> bytes:
 
     if TYPES[args.type].takes != "field":
         if args.field is not None or args.field_type is not None:
-            message = f"only a map has fields; a {args.type} goes without --field and --field-type"
+            message = f"--field and --field-type apply only to maps, not to a {args.type}"
             raise CommandError(message, WRONG_CALL)
         return json.dumps(_change_of(TYPES[args.type].takes, f"a {args.type}", args)).encode()
     if not args.field:
-        message = "which field of the map? Name it with --field; --field NAME --remove removes it"
+        message = (
+            "updating a map requires --field NAME. To remove a field, use --field NAME --remove."
+        )
         raise CommandError(message, WRONG_CALL)
     if args.remove == []:
         return json.dumps({"remove": args.field}).encode()
     kind = args.field_type or "counter"
     body = {"field": args.field, "type": kind}
-    target = f"a field that holds a {kind} (--field-type)"
+    target = f"a {kind} field (see --field-type)"
     return json.dumps({**body, **_change_of(TYPES[kind].takes, target, args)}).encode()
 
 
@@ -140,17 +142,17 @@ def _change_of(takes: ChangeArgument, target: str, args: argparse.Namespace) -> 
             amounts = [plain(text) for text in args.add or ()]
             if len(amounts) == 1 and isinstance(amounts[0], int):
                 return {"add": amounts[0]}
-            expected = "--add and one whole number, like --add 5"
+            expected = "--add with one integer, for example --add 5"
         case "elements":
             if args.add or args.remove:
                 verb, texts = ("add", args.add) if args.add else ("remove", args.remove)
                 return {verb: [plain(text) for text in texts]}
-            expected = "--add or --remove and its elements, like --add a b"
+            expected = "--add or --remove with at least one element, for example --add a b"
         case "value" | "field":
             if args.set is not None:
                 return {"set": plain(args.set)}
-            expected = "--set and a value, like --set a"
-    raise CommandError(f"{target} is changed by {expected}", WRONG_CALL)
+            expected = "--set with a value, for example --set a"
+    raise CommandError(f"updating {target} requires {expected}", WRONG_CALL)
 
 
 def _send(args: argparse.Namespace) -> KeyResult:
@@ -196,7 +198,7 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> int:
             sys.stdout.flush()
         warn("\n".join(kv_notes(response, args.prog, args.key, args.at)))
     if status == 404:
-        warn(f"{args.prog}: {args.key!r} is absent: {parse_json(body)['detail']}")
+        warn(f"{args.prog}: key {args.key!r} not found: {parse_json(body)['detail']}")
     return NOT_FINE if status == 404 else FINE
 
 
@@ -265,7 +267,7 @@ def kv_notes(
     notes: list[str] = []
     if said.status == 300:
         notes.append(
-            "these values stand side by side: none replaced another. This keeps only VALUE:"
+            "The key has concurrent values (siblings). To replace them all with VALUE, run:"
         )
         options = f"--at {at} --context {said.context}"
         notes.append(command_line("put", f"{quote(key)} VALUE", options))
@@ -277,10 +279,13 @@ def kv_notes(
         remaining = parse_json(said.body).get("siblings", 0) - (said.verb == "put")
         if remaining > 0:
             outcome = (
-                "it now stands beside the older value" if said.verb == "put" else "the value stays"
+                "The new value was stored as a sibling of the existing value"
+                if said.verb == "put"
+                else "The existing value was not deleted"
             )
             notes.append(
-                f"{outcome}: a write replaces what its --context saw. What the key holds now:"
+                f"{outcome}, because a write replaces only the versions in its --context. To "
+                "see the current values, run:"
             )
             notes.append(command_line("get", quote(key), f"--at {at}"))
     return notes

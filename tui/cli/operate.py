@@ -235,7 +235,11 @@ def transfers(args: argparse.Namespace) -> int:
 
     if args.act:
         if args.partition is None:
-            raise CommandError(f"{args.act} which partition? See `transfers`", WRONG_CALL)
+            raise CommandError(
+                f"{args.act} requires a partition number. Run `transfers ADDRESS` to list the "
+                "transfers.",
+                WRONG_CALL,
+            )
         body = {"command": "transfer", "partition": args.partition, "do": args.act}
         order(args.address, "POST", "/command", body)
         done = "is cancelled" if args.act == "cancel" else "goes on"
@@ -253,7 +257,7 @@ def plan(args: argparse.Namespace) -> int:
     from tui.cli.status_text import to_json
 
     if not args.join and not args.drain:
-        raise CommandError("say what would change: --join NODE, --drain NODE", WRONG_CALL)
+        raise CommandError("plan requires --join NODE or --drain NODE", WRONG_CALL)
     view, now = cluster_view(args.address)
     try:
         joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
@@ -302,7 +306,10 @@ def forget(args: argparse.Namespace) -> int:
 
 
 def _cannot_ask(command_line: str) -> CommandError:
-    return CommandError(f"nobody can be asked here; {command_line} does it", WRONG_CALL)
+    return CommandError(
+        f"cannot ask for confirmation without a terminal. To proceed, run: {command_line}",
+        WRONG_CALL,
+    )
 
 
 def _confirm(command_line: str) -> bool:
@@ -311,7 +318,7 @@ def _confirm(command_line: str) -> bool:
     """
     if not sys.stdin.isatty():
         raise _cannot_ask(command_line)
-    print("Go on? [y/N] ", end="", flush=True)
+    print("Continue? [y/N] ", end="", flush=True)
     try:
         return sys.stdin.readline().strip().lower() in ("y", "yes")
     except KeyboardInterrupt:

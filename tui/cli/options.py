@@ -78,7 +78,7 @@ def add_engine_files(word: Parser) -> None:
             file = by.get(ENGINES[named].same_as or named) if named in ENGINES else None
             if file is None:
                 examples = " and ".join(map(_example, by))
-                raise CommandError(f"--{option} is for {examples} only: leave it out", WRONG_CALL)
+                raise CommandError(f"--{option} can be used only with {examples}", WRONG_CALL)
             joint = "&" if "?" in args.address else "?"
             args.address = f"{args.address}{joint}{file.query}={quote(given)}"
         return run(args)
@@ -196,11 +196,11 @@ def page_of(
     can inject faults.
     """
     if args.serve is None and args.host is not None:
-        raise CommandError("--host says for whom a page is: add --serve PORT", WRONG_CALL)
+        raise CommandError("--host requires --serve PORT", WRONG_CALL)
     if args.serve is None:
         return None
     if getattr(args, "plain", False):
-        raise CommandError("--serve shows a dashboard: leave out --plain", WRONG_CALL)
+        raise CommandError("--serve cannot be used with --plain", WRONG_CALL)
     from tui.web.dashboard_page import DashboardPage
 
     return DashboardPage(

@@ -182,7 +182,9 @@ def _parse_request(args: argparse.Namespace) -> tuple[str, bytes]:
     if message is not None and act == "close":
         raise CommandError("close takes no message", WRONG_CALL)
     if act != "open" and (args.keep or args.behaviour):
-        raise CommandError("--keep and --behaviour are said when a room is opened", WRONG_CALL)
+        raise CommandError(
+            "--keep and --behaviour can be used only with the open action", WRONG_CALL
+        )
     if message is None:
         return act, SCORES.encode() if act == "call" else b""
     return act, standard_input() if message == "-" else os.fsencode(message)

@@ -264,14 +264,14 @@ def sim(args: argparse.Namespace) -> int:
     if not args.check:
         return watch(args)
     if args.record is not None or args.do is not None or args.architecture is not None:
-        message = "--check judges a masterless world: leave out --record, --do and --architecture"
+        message = "--check cannot be used with --record, --inject or --architecture"
         raise CommandError(message, WRONG_CALL)
     if args.serve is not None or args.host is not None:
-        raise CommandError("--check shows nothing: leave out --serve and --host", WRONG_CALL)
+        raise CommandError("--check cannot be used with --serve or --host", WRONG_CALL)
     args.faults = args.faults or "hell"
     files = Files(args.history, args.elle, args.shiviz)
     if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
-        sentence = "--seeds goes without --seed, --only, --history, --elle and --shiviz"
+        sentence = "--seeds cannot be used with --seed, --episodes, --history, --elle or --shiviz"
         raise CommandError(sentence, WRONG_CALL)
     from tui.cli.trials import TrialOutput, sweep, trial
 
@@ -290,15 +290,21 @@ def sim(args: argparse.Namespace) -> int:
 def watch(args: argparse.Namespace) -> int:
     judged = args.seeds is not None or args.only is not None or args.json
     if judged or any((args.history, args.elle, args.shiviz)):
-        raise CommandError("these options judge a world: add --check", WRONG_CALL)
+        raise CommandError(
+            "--seeds, --episodes, --json, --history, --elle and --shiviz require --check",
+            WRONG_CALL,
+        )
     recorded: Path | None = args.record
     if recorded is None and args.do is not None:
-        raise CommandError("--do says what to record: add --record FILE.rec", WRONG_CALL)
+        raise CommandError("--inject requires --record FILE.rec", WRONG_CALL)
     if recorded is not None and args.serve is not None:
-        raise CommandError("--record opens no dashboard: leave out --serve", WRONG_CALL)
+        raise CommandError("--record cannot be used with --serve", WRONG_CALL)
     page = page_of(args, "sim", acts=True, simulated=True)
     if recorded is None and page is None and not can_draw():
-        message = "nobody could see a dashboard here; --record FILE.rec and --check do without"
+        message = (
+            "the dashboard requires a terminal. To run without one, use --record FILE.rec or "
+            "--check."
+        )
         raise CommandError(message, WRONG_CALL)
     from cluster.sim.watch import Setup
     from tui.app import run_sim
