@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from tui.view.model import ClusterView
 
 
-# --- `fault cut|loss|delay|partition|heal`: the links of one node, or of all -----------------------
+# --- Network faults --------------------------------------------------------------------------------
 
 # `partition` and `heal --everywhere` discover all nodes through one address, and send a request to
 # each.
@@ -43,13 +43,15 @@ def add_fault(words: Commands) -> None:
     )
     faults = offered("shell")
     verbs = command.add_subparsers(
-        metavar="|".join(each.kind for each in faults), required=True, parser_class=Parser
+        metavar="|".join(fault_type.kind for fault_type in faults),
+        required=True,
+        parser_class=Parser,
     )
-    for each in faults:
-        if "node" not in each.by:
+    for fault_type in faults:
+        if "node" not in fault_type.by:
             continue
-        summary = LINK_FAULT_HELP.get(each.kind, each.help)
-        sub = verbs.add_parser(each.kind, help=summary, description=f"{summary}.")
+        summary = LINK_FAULT_HELP.get(fault_type.kind, fault_type.help)
+        sub = verbs.add_parser(fault_type.kind, help=summary, description=f"{summary}.")
         add = sub.add_argument
         add(
             "peers",
@@ -64,14 +66,14 @@ def add_fault(words: Commands) -> None:
             metavar="ADDRESS",
             help="HTTP address of the target node, as HOST:PORT",
         )
-        if each.kind == "cut":
+        if fault_type.kind == "cut":
             add(
                 "--direction",
                 choices=("both", "in", "out"),
                 default="both",
                 help="Direction of the traffic to block (default: both)",
             )
-        if each.takes == "share":
+        if fault_type.takes == "share":
             add(
                 "--fraction",
                 type=share,
@@ -79,7 +81,7 @@ def add_fault(words: Commands) -> None:
                 metavar="0..1",
                 help="Fraction of packets to drop, from 0 to 1",
             )
-        if each.takes == "node and time":
+        if fault_type.takes == "node and time":
             add(
                 "--ms",
                 type=milliseconds,
@@ -88,13 +90,13 @@ def add_fault(words: Commands) -> None:
                 dest="delay_ms",
                 help="Delay in milliseconds, from 0 to 60000",
             )
-        if each.kind == "heal":
+        if fault_type.kind == "heal":
             add(
                 "--everywhere",
                 action="store_true",
                 help="Remove the faults on every node of the cluster",
             )
-        sub.set_defaults(run=fault, verb=each.kind)
+        sub.set_defaults(run=fault, verb=fault_type.kind)
     summary = "Create a network partition between the listed nodes and the rest of the cluster"
     sub = verbs.add_parser("partition", help=summary, description=f"{summary}.")
     sub.add_argument(
@@ -301,8 +303,8 @@ def forget(args: argparse.Namespace) -> int:
         say("Nothing was changed.")
         return NOT_FINE
     order(args.at, "POST", "/command", {"command": "forget", "nodes": names})
-    who = " ".join(names)
-    return show(to_json({**result, "done": True}) if args.json else [f"Forgotten: {who}."])
+    node_names = " ".join(names)
+    return show(to_json({**result, "done": True}) if args.json else [f"Forgotten: {node_names}."])
 
 
 def _cannot_ask(command_line: str) -> CommandError:

@@ -25,9 +25,9 @@ def closest(word: str, words: Iterable[str]) -> str:
     """
     from difflib import get_close_matches
 
-    by_letters = {each.lower(): each for each in words}
-    found = get_close_matches(word.lower(), by_letters, 1)
-    return f"did you mean {by_letters[found[0]]}?" if found else ""
+    by_lowercase = {candidate.lower(): candidate for candidate in words}
+    matches = get_close_matches(word.lower(), by_lowercase, 1)
+    return f"did you mean {by_lowercase[matches[0]]}?" if matches else ""
 
 
 FREE: Final = "\0"
@@ -46,9 +46,9 @@ class Parser(OptionParser):
         raise SystemExit(WRONG_CALL)
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
-        words = [str(choice) for choice in action.choices or ()]
-        if words and value not in words and (meant := closest(str(value), words)):
-            raise argparse.ArgumentError(action, f"there is no {value!r}; {meant}")
+        choices = [str(choice) for choice in action.choices or ()]
+        if choices and value not in choices and (suggestion := closest(str(value), choices)):
+            raise argparse.ArgumentError(action, f"there is no {value!r}; {suggestion}")
         super()._check_value(action, value)
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
@@ -57,14 +57,16 @@ class Parser(OptionParser):
             return super().parse_known_args(args, namespace)
         self._mixes = True
         try:
-            found, unknown = self.parse_known_intermixed_args(_marked(args), namespace)
+            parsed, unknown = self.parse_known_intermixed_args(_marked(args), namespace)
         finally:
             self._mixes = False
-        for word in unknown:
-            option = word.partition("=")[0]
-            if option.startswith("--") and (meant := closest(option, self._option_string_actions)):
-                self.error(f"there is no {option}; {meant}")
-        return found, [word.removeprefix(FREE) for word in unknown]
+        for argument in unknown:
+            option = argument.partition("=")[0]
+            if option.startswith("--") and (
+                suggestion := closest(option, self._option_string_actions)
+            ):
+                self.error(f"there is no {option}; {suggestion}")
+        return parsed, [argument.removeprefix(FREE) for argument in unknown]
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
         return super()._get_value(action, arg_string.removeprefix(FREE))
@@ -100,12 +102,12 @@ class Commands:
         """Register a subcommand with the help `text`, and return its parser. `run` is None if it
         has subcommands of its own.
         """
-        about = text[0].upper() + text[1:] + "."
-        word: Parser = self._commands.add_parser(name, help=text, description=about)
-        self.parsers[name] = word
+        description = text[0].upper() + text[1:] + "."
+        parser: Parser = self._commands.add_parser(name, help=text, description=description)
+        self.parsers[name] = parser
         if run:
-            word.set_defaults(run=run)
-        return word
+            parser.set_defaults(run=run)
+        return parser
 
 
 def run_async(coroutine: Coroutine[Any, Any, int]) -> int:

@@ -1,4 +1,4 @@
-"""A progress bar on the terminal, for commands that take seconds."""
+"""A terminal progress bar for commands that run for several seconds."""
 
 from __future__ import annotations
 
@@ -8,25 +8,25 @@ from typing import Final
 from tui.terminal import can_draw
 
 BAR: Final = 30
-"""Cells of the bar of progress."""
+"""Width of the progress bar, in characters."""
 
 
 class ProgressBar:
-    """A bar on a terminal's standard error; elsewhere nothing."""
+    """A progress bar on standard error. It prints nothing if standard error is not a terminal."""
 
     def __init__(self, unit: str) -> None:
         self._unit = unit
-        self._terminal = can_draw(sys.stderr)
-        self._shown = False
+        self._is_terminal = can_draw(sys.stderr)
+        self._is_visible = False
 
     def show(self, done: int, total: int, what: str) -> None:
-        if self._terminal:
-            full = done * BAR // total
-            line = f"{'█' * full}{'░' * (BAR - full)} {done} of {total} {self._unit}  {what}"
+        if self._is_terminal:
+            filled = done * BAR // total
+            line = f"{'█' * filled}{'░' * (BAR - filled)} {done} of {total} {self._unit}  {what}"
             print(f"\r\x1b[K{line}", end="", file=sys.stderr, flush=True)
-            self._shown = True
+            self._is_visible = True
 
     def clear(self) -> None:
-        if self._shown:
-            self._shown = False
+        if self._is_visible:
+            self._is_visible = False
             print("\r\x1b[K", end="", file=sys.stderr, flush=True)

@@ -1,4 +1,4 @@
-"""The commands that start nodes: `demo`, `up`, `node`, and `maelstrom` for a node under Maelstrom."""
+"""The commands that start nodes: `demo`, `up`, `node` and `maelstrom`."""
 
 from __future__ import annotations
 
@@ -30,28 +30,30 @@ NODES_HELP = "Number of nodes, from 1 to 30 (default: 5)"
 
 
 def add(words: Commands) -> None:
-    word = words.add(
+    parser = words.add(
         "demo", demo, "Run a demo cluster in the dashboard and inject faults from the keyboard"
     )
-    word.add_argument("--nodes", type=node_count, default=5, metavar="N", help=NODES_HELP)
-    _add_profile(word)
-    _add_architecture(word)
-    word.add_argument(
+    parser.add_argument("--nodes", type=node_count, default=5, metavar="N", help=NODES_HELP)
+    _add_profile(parser)
+    _add_architecture(parser)
+    parser.add_argument(
         "--seed",
         type=int,
         metavar="SEED",
         help="Random seed for the demo workload (default: random)",
     )
-    add_serve(word)
-    add_appearance(word)
-    word.add_argument("--plain", action="store_true", help=PLAIN_HELP)
-    word.add_argument("--for", type=seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP)
-    add_log(word)
+    add_serve(parser)
+    add_appearance(parser)
+    parser.add_argument("--plain", action="store_true", help=PLAIN_HELP)
+    parser.add_argument(
+        "--for", type=seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP
+    )
+    add_log(parser)
 
-    word = words.add(
+    parser = words.add(
         "up", up, "Start a local cluster without the dashboard, and run it until Ctrl-C"
     )
-    add = word.add_argument
+    add = parser.add_argument
     add("nodes", nargs="?", type=node_count, default=5, metavar="N", help=NODES_HELP)
     add(
         "--data",
@@ -59,8 +61,8 @@ def add(words: Commands) -> None:
         metavar="DIR",
         help="Directory for the nodes' data (default: a temporary directory that is deleted on exit)",
     )
-    _add_profile(word)
-    _add_architecture(word)
+    _add_profile(parser)
+    _add_architecture(parser)
     add("--cluster", default="", metavar="NAME", help="Cluster name (default: a generated name)")
     add("--seed", type=int, metavar="SEED", help="Random seed for the nodes (default: random)")
     add("--json", action="store_true", help="Print one line of JSON for each node that starts")
@@ -82,22 +84,22 @@ def add(words: Commands) -> None:
         metavar="FILE",
         help="Python file that defines custom types of rooms (named, stateful actors)",
     )
-    add_log(word)
+    add_log(parser)
 
-    word = words.add("node", node, "Run a single node in the foreground")
+    parser = words.add("node", node, "Run a single node in the foreground")
     if {"node", "completion"} & set(words.called[:2]):  # The defaults of a node are slow to import.
         from cluster.__main__ import add_arguments
 
-        add_arguments(word)
+        add_arguments(parser)
 
 
-def _add_profile(word: Parser) -> None:
+def _add_profile(parser: Parser) -> None:
     text = "Timing profile: demo detects failures quickly, and lan has longer timeouts for real networks (default: demo)"
-    word.add_argument("--profile", choices=("demo", "lan"), default="demo", help=text)
+    parser.add_argument("--profile", choices=("demo", "lan"), default="demo", help=text)
 
 
-def _add_architecture(word: Parser) -> None:
-    word.add_argument(
+def _add_architecture(parser: Parser) -> None:
+    parser.add_argument(
         "--architecture",
         choices=ARCHITECTURES,
         default="masterless",
@@ -107,7 +109,9 @@ def _add_architecture(word: Parser) -> None:
 
 
 def demo(args: argparse.Namespace) -> int:
-    """A dashboard; lines of text where that was asked for or nobody could see a dashboard."""
+    """Run the demo in the dashboard. Print lines of text instead if `--plain` is given, or if there
+    is neither a terminal nor `--serve`.
+    """
     from cluster.lab.lab_facts import LabError
     from cluster.lab.options import DemoOptions
 
@@ -121,9 +125,11 @@ def demo(args: argparse.Namespace) -> int:
         if page is None and (args.plain or not can_draw()):
             from tui.cli.live_text import follow_demo
 
-            ends = args.lasting is not None
-            return run_async(follow_demo(options, say_and(log, ends=ends), args.lasting))
-        gc.set_threshold(200_000)  # until all is imported, and `calm_collector` sets its own
+            is_timed = args.lasting is not None
+            return run_async(follow_demo(options, say_and(log, ends=is_timed), args.lasting))
+        # Postpone garbage collection during the imports. The dashboard sets its own threshold
+        # later.
+        gc.set_threshold(200_000)
         appearance = appearance_of(args)
         from tui.app import run_demo as run_dashboard
 
@@ -140,11 +146,12 @@ def demo(args: argparse.Namespace) -> int:
 
 
 def fresh_seed() -> int:
-    """Different in every run, and printed, so that a run can be repeated."""
+    """Return a random seed that is short enough to type when repeating a run."""
     return int.from_bytes(os.urandom(3), "big")
 
 
 def up(args: argparse.Namespace) -> int:
+    """Start a local cluster, and run it until it is interrupted."""
     from cluster.lab.demo import UpCommand, UpOptions
     from cluster.lab.lab_facts import LabError
     from cluster.runtime.clock import now
@@ -165,46 +172,46 @@ def up(args: argparse.Namespace) -> int:
     )
     file = LineFile(args.log) if args.log else None
 
-    def note(sentence: str) -> None:
+    def write_log(message: str) -> None:
         if file is not None:
-            file.write(log_line(now(), "up", sentence))
+            file.write(log_line(now(), "up", message))
 
-    def tell(sentence: str) -> None:
-        warn(sentence)
-        note(sentence)
+    def report(message: str) -> None:
+        warn(message)
+        write_log(message)
 
     try:
-        return run_async(UpCommand(options, stream, tell).run())
+        return run_async(UpCommand(options, stream, report).run())
     except LabError as error:
-        note(str(error))
+        write_log(str(error))
         raise CommandError(str(error), NOT_FINE) from None
     finally:
-        note("ended, and its nodes with it")
+        write_log("ended, and its nodes with it")
 
 
 def node(args: argparse.Namespace) -> int:
-    """The same as `python -m cluster`."""
+    """Run one node in the foreground, like `python -m cluster`."""
     from cluster.__main__ import options_from, run_node
 
     return run_node(options_from(args))
 
 
-# --- a node under Maelstrom, which speaks lines of JSON on standard input and output --------------
+# --- Maelstrom, which exchanges JSON lines with a node on standard input and output ---------------
 
 WORKLOADS = ("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter")
 
 
 def add_maelstrom(words: Commands) -> None:
-    word = words.add("maelstrom", maelstrom, "Run a node under Jepsen's Maelstrom test harness")
-    word.add_argument("workload", choices=WORKLOADS, help="Maelstrom workload to serve")
-    word.add_argument(
+    parser = words.add("maelstrom", maelstrom, "Run a node under Jepsen's Maelstrom test harness")
+    parser.add_argument("workload", choices=WORKLOADS, help="Maelstrom workload to serve")
+    parser.add_argument(
         "--flush",
         type=milliseconds,
         default=20,
         metavar="MS",
         help="Minimum interval between broadcast batches to one peer, in milliseconds (default: 20)",
     )
-    word.add_argument(
+    parser.add_argument(
         "--topology",
         choices=("own", "given"),
         default="own",

@@ -1,6 +1,7 @@
-"""`sim --record FILE.rec`: a simulated world as a recording, with faults at the moments that were asked for.
+"""`sim --record FILE.rec`: records a simulation with faults injected at specified times.
 
-It is played as fast as it goes, and no dashboard is opened. The same words make the same recording.
+The simulation runs as fast as possible, without a dashboard. The same arguments always produce the
+same recording.
 """
 
 from __future__ import annotations
@@ -20,47 +21,59 @@ if TYPE_CHECKING:
     from tui.recording.writer import Recorder
 
 SLICE_US: Final = 50_000
-"""Folded and written together."""
+"""Simulated time whose events are written to the recording as one batch, in microseconds."""
 WITHIN_US: Final = 3_600_000_000
-"""Real time for a slice: one that ended early on a busy machine would make another file of the same words."""
+"""Wall-clock limit for simulating one batch, in microseconds. The limit is very high, because a
+batch that ended early on a busy machine would make the recording non-deterministic.
+"""
 
 
 class PlannedFault(NamedTuple):
-    """A fault as it was asked for, and when: microseconds since the world began."""
+    """A fault command from `--inject`, and its time in microseconds since the start of the
+    simulation.
+    """
 
     at_us: int
     text: str
 
 
 def planned_faults(asked: list[list[str]] | None, lasting_us: int) -> list[PlannedFault]:
-    """Of `--do 5 kill n3`, with or without quotes, in the order of time. Raises CommandError."""
+    """Parse the arguments of each `--inject` option, such as `5 kill n3`, and sort the faults by
+    time.
+
+    The arguments may be quoted as one string. Raises `CommandError` if a time is invalid.
+    """
     planned: list[PlannedFault] = []
-    for words in asked or []:
-        moment, _, text = " ".join(words).strip().partition(" ")
+    for arguments in asked or []:
+        time_text, _, text = " ".join(arguments).strip().partition(" ")
         try:
-            at_us = 0 if re.fullmatch(r"0+s?", moment) else round(seconds(moment) * 1e6)
+            at_us = 0 if re.fullmatch(r"0+s?", time_text) else round(seconds(time_text) * 1e6)
         except argparse.ArgumentTypeError:
-            why = f"--do {moment} {text}".rstrip()
+            message = f"--do {time_text} {text}".rstrip()
             raise CommandError(
-                f"{why}: first says when, as in --do 5 kill n3", WRONG_CALL
+                f"{message}: first says when, as in --do 5 kill n3", WRONG_CALL
             ) from None
         if at_us >= lasting_us:
-            why = f"--do {moment} {text}: the world ends after {lasting_us / 1e6:g} s (--for)"
-            raise CommandError(why, WRONG_CALL)
+            message = (
+                f"--do {time_text} {text}: the world ends after {lasting_us / 1e6:g} s (--for)"
+            )
+            raise CommandError(message, WRONG_CALL)
         planned.append(PlannedFault(at_us, text))
-    return sorted(planned, key=lambda each: each.at_us)
+    return sorted(planned, key=lambda fault: fault.at_us)
 
 
 def record_world(
     setup: Setup, path: Path, lasting_us: int, planned: list[PlannedFault], prog: str
 ) -> int:
-    """Play the world and write what it says. What was done to it is said, with its moment."""
+    """Run a simulation and record its events in `path`. Print each injected fault with its time."""
     from cluster.sim.watch import WatchSession as Session
     from cluster.sim.world import START
     from tui.cli.live_text import disk_refused, progress
     from tui.recording.writer import Recorder as Writing
 
-    faults = [(each, _meant(each, setup, planned)) for each in planned]
+    faults = [
+        (planned_fault, _parse_fault(planned_fault, setup, planned)) for planned_fault in planned
+    ]
     if path.exists():
         raise CommandError(f"{path} is there already: choose another name", WRONG_CALL)
     session = Session(setup)
@@ -70,30 +83,34 @@ def record_world(
         raise CommandError(f"{path}: {error.strerror or error}", NOT_FINE) from None
     try:
         with recorder:
-            world = _RecordedWorld(session, recorder, START, START + lasting_us)
-            for each, fault in faults:
-                world.play(START + each.at_us)
-                world.hurt(each, fault)
+            world = _RecordedSimulation(session, recorder, START, START + lasting_us)
+            for planned_fault, fault in faults:
+                world.play(START + planned_fault.at_us)
+                world.hurt(planned_fault, fault)
             world.play(START + lasting_us)
     except OSError as error:
         raise disk_refused(path, recorder, error, prog) from None
     except KeyboardInterrupt:
         if recorder.written:
-            said = progress(recorder, recorder.view.at)
-            say(f"{path}: {said}; stopped before its end")
+            summary = progress(recorder, recorder.view.at)
+            say(f"{path}: {summary}; stopped before its end")
         elif recorder.standing == "":
             path.unlink(missing_ok=True)
         raise
     say(f"{path}: {progress(recorder, world.now)}, seed {setup.seed}")
-    lasts = min(20, lasting_us // 1_000_000)
-    named = shlex.quote(str(path))
-    page = shlex.quote(str(path.with_suffix(".html")))
-    say(f"{prog} replay {named} shows it, with --export {page} --for {lasts} it becomes a page")
+    export_s = min(20, lasting_us // 1_000_000)
+    quoted_path = shlex.quote(str(path))
+    page_path = shlex.quote(str(path.with_suffix(".html")))
+    say(
+        f"{prog} replay {quoted_path} shows it, with --export {page_path} --for {export_s} it becomes a page"
+    )
     return FINE
 
 
-def _meant(each: PlannedFault, setup: Setup, planned: list[PlannedFault]) -> ManualFault:
-    """The fault that the dashboard's `:` line understands. Raises CommandError."""
+def _parse_fault(requested: PlannedFault, setup: Setup, planned: list[PlannedFault]) -> ManualFault:
+    """Parse a fault command with the syntax of the dashboard's command line. Raises `CommandError`
+    if the command is not a valid fault.
+    """
     from cluster.faults import ORDERS
     from cluster.membership.members import NodeId
     from cluster.sim.faults import node_names
@@ -101,29 +118,29 @@ def _meant(each: PlannedFault, setup: Setup, planned: list[PlannedFault]) -> Man
     from tui.commands import InjectFault, NotUnderstoodError, PressKey, understand
     from tui.view.model import ClusterView, NodeView
 
-    added = sum(other.text.strip() == "add" for other in planned if other.at_us <= each.at_us)
+    added = sum(other.text.strip() == "add" for other in planned if other.at_us <= requested.at_us)
     names = [NodeId(name) for name in node_names(setup.nodes + added)]
     view = ClusterView(nodes={name: NodeView(name) for name in names})
     try:
-        match understand(each.text, view):
+        match understand(requested.text, view):
             case InjectFault(order, nodes, amount):
                 amounts = [str(amount)] if order in ("lose", "slow") else []
                 return Fault(order, ",".join([*nodes, *amounts]))
             case PressKey(action) if action in ORDERS:
                 return Fault(ORDERS[action])
             case _:
-                why = "that does nothing to a cluster"
+                reason = "that does nothing to a cluster"
     except NotUnderstoodError as error:
-        why = str(error)
-    raise CommandError(f"--do {each.at_us / 1e6:g} {each.text}: {why}", WRONG_CALL)
+        reason = str(error)
+    raise CommandError(f"--do {requested.at_us / 1e6:g} {requested.text}: {reason}", WRONG_CALL)
 
 
-class _RecordedWorld:
+class _RecordedSimulation:
     def __init__(self, session: WatchSession, recorder: Recorder, begin: int, end: int) -> None:
         from tui.cli.progress import ProgressBar
 
         self.now = begin
-        """World time."""
+        """Current simulated time, in microseconds."""
         self._session = session
         self._recorder = recorder
         self._begin, self._end = begin, end
@@ -134,20 +151,22 @@ class _RecordedWorld:
 
         try:
             while self.now < until:
-                self._hear(self._session.answer(Play(min(until, self.now + SLICE_US), WITHIN_US)))
-                done, whole = self.now - self._begin, self._end - self._begin
-                self._bar.show(done // 1_000_000, max(1, whole // 1_000_000), "")
+                self._record_response(
+                    self._session.answer(Play(min(until, self.now + SLICE_US), WITHIN_US))
+                )
+                done, total = self.now - self._begin, self._end - self._begin
+                self._bar.show(done // 1_000_000, max(1, total // 1_000_000), "")
         finally:
             self._bar.clear()
 
     def hurt(self, planned: PlannedFault, fault: ManualFault) -> None:
-        answer = self._session.answer(fault)
-        self._hear(answer)
-        if answer.refused:
-            warn(f"{planned.at_us / 1e6:g} s  {planned.text}: {answer.refused}")
+        response = self._session.answer(fault)
+        self._record_response(response)
+        if response.refused:
+            warn(f"{planned.at_us / 1e6:g} s  {planned.text}: {response.refused}")
         else:
-            say(f"{planned.at_us / 1e6:g} s  {answer.said}")
+            say(f"{planned.at_us / 1e6:g} s  {response.said}")
 
-    def _hear(self, answer: WatchAnswer) -> None:
-        self.now = answer.now
-        self._recorder.observe(answer.facts, answer.now)
+    def _record_response(self, response: WatchAnswer) -> None:
+        self.now = response.now
+        self._recorder.observe(response.facts, response.now)
