@@ -1,12 +1,12 @@
 #!/bin/sh
-# masterless: sets itself up on first use, then runs.
+# Runs masterless from a checkout, and installs its dependencies on first use.
 #
-#   ./demo.sh                 the live demo (the same as ./demo.sh demo)
-#   ./demo.sh ARGS...         the masterless command, e.g. ./demo.sh status 127.0.0.1:7400
+#   ./demo.sh                 run the live demo (same as ./demo.sh demo)
+#   ./demo.sh ARGS...         run a masterless command, such as ./demo.sh status 127.0.0.1:7400
 #   ./demo.sh test [--slow] [PYTEST ARGS...]
 #
-# Works from any directory, and through links to it. Needs Python 3.11 or newer, or uv. Everything it
-# installs is in .venv beside this file; deleting .venv starts over.
+# The script works from any directory and through symbolic links. It requires Python 3.11 or newer,
+# or uv. It installs everything in .venv, next to this file. Delete .venv to start from scratch.
 
 set -eu
 self=$0
@@ -19,9 +19,9 @@ while [ -L "$self" ]; do
 done
 here=$(CDPATH='' cd -- "$(dirname -- "$self")" && pwd -P)
 venv=$here/.venv
-made=$venv/masterless-made # only an environment with this mark is ever emptied
-mark=$venv/masterless-installing
-turn=$here/.venv-setup
+owner_marker=$venv/masterless-made # The script empties only an environment that has this file.
+install_marker=$venv/masterless-installing
+setup_lock=$here/.venv-setup
 python=$venv/bin/python
 lock=$here/requirements.lock
 
@@ -30,7 +30,7 @@ fail() {
     exit "${2:-1}"
 }
 
-say() { printf '%s\n' "$1" >&2; }
+log() { printf '%s\n' "$1" >&2; }
 
 new_enough() {
     "$1" -c 'import sys; sys.exit(sys.version_info < (3, 11))' >/dev/null 2>&1
@@ -49,43 +49,44 @@ quiet_venv='import signal, venv
 signal.signal(signal.SIGINT, signal.SIG_DFL)
 venv.main()'
 
-# Removes what is in the environment, but for the mark: interrupted here, it is still known as ours.
+# Empties the environment. The ownership marker is kept, so that the script still recognizes the
+# environment after an interruption.
 empty_venv() {
-    if [ -d "$venv" ] && [ ! -e "$made" ] && ! rmdir "$venv" 2>/dev/null; then
-        fail "$venv was not made by me, so I leave it alone, and I cannot use it as it is; move it away, then run me again."
+    if [ -d "$venv" ] && [ ! -e "$owner_marker" ] && ! rmdir "$venv" 2>/dev/null; then
+        fail "$venv cannot be used, and was not created by this script. Move or delete it, and try again."
     fi
-    mkdir -p "$venv" && : >"$made" || fail "I cannot write to $here; copy it to a folder of yours, then run me again."
-    leave_running
-    rm -f "$venv"/masterless-*.lock # first of all: what they say is true no longer
-    for each in "$venv"/* "$venv"/.[!.]*; do
-        [ "$each" = "$made" ] || rm -rf "$each"
+    mkdir -p "$venv" && : >"$owner_marker" || fail "cannot write to $here. Copy it to a writable directory, and try again."
+    require_unused_venv
+    rm -f "$venv"/masterless-*.lock # Remove the stamps first, because they become invalid.
+    for entry in "$venv"/* "$venv"/.[!.]*; do
+        [ "$entry" = "$owner_marker" ] || rm -rf "$entry"
     done
 }
 
-# The environment, made anew. uv first: it is quick, and can fetch a Python where there is none.
+# Creates the environment from scratch. Prefers uv, which is faster and can download Python.
 make_venv() {
     empty_venv
-    found=$(find_python)
-    if [ -n "$has_uv" ] && uv venv --quiet --allow-existing --python "${found:->=3.11}" "$venv" 2>/dev/null; then
+    base_python=$(find_python)
+    if [ -n "$has_uv" ] && uv venv --quiet --allow-existing --python "${base_python:->=3.11}" "$venv" 2>/dev/null; then
         return
     fi
-    if [ -z "$found" ]; then
-        old=$(python3 --version 2>/dev/null || echo "no Python at all")
-        fail "Python 3.11 or newer is needed and this machine has $old; install it (or uv) and run me again."
+    if [ -z "$base_python" ]; then
+        version=$(python3 --version 2>/dev/null || echo "no Python")
+        fail "Python 3.11 or newer is required, but this machine has $version. Install Python or uv, and try again."
     fi
-    # Ctrl-C ends it without a word of Python's; what is half made is made anew the next time.
-    no_venv="$found could not make $venv; is the disk full or the folder read-only?"
-    "$found" -c "$quiet_venv" "$venv" --without-pip >/dev/null || fail "$no_venv"
+    # With quiet_venv, Ctrl-C prints no traceback. The next run recreates a partial environment.
+    venv_error="$base_python could not create $venv. Check that the directory is writable and the disk is not full."
+    "$base_python" -c "$quiet_venv" "$venv" --without-pip >/dev/null || fail "$venv_error"
     if ! has_pip; then
-        "$found" -c 'import ensurepip' >/dev/null 2>&1 ||
-            fail "this Python cannot make virtual environments; on Debian or Ubuntu install python3-venv, then run me again."
-        "$found" -c "$quiet_venv" "$venv" >/dev/null || fail "$no_venv"
+        "$base_python" -c 'import ensurepip' >/dev/null 2>&1 ||
+            fail "this Python cannot create virtual environments. On Debian or Ubuntu, install python3-venv and try again."
+        "$base_python" -c "$quiet_venv" "$venv" >/dev/null || fail "$venv_error"
     fi
 }
 
-# Reads an installer's chatter, whose last line is "exit N", and shows the package that it is at: in one line where a
-# terminal can rewrite it. Ends with N, and shows its last lines if N is not 0. (awk is no help: some read a pipe only
-# when it is full.)
+# Reads pip's output, whose last line must be "exit N", and shows the current package. On a
+# terminal, the progress stays on one line. If N is not 0, prints the last lines of the output and
+# fails. This is a shell loop because some versions of awk buffer their input.
 progress() {
     from='  ' to='\n' number=0 kept=0 last=
     if [ -t 2 ] && [ "${TERM:-dumb}" != dumb ]; then from='\r  ' to='\033[K'; fi
@@ -110,32 +111,33 @@ progress() {
 newline='
 '
 
-# install SECTIONS: what the lock says, into the environment. Where uv cannot, pip may (it knows
-# other places to look), for which the environment is made anew: uv's has no pip.
+# install SECTIONS: installs the packages from the lock file. If uv fails, falls back to pip, which
+# may be configured with other package indexes. The fallback may recreate the environment, because
+# uv creates it without pip.
 install() {
     if [ -n "$has_uv" ]; then
-        want "$1"
+        select_requirements "$1"
         if uv pip install --python "$python" --compile-bytecode -r "$wanted" >&2; then
             return
         fi
-        [ -n "$(find_python)" ] || fail "$no_luck"
-        say "uv could not install the packages; trying pip ..."
+        [ -n "$(find_python)" ] || fail "$install_error"
+        log "uv could not install the packages; trying pip ..."
         has_uv=
         if ! has_pip; then
             make_venv
-            : >"$mark"
+            : >"$install_marker"
         fi
     fi
-    want "$1"
+    select_requirements "$1"
     { run_pip install --disable-pip-version-check --progress-bar off -r "$wanted" 2>&1 &&
         echo "exit 0" || echo "exit 1"; } | progress ||
-        fail "$no_luck"
+        fail "$install_error"
 }
 
-no_luck="installing the packages failed (see above); check the network and run me again."
+install_error="installing the packages failed (see above). Check the network connection, and try again."
 
-# want SECTIONS: writes the part of the lock that is needed.
-want() {
+# select_requirements SECTIONS: writes the required part of the lock file to $wanted.
+select_requirements() {
     wanted=$venv/wanted.txt
     if [ "$1" = run ]; then
         sed '/^# --- test ---$/,$d' "$lock" >"$wanted"
@@ -144,79 +146,81 @@ want() {
     fi
 }
 
-# set_up SECTIONS: does nothing when the stamp says that this lock is installed already. The mark
-# says that an installation began; if it is still there, it was interrupted and we start over.
-# masterless.py calls us again with MASTERLESS_MISSING where it finds a package missing.
+# set_up SECTIONS: prepares the environment, unless the stamp file shows that this lock file is
+# already installed. A leftover installation marker means that an installation was interrupted, so
+# the environment is recreated. If masterless.py finds that a package is missing, it runs this
+# script again with MASTERLESS_MISSING set.
 set_up() {
     stamp=$venv/masterless-$1.lock
     missing=${MASTERLESS_MISSING:-}
     unset MASTERLESS_MISSING
-    if ready; then
+    if is_ready; then
         return
     fi
-    take_turn
-    [ -z "$told" ] || missing= # whom we waited for has seen to it
-    if ready; then
-        end_turn
+    acquire_lock
+    [ -z "$waited" ] || missing= # The other process has already repaired the environment.
+    if is_ready; then
+        release_lock
         return
     fi
     [ ! -L "$venv" ] ||
-        fail "$venv is a link, and what it leads to needs other packages; remove the link, then run me again."
+        fail "$venv is a symbolic link to an environment that lacks the required packages. Remove the link, and try again."
     has_uv=$(command -v uv || true)
     if [ -n "$missing" ]; then
-        say "$missing is missing from .venv; setting it up anew ..."
+        log "$missing is missing from .venv; recreating the environment ..."
         export MASTERLESS_REPAIRED=1
         make_venv
-    elif { [ -e "$mark" ] && [ -e "$made" ]; } || ! new_enough "$python" || ! has_pip; then
-        say "Setting up .venv (first time only; well under a minute on a usual line) ..."
+    elif { [ -e "$install_marker" ] && [ -e "$owner_marker" ]; } || ! new_enough "$python" || ! has_pip; then
+        log "Setting up .venv (first time only; this usually takes less than a minute) ..."
         make_venv
     else
-        say "Bringing .venv up to date ..."
+        log "Updating .venv ..."
         if ! cmp -s "$lock" "$venv/masterless-run.lock"; then
-            only_adds || leave_running
+            only_adds_packages || require_unused_venv
             rm -f "$venv"/masterless-*.lock
         fi
     fi
-    : >"$mark"
+    : >"$install_marker"
     "$python" -m compileall -q "$here/cluster" "$here/tui" "$here/talk" "$here/masterless.py" >/dev/null 2>&1 &
     install "$1"
     wait
     cp "$lock" "$stamp"
     if [ "$1" = test ]; then cp "$lock" "$venv/masterless-run.lock"; fi
-    rm -f "$mark"
-    end_turn
+    rm -f "$install_marker"
+    release_lock
 }
 
-# Whether all is there. The Python that the environment was made with may have been removed or replaced since.
-ready() {
+# Succeeds if the environment is up to date and its Python interpreter still exists.
+is_ready() {
     [ -z "$missing" ] && [ -x "$python" ] && cmp -s "$lock" "$stamp"
 }
 
-# One sets up at a time; others wait. Whose turn it is stands in a link, which is made in one step.
-take_turn() {
-    told=
-    until ln -s "$$:${0##*/}" "$turn" 2>/dev/null; do
-        [ -w "$here" ] || fail "I cannot write to $here; copy it to a folder of yours, then run me again."
-        whose=$(readlink "$turn") || {
-            [ ! -e "$turn" ] || fail "remove $turn, then run me again."
+# Waits until no other process is setting up the environment. The lock is a symbolic link that names
+# its holder, because a link is created atomically.
+acquire_lock() {
+    waited=
+    until ln -s "$$:${0##*/}" "$setup_lock" 2>/dev/null; do
+        [ -w "$here" ] || fail "cannot write to $here. Copy it to a writable directory, and try again."
+        holder=$(readlink "$setup_lock") || {
+            [ ! -e "$setup_lock" ] || fail "$setup_lock is not a valid lock. Remove it, and try again."
             continue
         }
-        if runs "${whose%%:*}" "${whose#*:}"; then
-            [ -n "$told" ] || say "Another demo.sh (process ${whose%%:*}) is setting up .venv; waiting for it ..."
-            told=yes
+        if is_running "${holder%%:*}" "${holder#*:}"; then
+            [ -n "$waited" ] || log "Another demo.sh (process ${holder%%:*}) is setting up .venv; waiting for it ..."
+            waited=yes
             sleep 1
-        elif mv "$turn" "$turn-$$" 2>/dev/null; then
-            # It was killed. Unless somebody else saw that too and has taken the turn since.
-            [ "$(readlink "$turn-$$")" = "$whose" ] || mv "$turn-$$" "$turn"
-            rm -f "$turn-$$"
+        elif mv "$setup_lock" "$setup_lock-$$" 2>/dev/null; then
+            # The holder was killed. Put the lock back if another process has acquired it meanwhile.
+            [ "$(readlink "$setup_lock-$$")" = "$holder" ] || mv "$setup_lock-$$" "$setup_lock"
+            rm -f "$setup_lock-$$"
         fi
     done
-    trap end_turn EXIT
-    trap 'exit 130' INT TERM HUP # else some shells leave the turn behind
+    trap release_lock EXIT
+    trap 'exit 130' INT TERM HUP # Without this trap, some shells don't release the lock.
 }
 
-# runs PROCESS NAME: a number alone may belong to another program by now.
-runs() {
+# is_running PID NAME: also checks the name, because the PID may have been reused.
+is_running() {
     if [ -r /proc/self/cmdline ]; then
         grep -qF -- "$2" "/proc/$1/cmdline" 2>/dev/null
     else
@@ -224,37 +228,37 @@ runs() {
     fi
 }
 
-end_turn() {
-    rm -f "$turn"
+release_lock() {
+    rm -f "$setup_lock"
     trap - EXIT INT TERM HUP
 }
 
-# Packages are not changed under a process that uses them. Where /proc has no such lists, ps knows.
-leave_running() {
+# Fails if a running process uses the environment's packages. Uses ps on systems without /proc.
+require_unused_venv() {
     [ -d "$venv/lib" ] || return 0
     if [ -r /proc/self/maps ]; then
-        user=$(grep -lF "$venv/lib" /proc/[0-9]*/maps 2>/dev/null | sed -n '1s/[^0-9]//gp')
+        user_pid=$(grep -lF "$venv/lib" /proc/[0-9]*/maps 2>/dev/null | sed -n '1s/[^0-9]//gp')
     else
-        user=$(ps -A -o pid= -o args= | a=$venv/bin/ b=$here/masterless.py awk \
+        user_pid=$(ps -A -o pid= -o args= | a=$venv/bin/ b=$here/masterless.py awk \
             'index($0, ENVIRON["a"]) || index($0, ENVIRON["b"]) { print $1; exit }')
     fi
-    [ -z "$user" ] ||
-        fail "process $user runs from .venv, whose packages must change; end it, then run me again."
+    [ -z "$user_pid" ] ||
+        fail "cannot update .venv while process $user_pid is using it. Stop that process, and try again."
 }
 
-# Whether every package of the last installation stays as it is.
-only_adds() {
+# Succeeds if the lock file only adds packages to the previous installation.
+only_adds_packages() {
     [ -e "$venv/masterless-run.lock" ] && ! grep -qvxF -f "$lock" "$venv/masterless-run.lock"
 }
 
-# The environment has no pip of its own where another Python can lend one: to put it in takes a third as long as
-# all packages do.
-found=
-lender=
-lends_pip='import pip, sys; sys.exit(tuple(map(int, pip.__version__.split(".")[:2])) < (22, 3))'
+# If another Python has a recent pip, the script uses that one. Installing pip into the environment
+# would add about a third to the installation time.
+base_python=
+pip_python=
+pip_version_check='import pip, sys; sys.exit(tuple(map(int, pip.__version__.split(".")[:2])) < (22, 3))'
 run_pip() {
-    if [ -n "$lender" ]; then
-        "$lender" -m pip --python "$python" "$@"
+    if [ -n "$pip_python" ]; then
+        "$pip_python" -m pip --python "$python" "$@"
     else
         "$python" -m pip "$@"
     fi
@@ -262,19 +266,19 @@ run_pip() {
 
 has_pip() {
     [ -z "$has_uv" ] || return 0
-    lender=
+    pip_python=
     "$python" -c 'import pip' >/dev/null 2>&1 && return
-    lender=${found:-$(find_python)}
-    [ -z "$lender" ] || "$lender" -c "$lends_pip" >/dev/null 2>&1 || lender=
-    [ -n "$lender" ]
+    pip_python=${base_python:-$(find_python)}
+    [ -z "$pip_python" ] || "$pip_python" -c "$pip_version_check" >/dev/null 2>&1 || pip_python=
+    [ -n "$pip_python" ]
 }
 
-# step WHAT COMMAND...: says what it does, fails fast with a sentence.
+# step NAME COMMAND...: prints the name of the step, runs the command, and exits if it fails.
 step() {
-    what=$1
+    step_name=$1
     shift
-    printf '==> %s\n' "$what"
-    "$@" || fail "$what: failed; see above."
+    printf '==> %s\n' "$step_name"
+    "$@" || fail "$step_name failed; see above."
 }
 
 run_tests() {
@@ -289,11 +293,11 @@ run_tests() {
     step "format (ruff)" "$bin/ruff" format --check --quiet .
     step "lint (ruff)" "$bin/ruff" check --quiet .
     step "types (pyrefly, strict)" "$bin/pyrefly" check --output-format min-text
-    # Its first line names the Python of the folder that it was installed in, which may have been moved.
+    # The shebang line of lint-imports is an absolute path, which breaks if the checkout is moved.
     step "layers (import-linter)" "$python" "$bin/lint-imports" --no-cache
     printf '==> tests (pytest)\n'
     "$python" -m pytest -n 3 --dist loadgroup -m "$slow" "$@" ||
-        fail "tests: failed; see above."
+        fail "tests failed; see above."
 }
 
 if [ "${1:-}" = test ]; then
@@ -311,8 +315,9 @@ else
     set_up run
     [ $# -gt 0 ] || set -- demo
     export MASTERLESS_PROG=./demo.sh
-    # Python answers a Ctrl-C while it starts with a page of its own. -S starts it sooner: masterless.py
-    # looks for packages itself. Where env can (GNU's), the signal is held back until its first line.
+    # Python prints a traceback if Ctrl-C arrives during startup. -S shortens the startup, and
+    # masterless.py locates the packages itself. GNU env can also block the signal until
+    # masterless.py starts running.
     if env --block-signal=INT true 2>/dev/null; then
         exec env --block-signal=INT "$python" -S "$here/masterless.py" "$@"
     fi

@@ -194,7 +194,7 @@ def test_packages_stay_while_a_process_runs_from_them(checkout: Checkout) -> Non
     with library.open("rb") as file, mmap(file.fileno(), 0, access=ACCESS_READ):
         ran = checkout.run()
         assert ran.returncode == 1
-        assert f"process {os.getpid()} runs from .venv" in ran.stderr.splitlines()[-1]
+        assert f"process {os.getpid()} is using it" in ran.stderr.splitlines()[-1]
         assert library.exists()
         assert checkout.uv_calls() == []
     assert checkout.run().returncode == 0
@@ -207,7 +207,7 @@ def test_an_environment_that_somebody_else_made_is_never_emptied(checkout: Check
     theirs.touch()
     ran = checkout.run()
     assert ran.returncode == 1
-    assert "was not made by me" in ran.stderr.splitlines()[-1]
+    assert "was not created by this script" in ran.stderr.splitlines()[-1]
     assert theirs.exists()
 
 
@@ -218,7 +218,7 @@ def test_an_environment_that_a_link_leads_to_is_not_changed(checkout: Checkout) 
     checkout.venv.symlink_to(shared)
     ran = checkout.run()
     assert ran.returncode == 1
-    assert "is a link" in ran.stderr.splitlines()[-1]
+    assert "is a symbolic link" in ran.stderr.splitlines()[-1]
     assert [path.name for path in shared.iterdir()] == ["bin"]
     shutil.copy(checkout.root / "requirements.lock", shared / "masterless-run.lock")
     assert checkout.run().returncode == 0
@@ -288,7 +288,7 @@ def test_a_package_that_is_missing_is_installed_and_the_command_goes_on(
     shutil.copy(damaged, checkout.venv / "bin" / "python")
     (tmp_path / "msgspec.py").write_text('raise ModuleNotFoundError("gone", name="msgspec")\n')
     ran = checkout.run("replay", "a file", PYTHONPATH=str(tmp_path))
-    assert ran.stderr.startswith("msgspec is missing from .venv; setting it up anew ...\n")
+    assert ran.stderr.startswith("msgspec is missing from .venv; recreating the environment ...\n")
     assert ran.stdout == f"ran -S {checkout.root / 'masterless.py'} replay a file\n"
     assert checkout.uv_calls() == ["uv venv", "uv pip"]
 
@@ -304,8 +304,8 @@ def test_no_python_at_all_is_one_sentence(tmp_path: Path) -> None:
     ran = Checkout(tmp_path).run()
     assert ran.returncode == 1
     assert ran.stderr.splitlines()[-1] == (
-        "demo.sh: Python 3.11 or newer is needed and this machine has no Python at all; "
-        "install it (or uv) and run me again."
+        "demo.sh: Python 3.11 or newer is required, but this machine has no Python. "
+        "Install Python or uv, and try again."
     )
 
 
@@ -315,7 +315,7 @@ def test_too_old_a_python_is_named(tmp_path: Path) -> None:
     checkout.tool("python3", old)
     ran = checkout.run()
     assert ran.returncode == 1
-    assert "this machine has Python 3.9.2;" in ran.stderr.splitlines()[-1]
+    assert "this machine has Python 3.9.2." in ran.stderr.splitlines()[-1]
 
 
 def test_a_python_without_venv_says_what_to_install(tmp_path: Path) -> None:

@@ -121,7 +121,7 @@ def fault(args: argparse.Namespace) -> int:
         if hasattr(args, name):
             body[name] = getattr(args, name)
     in_force = order(args.at, "POST", "/fault", body, proof="in_force")
-    return show(in_force or [f"no fault is in force at {args.at}"])
+    return show(in_force or [f"No faults are active on {args.at}."])
 
 
 def partition(args: argparse.Namespace) -> int:
@@ -151,7 +151,7 @@ def _inject(
     view, _ = cluster_view(at)
 
     async def act() -> int:
-        heal = f"{prog} fault heal --everywhere --at {at} mends it"
+        heal = f"to undo it, run: {prog} fault heal --everywhere --at {at}"
         return show([await do(actions.LinkFaults(lambda: view, undo_hint=heal), view)])
 
     try:
@@ -244,8 +244,8 @@ def transfers(args: argparse.Namespace) -> int:
             )
         body = {"command": "transfer", "partition": args.partition, "do": args.act}
         order(args.address, "POST", "/command", body)
-        done = "is cancelled" if args.act == "cancel" else "goes on"
-        say(f"the transfer of partition {args.partition} {done}")
+        done = "Cancelled" if args.act == "cancel" else "Resumed"
+        say(f"{done} the transfer of partition {args.partition}.")
         return FINE
     result = pending(*cluster_view(args.address))
     return show(to_json(result) if args.json else transfers_text(result))
@@ -272,7 +272,11 @@ def plan(args: argparse.Namespace) -> int:
 
 def drain(args: argparse.Namespace) -> int:
     order(args.address, "POST", "/command", {"command": "undrain" if args.undo else "drain"})
-    say("it takes places again" if args.undo else "it drains; `transfers` says how far it is")
+    say(
+        "Drain cancelled. The node will own partitions again."
+        if args.undo
+        else f"Drain started. To follow its progress, run: {args.prog} transfers {args.address}"
+    )
     return FINE
 
 
@@ -304,7 +308,11 @@ def forget(args: argparse.Namespace) -> int:
         return NOT_FINE
     order(args.at, "POST", "/command", {"command": "forget", "nodes": names})
     node_names = " ".join(names)
-    return show(to_json({**result, "done": True}) if args.json else [f"Forgotten: {node_names}."])
+    return show(
+        to_json({**result, "done": True})
+        if args.json
+        else [f"Permanently removed {node_names} from the cluster."]
+    )
 
 
 def _cannot_ask(command_line: str) -> CommandError:

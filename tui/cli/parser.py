@@ -48,7 +48,7 @@ class Parser(OptionParser):
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         choices = [str(choice) for choice in action.choices or ()]
         if choices and value not in choices and (suggestion := closest(str(value), choices)):
-            raise argparse.ArgumentError(action, f"there is no {value!r}; {suggestion}")
+            raise argparse.ArgumentError(action, f"invalid choice {value!r}; {suggestion}")
         super()._check_value(action, value)
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
@@ -65,7 +65,7 @@ class Parser(OptionParser):
             if option.startswith("--") and (
                 suggestion := closest(option, self._option_string_actions)
             ):
-                self.error(f"there is no {option}; {suggestion}")
+                self.error(f"unknown option {option}; {suggestion}")
         return parsed, [argument.removeprefix(FREE) for argument in unknown]
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:

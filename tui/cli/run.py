@@ -186,7 +186,7 @@ def up(args: argparse.Namespace) -> int:
         write_log(str(error))
         raise CommandError(str(error), NOT_FINE) from None
     finally:
-        write_log("ended, and its nodes with it")
+        write_log("stopped all nodes and exited")
 
 
 def node(args: argparse.Namespace) -> int:

@@ -49,13 +49,16 @@ def planned_faults(asked: list[list[str]] | None, lasting_us: int) -> list[Plann
         try:
             at_us = 0 if re.fullmatch(r"0+s?", time_text) else round(seconds(time_text) * 1e6)
         except argparse.ArgumentTypeError:
-            message = f"--do {time_text} {text}".rstrip()
+            message = f"--inject {time_text} {text}".rstrip()
             raise CommandError(
-                f"{message}: first says when, as in --do 5 kill n3", WRONG_CALL
+                f"{message}: the first argument must be a time in seconds, for example --inject "
+                "5 kill n3",
+                WRONG_CALL,
             ) from None
         if at_us >= lasting_us:
             message = (
-                f"--do {time_text} {text}: the world ends after {lasting_us / 1e6:g} s (--for)"
+                f"--inject {time_text} {text}: the simulation ends after {lasting_us / 1e6:g} s. "
+                "Use an earlier time, or increase --for."
             )
             raise CommandError(message, WRONG_CALL)
         planned.append(PlannedFault(at_us, text))
@@ -75,7 +78,7 @@ def record_world(
         (planned_fault, _parse_fault(planned_fault, setup, planned)) for planned_fault in planned
     ]
     if path.exists():
-        raise CommandError(f"{path} is there already: choose another name", WRONG_CALL)
+        raise CommandError(f"{path} already exists. Choose another file name.", WRONG_CALL)
     session = Session(setup)
     try:
         recorder = Writing(path, "sim", START, "sim")
@@ -93,7 +96,7 @@ def record_world(
     except KeyboardInterrupt:
         if recorder.written:
             summary = progress(recorder, recorder.view.at)
-            say(f"{path}: {summary}; stopped before its end")
+            say(f"{path}: {summary}; interrupted before the end of the simulation")
         elif recorder.standing == "":
             path.unlink(missing_ok=True)
         raise
@@ -102,7 +105,8 @@ def record_world(
     quoted_path = shlex.quote(str(path))
     page_path = shlex.quote(str(path.with_suffix(".html")))
     say(
-        f"{prog} replay {quoted_path} shows it, with --export {page_path} --for {export_s} it becomes a page"
+        f"To view the recording, run: {prog} replay {quoted_path} (add --export {page_path} --for {export_s} "
+        "to create a web page)"
     )
     return FINE
 
@@ -129,10 +133,10 @@ def _parse_fault(requested: PlannedFault, setup: Setup, planned: list[PlannedFau
             case PressKey(action) if action in ORDERS:
                 return Fault(ORDERS[action])
             case _:
-                reason = "that does nothing to a cluster"
+                reason = "this command does not inject a fault"
     except NotUnderstoodError as error:
         reason = str(error)
-    raise CommandError(f"--do {requested.at_us / 1e6:g} {requested.text}: {reason}", WRONG_CALL)
+    raise CommandError(f"--inject {requested.at_us / 1e6:g} {requested.text}: {reason}", WRONG_CALL)
 
 
 class _RecordedSimulation:
