@@ -147,7 +147,10 @@ class Inbox:
         if sender_claim is not None and packet.epoch < sender_claim.epoch:
             self.report.reject(
                 Rejected(
-                    "foreign", sender, f"{sender} speaks from an earlier life", "earlier-epoch"
+                    "foreign",
+                    sender,
+                    f"{sender} sent a packet from an earlier boot",
+                    "earlier-epoch",
                 )
             )
             self.view_exchange.tell_earlier_life(sender_claim, event.source)
@@ -245,7 +248,9 @@ class Inbox:
             0 <= partition < self.config.ring.partitions and 0 < len(key) <= data.key_bytes_max
         )
         if not in_range or sender not in self.members.claims:
-            detail = "no such partition, key or member" if not in_range else "from a stranger"
+            detail = (
+                "invalid partition or key" if not in_range else "the sender is not a known member"
+            )
             code = "unknown-sender" if in_range else "out-of-range"
             self.report.reject(Rejected("unknown", sender, detail, code))
             return False
@@ -287,7 +292,7 @@ class Inbox:
             case ReapCommit() as commit:
                 self.reaper.committed(commit, sender)
             case ClientCall() | ClientAnswer():
-                detail = "a client's message between nodes"
+                detail = "a node sent a message that only clients may send"
                 self.report.reject(Rejected("unknown", event.source, detail, "client-message"))
 
     def _validate_sender(self, sender: NodeId) -> bool:
@@ -296,7 +301,9 @@ class Inbox:
         """
         if sender in self.members.claims:
             return True
-        self.report.reject(Rejected("unknown", sender, "from a stranger", "unknown-sender"))
+        self.report.reject(
+            Rejected("unknown", sender, "the sender is not a known member", "unknown-sender")
+        )
         return False
 
     def _on_policy_message(self, event: Received, body: _PolicyMessage) -> None:

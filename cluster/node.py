@@ -476,7 +476,7 @@ class Node:
 
     def _drain(self, request: RequestId, *, on: bool) -> None:
         if not self.policy.merges:
-            reason = "no node of this cluster has places that others could take"
+            reason = "this architecture has no partitions that another node could take over"
             self._out.reply(request, Refusal(409, "nothing to drain", reason))
             return
         if on:
@@ -488,7 +488,11 @@ class Node:
         self._out.reply(request, None)
 
     def _forget(self, request: RequestId, names: tuple[NodeId, ...]) -> None:
-        unsupported = "" if self.policy.merges else "this cluster counts on those that founded it"
+        unsupported = (
+            ""
+            if self.policy.merges
+            else "members can't be forgotten in an architecture that depends on its founders"
+        )
         for name in names:
             if reason := unsupported or self.members.unforgettable(name):
                 self._out.reply(request, Refusal(409, "not forgotten", reason))
@@ -497,7 +501,11 @@ class Node:
             self.members.forget(name)
 
         def on_stored(error: str) -> None:
-            refusal = Refusal(503, "not stored", f"a restart would undo it: {error}")
+            refusal = Refusal(
+                503,
+                "not stored",
+                f"the change could not be saved, so a restart would undo it: {error}",
+            )
             self._out.reply(request, refusal if error else None)
 
         self._out.persist((), on_stored)

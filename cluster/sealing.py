@@ -113,16 +113,19 @@ class Keyring:
         secrets = [line for line in lines if line != CLEAR]
         command = f"openssl rand -base64 32 > {path}"  # verbatim
         if not secrets:
-            raise SecretError(f"{path} holds no secret; make one with: {command}", kind="no-secret")
-        if min(map(len, secrets)) < SECRET_CHARACTERS_MIN:
-            rule = f"less than {SECRET_CHARACTERS_MIN} characters can be guessed"
             raise SecretError(
-                f"{path} holds a secret that is too short: {rule}; make one with: {command}",
+                f"{path} contains no secret. Generate one with: {command}", kind="no-secret"
+            )
+        if min(map(len, secrets)) < SECRET_CHARACTERS_MIN:
+            rule = f"the minimum is {SECRET_CHARACTERS_MIN} characters"
+            raise SecretError(
+                f"{path} contains a secret that is too short ({rule}). Generate one with: "
+                f"{command}",
                 kind="secret-too-short",
             )
         if len(secrets) > SECRETS_MAX:
             raise SecretError(
-                f"{path} holds more than {SECRETS_MAX} secrets; remove the oldest.",
+                f"{path} contains more than {SECRETS_MAX} secrets. Remove the oldest.",
                 kind="too-many-secrets",
             )
         self.speaks_clear, self.takes_clear = lines[0] == CLEAR, CLEAR in lines
@@ -374,7 +377,7 @@ class LinkSeal:
         if self._clear:
             return data
         cipher = self._send_cipher
-        assert cipher is not None, "sealed before the greetings"
+        assert cipher is not None, "cannot encrypt before the handshake is complete"
         if len(data) <= RECORD_BYTES_MAX:
             self._sent += 1
             sealed = cipher.encrypt(self._sent.to_bytes(12, "big"), data, None)

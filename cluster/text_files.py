@@ -80,7 +80,7 @@ def _decode_without_bom(data: bytes) -> str:
     except UnicodeDecodeError:
         text = ""
     if not text or _NON_WESTERN_TEXT.search(text):
-        raise UnknownTextError("letters of an unknown code page: save it as UTF-8")
+        raise UnknownTextError("the text encoding is not recognized; save the file as UTF-8")
     return text
 
 
@@ -121,7 +121,7 @@ class SecretFile:
             ) from None
         except (UnicodeError, UnknownTextError):
             raise SecretError(
-                f"{self.path} is no text; save it as UTF-8.", kind="file-not-text"
+                f"{self.path} is not a valid text file. Save it as UTF-8.", kind="file-not-text"
             ) from None
         stripped = (line.strip() for line in data.splitlines())
         return [line for line in stripped if line and not line.startswith(b"#")]

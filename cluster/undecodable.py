@@ -27,9 +27,11 @@ def complaint(error: Exception) -> str:
     path_match = _FIELD_PATH.search(message)
     field = path_match[1] if path_match else ""
     if limit := _LIMIT.match(message):
-        return f"{field or 'it'} must be {_COMPARISONS[limit[1]]} {limit[2]}"
+        return f"{field or 'the value'} must be {_COMPARISONS[limit[1]]} {limit[2]}"
     if characters := _CHARACTERS.match(message):
         ranges = " ".join(re.findall(r"\w-\w|.", characters[2]))
         longest = int(characters[3]) + bool(characters[1])
-        return f"{field or 'it'} may have up to {longest} characters, of {ranges}"
+        return (
+            f"{field or 'the value'} must have at most {longest} characters from the set {ranges}"
+        )
     return message

@@ -215,7 +215,7 @@ class Deframer:
         while end - offset >= LENGTH_BYTES:
             (length,) = _LENGTH.unpack_from(data, offset)
             if length > self._bytes_max:
-                raise MalformedMessageError(f"a frame of {length} bytes")
+                raise MalformedMessageError(f"a frame of {length} bytes exceeds the size limit")
             frame_end = offset + LENGTH_BYTES + length
             if frame_end > end:
                 self._needed = frame_end - offset

@@ -111,9 +111,9 @@ class Failover:
         elif now - self._last_contact_at >= self._config.failover_after_us * (1 + self._rank()):
             previous_master = self._master
             self._become_master(
-                f"{previous_master} has been silent too long"
+                f"{previous_master} stopped sending heartbeats"
                 if previous_master
-                else "nobody else is there"
+                else "no master was found"
             )
         self._schedule_tick()
 
@@ -155,17 +155,19 @@ class Failover:
                 # both also keeps writes in order.
                 if body.term >= self._writes.term:
                     self._term = max(self._term, body.term)
-                    self._out.emit(TermEnded(self._writes.term, f"{sender} reigned beside it"))
-                    self._become_master(f"{sender} is master too, and has the higher name")
+                    self._out.emit(
+                        TermEnded(self._writes.term, f"{sender} was master at the same time")
+                    )
+                    self._become_master(f"{sender} is also master, but has the higher name")
                 return
-            self._follow(sender, body.term, f"{sender} is master too, and has the lower name")
+            self._follow(sender, body.term, f"{sender} is also master and has the lower name")
         elif sender != self._master:
             master_is_recent = now - self._last_contact_at < self._config.failover_after_us
             if self._master and master_is_recent and self._master < sender:
                 return
-            self._follow(sender, body.term, f"{sender} says that it is master")
+            self._follow(sender, body.term, f"{sender} announced itself as master")
         elif body.term != self._copy.term:
-            self._follow(sender, body.term, f"{sender} began a new term")
+            self._follow(sender, body.term, f"{sender} started a new term")
         self._last_contact_at = now
         self._copy.heartbeat(body.seq)
         ack = HeartbeatAck(body.term, self._copy.durable, body.round)
@@ -189,7 +191,7 @@ class Failover:
         return False
 
     def expired(self, op: Operation) -> None:
-        self._relays.expired(op, "the disk has not answered in time")
+        self._relays.expired(op, "the disk did not respond in time")
 
     def peer_lost(self, name: NodeId) -> None:
         self._relays.lost(name)

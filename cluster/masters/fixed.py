@@ -45,7 +45,7 @@ class SingleMaster:
         return False
 
     def boot(self) -> None:
-        self._out.emit(MasterChosen(self._master, 0, "founded so"))
+        self._out.emit(MasterChosen(self._master, 0, "it is the fixed master"))
 
     def takes(self, op: Operation) -> bool:
         if not self._is_master:
@@ -109,7 +109,7 @@ class Primary(SingleMaster):
         if not self._is_master:
             self._relays.pass_on(op, self._master)
         elif self._config.queue_max and len(self._queue) >= self._config.queue_max:
-            reason = f"{len(self._queue)} requests wait for {self._out.name} already"
+            reason = f"{len(self._queue)} requests are already queued at {self._out.name}"
             self._relays.refuse(op, "overload", reason)
         else:
             self._queue.append(op)
@@ -158,15 +158,17 @@ class Primary(SingleMaster):
         if not self._is_master:
             self._relays.expired(op)
         elif op is self._serving:
-            self._relays.doubt(op, "its worker has not answered yet")
+            self._relays.doubt(op, "the worker has not responded yet")
         elif self._config.queue_max:
             self._queue.remove(op)
             self._reject_expired(op)
         else:
-            self._relays.doubt(op, f"its turn at {self._out.name} has not come yet")
+            self._relays.doubt(op, f"the request is still queued at {self._out.name}")
 
     def _reject_expired(self, op: Operation) -> None:
-        self._relays.refuse(op, "overload", f"its turn at {self._out.name} did not come")
+        self._relays.refuse(
+            op, "overload", f"the request timed out in the queue of {self._out.name}"
+        )
 
     def queued(self) -> int:
         return len(self._queue)

@@ -394,7 +394,7 @@ class Majority:
             self._on_elected()
         elif now >= self._election_due and self._election.votes:
             if self._master:
-                self._set_master(NOBODY, f"{self._master} has been silent too long")
+                self._set_master(NOBODY, f"{self._master} stopped sending heartbeats")
             self._postpone_candidacy()
             if self._election.rehearse():
                 self._election.stand(self._on_elected)
@@ -442,12 +442,12 @@ class Majority:
         if self._recovery is not None:
             self._recovery.look()
             if now - self._recovery.began > _RECOVERY_TIMEOUTS_MAX * self._config.survey_timeout_us:
-                self._resign("a majority did not say what it holds")
+                self._resign("a majority did not send its data in time")
             self._recover()
             return
         responding = self._read_index.listening(now - self._config.election_after_us)
         if responding < self._election.needed:
-            self._resign(f"only {responding} of {len(self._election.voters)} voters listen")
+            self._resign(f"only {responding} of {len(self._election.voters)} voters are responding")
         else:
             self._maybe_serve()
             self._writes.heartbeat()
@@ -503,7 +503,7 @@ class Majority:
             if not self._elected or self._election.promised != term:
                 return
             if error:
-                self._resign(f"the disk refused what it took over: {error}")
+                self._resign(f"cannot write the recovered data to disk: {error}")
                 return
             self._election.copied(self._origin)
             self._synced_voters.add(self._out.name)
@@ -545,12 +545,12 @@ class Majority:
 
     def _on_write_failed(self, reason: str) -> None:
         if self._elected:
-            self._resign(f"its disk refused a write: {reason}")
+            self._resign(f"a disk write failed: {reason}")
 
     def _enter_term(self, term: int, master: NodeId) -> None:
         """Advance to a later term that another node reported, and step down if this node is master."""
         if self._elected:
-            self._resign(f"term {term} has begun")
+            self._resign(f"term {term} has started")
         self._election.bind(term, master)
 
     def damaged(self) -> None:
@@ -567,7 +567,9 @@ class Majority:
 
     def takes(self, op: Operation) -> bool:
         if self._elected and not self._serves:
-            reason = f"{self._out.name} was elected just now and asks a majority what it holds"
+            reason = (
+                f"{self._out.name} was just elected and is still recovering data from a majority"
+            )
             self._relays.refuse(op, "no master", reason)
         elif not self._serves:
             self._relays.pass_on(op, self._master)
@@ -620,7 +622,7 @@ class Majority:
             self._writes.answer(op, versions)
 
     def expired(self, op: Operation) -> None:
-        self._relays.expired(op, "no majority has confirmed it in time")
+        self._relays.expired(op, "a majority did not confirm it in time")
 
     def peer_lost(self, name: NodeId) -> None:
         self._relays.lost(name)
@@ -662,7 +664,7 @@ class Majority:
             self._elected or self._out.now - self._last_contact_at < self._config.election_after_us
         )
         if not body.rehearsal and body.term > election.promised and self._elected:
-            self._resign(f"{sender} stands for term {body.term}")
+            self._resign(f"{sender} is a candidate for term {body.term}")
         cleared = self._is_cleared(sender, to_vote=True)
         if election.asked(body, sender, content=master_is_recent, cleared=cleared):
             self._postpone_candidacy()
@@ -756,7 +758,7 @@ class Majority:
                 self._out.send(sender, address, "stream", HeartbeatAck(promised, 0, body.round))
             case Accept():
                 self._out.emit(TermRefused(sender, body.term, promised))
-                reason = f"term {body.term} is over, it is {promised} now"
+                reason = f"term {body.term} has ended; the current term is {promised}"
                 self._out.send(sender, address, "stream", Accepted(body.number, promised, reason))
 
     def _on_follower_response(self, body: HeartbeatAck | Accepted, sender: NodeId) -> None:

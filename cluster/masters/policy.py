@@ -121,7 +121,7 @@ class Masterless:
         return True
 
     def expired(self, op: Operation) -> None:
-        raise AssertionError(f"operation {op.number} was not carried out")
+        raise AssertionError(f"operation {op.number} was not executed")
 
     def peer_lost(self, name: NodeId) -> None:
         """Do nothing, because the coordinator handles the member's pending requests."""
@@ -168,7 +168,7 @@ class ForwardedRequests:
             return
         state = self._members.state(master)
         if state is None or state > MemberState.SUSPECT:
-            dead_reason = f"the master, {master}, is believed {state.word}" if state else ""
+            dead_reason = f"the master, {master}, is marked as {state.word}" if state else ""
             self.refuse(op, "no master", dead_reason or "no master is known")
             return
         op.relayed_to = master
@@ -214,7 +214,9 @@ class ForwardedRequests:
         """Finish the operations that were forwarded to a node whose connection broke."""
         for op in list(self._operations.open.values()):
             if op.relayed_to == name:
-                self.doubt(op, f"the master, {name}, was lost before it answered")
+                self.doubt(
+                    op, f"the connection to the master, {name}, was lost before it responded"
+                )
 
     def expired(self, op: Operation, here: str = "") -> None:
         """Finish an operation that timed out. `here` is the reason to report if this node is the
@@ -223,4 +225,4 @@ class ForwardedRequests:
         if here and not op.relayed_to:
             self.doubt(op, op.trouble or here)
             return
-        self.doubt(op, f"the master, {op.relayed_to}, has not answered in time")
+        self.doubt(op, f"the master, {op.relayed_to}, did not respond in time")

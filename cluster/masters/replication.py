@@ -448,7 +448,7 @@ class MasterWrites:
     def write(self, op: Operation, request: WriteRequest) -> None:
         """Assign a sequence number to a client's write, store it and send it to all members."""
         if len(self._writes) >= self._config.operations_max:
-            detail = "not written: too many writes wait for other disks, try again"
+            detail = "not written: too many writes are waiting for replication; try again later"
             self._operations.finish(op, Refusal(503, "overload", detail), "not written")
             return
         key, partition, own_name = request.key, op.partition, self._out.name

@@ -55,7 +55,7 @@ def _decode_identity(blob: bytes | None) -> SavedIdentity | None:
 def in_words(cluster: str, identity: str) -> str:
     """Format a cluster's name and identity for use in a message."""
     if not identity:
-        return f"{cluster} (of a release without identities)"
+        return f"{cluster} (an earlier release without a cluster ID)"
     return f"{cluster}/{identity.rpartition('-')[2]}"
 
 
@@ -137,8 +137,9 @@ class ClusterIdentity:
             return False
         if view.answer and self.alone and self._started_to_join:
             self._out.halt(
-                f"the cluster that it was to join has {view.partitions} partitions, and {self._out.name} was "
-                f"started with {partitions}; start it with --partitions {view.partitions} and a new data directory",
+                f"cannot join: the cluster has {view.partitions} partitions, but "
+                f"{self._out.name} was started with {partitions}. Start it with --partitions "
+                f"{view.partitions} and a new data directory",
                 failed=True,
                 kind="partitions-differ",
             )
@@ -164,9 +165,7 @@ class ClusterIdentity:
         """Return a message that explains why a packet was rejected."""
         view, partitions = packet.body, self._out.config.ring.partitions
         if isinstance(view, PushPull) and view.partitions not in (0, partitions):
-            return f"{packet.sender} has {view.partitions} partitions, this cluster {partitions}"
+            return f"{packet.sender} has {view.partitions} partitions, but this cluster has {partitions}"
         peer_cluster = in_words(packet.cluster, packet.identity)
         own_cluster = in_words(self._out.config.cluster, self._out.identity)
-        return (
-            f"{packet.sender} belongs to cluster {peer_cluster}, {self._out.name} to {own_cluster}"
-        )
+        return f"{packet.sender} belongs to cluster {peer_cluster}, but {self._out.name} belongs to {own_cluster}"

@@ -52,7 +52,7 @@ FORGOTTEN_MAX = 1_024
 """Maximum number of permanently lost members that a node remembers. Older ones are discarded. Their
 disks would then be accepted as new members, so an operator must keep them from restarting.
 """
-OUT_OF_DATE: Final = "what this one holds is out of date"
+OUT_OF_DATE: Final = "this data directory is out of date"
 """Part of the error message for a node whose data directory is outdated."""
 
 
@@ -266,10 +266,11 @@ class Membership:
         if claim.epoch > own.epoch:
             if self._is_epoch_plausible(claim):
                 self._out.halt(
-                    f"another process now runs as {self.me}, at {claim.gossip}, and began later. If "
-                    f"{self.me} has moved there, all is well. If nothing runs there, this computer's clock "
-                    "was set back: start this one again. Else stop that one, which needs a name of its own, "
-                    "and start this one again (with an empty data directory, if it then asks for one)",
+                    f"a newer process is running as {self.me} at {claim.gossip}. If "
+                    f"{self.me} has moved there, no action is needed. If nothing is running "
+                    "there, this computer's clock was set back, so restart this node. "
+                    "Otherwise, stop the other process, give it a different name, and "
+                    "restart this node (with an empty data directory, if it asks for one)",
                     failed=True,
                     outlived_by=claim.epoch,
                     kind="name-taken",
@@ -309,17 +310,18 @@ class Membership:
         if claim.epoch == self.own.epoch and self.sees_majority():
             return
         if claim.forgotten:
-            problem = f"was forgotten (said at {claim.accuser})"
-            advice = "Start it with an empty data directory, and it joins as a new node"
+            problem = f"was forgotten (by a command on {claim.accuser})"
+            advice = "Start it with an empty data directory to join as a new node"
         else:
-            problem = "has a newer disk"
+            problem = "has a newer data directory"
             advice = (
-                "But keep it while `status` says that keys may be gone: it may have the only copies, and is taken "
-                "when all nodes are ended (kill -9) and started again, each with its old disk. If it does not say so, "
-                f"start {self.me} with the data directory that it had last, or with an empty one"
+                "If `status` reports that keys may be lost, keep this directory, because "
+                "it may have the only copies. To recover them, kill all nodes (kill -9) "
+                f"and restart each with its old data directory. Otherwise, start {self.me} "
+                "with its most recent data directory or an empty one"
             )
         self._out.halt(
-            f"{self.me} {problem}: {OUT_OF_DATE}, and what was deleted since would come back with it. {advice}",
+            f"{self.me} {problem}: {OUT_OF_DATE} and could bring back deleted keys. {advice}",
             failed=True,
             kind="forgotten" if claim.forgotten else "newer-disk",
         )
@@ -327,10 +329,10 @@ class Membership:
     def restored(self, teller: NodeId) -> None:
         """Halt this node because a peer has shown that its data directory is an older copy."""
         self._out.halt(
-            f"{self.me}'s data directory is an older copy of what {teller} has known: what was acknowledged since is "
-            f"missing, and what was deleted since would come back with it. Start {self.me} with the data directory "
-            "that it had last, or with an empty one, which the others fill"
-            + (", or add --restored" if self.founders.names else ""),
+            f"{self.me}'s data directory is an older copy than the one that {teller} has "
+            "seen. It lacks acknowledged writes and could bring back deleted keys. Start "
+            f"{self.me} with its most recent data directory, or with an empty one that the "
+            "other nodes will refill" + (", or add --restored" if self.founders.names else ""),
             failed=True,
             older_copy=True,
             kind="older-copy",
@@ -447,11 +449,14 @@ class Membership:
         """Return the message for `find_forget_obstacle`, or an empty string if there is none."""
         match self.find_forget_obstacle(name):
             case "unknown":
-                return f"{self.me} knows no {name}"
+                return f"{name} is not a member known to {self.me}"
             case "self":
-                return f"{name} is this node itself: tell it to leave"
+                return f"{name} is the node that received this request; use `leave` instead"
             case "alive":
-                return f"{name} is {self.claims[name].state.word}: stop it, or tell it to leave"
+                return (
+                    f"{name} is {self.claims[name].state.word}; stop it first, or use `leave` "
+                    "instead"
+                )
             case None:
                 return ""
 

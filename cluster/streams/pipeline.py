@@ -139,23 +139,23 @@ def invalid_reason(spec: FlowSpec, config: FlowConfig) -> str:
     kinds = [stage.kind for stage in spec.stages]
     inner = kinds[1:-1]
     if kinds[0] != "producer" or kinds[-1] != "consumer" or any(k != "relay" for k in inner):
-        return "a pipeline is a producer, any number of relays, and a consumer, in this order"
+        return "a pipeline must have a producer, any number of relays and a consumer, in that order"
     if len(kinds) > config.stages_max:
-        return f"a pipeline has at most {config.stages_max} stages"
+        return f"a pipeline can have at most {config.stages_max} stages"
     if len({stage.name for stage in spec.stages}) < len(kinds):
-        return "two stages have one name"
+        return "stage names must be unique"
     if any(stage.rate_per_s for stage in spec.stages[1:]):
-        return "only a producer has a rate_per_s: arrivals at its source"
+        return "only a producer can have a rate_per_s"
     if not 0 < spec.stages[0].rate_per_s <= config.rate_max:
-        return f"rate_per_s of the producer is 1 to {config.rate_max:,}"
+        return f"the producer's rate_per_s must be between 1 and {config.rate_max:,}"
     if max(stage.limit_per_s for stage in spec.stages) > config.rate_max:
-        return f"limit_per_s is at most {config.rate_max:,}"
+        return f"limit_per_s must be at most {config.rate_max:,}"
     if spec.max_demand > config.demand_max:
-        return f"max_demand is at most {config.demand_max:,}"
+        return f"max_demand must be at most {config.demand_max:,}"
     if spec.low >= spec.max_demand:
-        return "min_demand is less than max_demand"
+        return "min_demand must be less than max_demand"
     if spec.queue_max > config.queue_max:
-        return f"queue_max is at most {config.queue_max:,}"
+        return f"queue_max must be at most {config.queue_max:,}"
     return ""
 
 

@@ -482,7 +482,9 @@ class Pipelines:
             case FlowStop(name):
                 known = self.registry.get(name)
                 if known is None or known.stopped:
-                    return Refusal(404, "no such flow", f"no pipeline {name[:32]!r} runs")
+                    return Refusal(
+                        404, "no such flow", f"no pipeline named {name[:32]!r} is running"
+                    )
                 version = self._next_version(known)
                 self._declare(FlowEntry(known.spec, version, self._out.name, stopped=True))
                 return None
@@ -497,11 +499,19 @@ class Pipelines:
         for stage in spec.stages:
             state = self._members.state(stage.node)
             if state is None or state >= MemberState.REMOVED:
-                return Refusal(404, "no such member", f"{stage.node} is no member of this cluster")
+                return Refusal(
+                    404, "no such member", f"{stage.node} is not a member of this cluster"
+                )
         if known is not None and not known.stopped:
-            return Refusal(409, "flow runs", f"stop {spec.name} before you declare it anew")
+            return Refusal(
+                409,
+                "flow runs",
+                f"pipeline {spec.name} is already running; stop it before you declare it again",
+            )
         if not self.registry.has_room(spec.name):
-            limit = f"not declared: at most {self._config.flows_max} pipelines run at once"
+            limit = (
+                f"not declared: at most {self._config.flows_max} pipelines can run at the same time"
+            )
             return Refusal(503, "too many flows", limit)
         return None
 

@@ -149,15 +149,15 @@ class Subscribers:
     def _update_topic(self, topic: str, entry: _TopicSubscribers) -> Refusal | None:
         config = self._config
         if not 0 < len(topic) <= TOPIC_CHARACTERS_MAX:
-            limit = f"a topic has 1 to {TOPIC_CHARACTERS_MAX} characters"
+            limit = f"a topic name must have 1 to {TOPIC_CHARACTERS_MAX} characters"
             return Refusal(400, "no such topic", limit)
         if entry.listeners < 0 or entry.counted < 0:
-            return Refusal(400, "no such count", "a topic has 0 subscribers or more")
+            return Refusal(400, "no such count", "the number of subscribers can't be negative")
         if entry.size > config.subscribers_max:
-            limit = f"a topic has at most {config.subscribers_max} subscribers at one node"
+            limit = f"a topic can have at most {config.subscribers_max} subscribers on one node"
             return Refusal(413, "too many subscribers", limit)
         if topic not in self._topics and len(self._topics) >= config.topics_max:
-            limit = f"a node serves subscribers of at most {config.topics_max} topics"
+            limit = f"a node can have subscribers to at most {config.topics_max} topics"
             return Refusal(503, "too many topics", limit)
         if entry.size:
             self._topics[topic] = entry
@@ -206,7 +206,10 @@ class Subscribers:
         """
         config, out = self._config, self._out
         if sum(max(0, count) for count in apart.values()) > config.subscribers_max:
-            limit = f"not published: at most {config.subscribers_max} subscribers are sent to apart"
+            limit = (
+                "not published: a message can be sent separately to at most "
+                f"{config.subscribers_max} subscribers"
+            )
             return Refusal(413, "too many subscribers", limit)
         out.published += 1
         self._tracing.tell_apart(topic, len(payload), apart)
@@ -256,7 +259,10 @@ class SubscriberCensus:
         times out.
         """
         if len(self._pending) >= self._config.censuses_max:
-            limit = f"not published: {self._config.censuses_max} others wait to be sent apart"
+            limit = (
+                f"not published: {self._config.censuses_max} other messages are already waiting "
+                "for subscriber counts"
+            )
             self._out.reply(asker, Refusal(503, "overload", limit))
             return
         self._number += 1

@@ -359,13 +359,15 @@ class Topics:
     def _validate(self, topic: str, payload: bytes) -> Refusal | None:
         config = self._config
         if not 0 < len(topic) <= TOPIC_CHARACTERS_MAX:
-            limit = f"a topic has 1 to {TOPIC_CHARACTERS_MAX} characters"
+            limit = f"a topic name must have 1 to {TOPIC_CHARACTERS_MAX} characters"
             return Refusal(400, "no such topic", limit)
         if len(payload) > config.payload_bytes_max:
-            limit = f"a message has at most {config.payload_bytes_max} bytes"
+            limit = f"a message can have at most {config.payload_bytes_max} bytes"
             return Refusal(413, "message too long", limit)
         if self._members.leaving:
-            return Refusal(503, "leaving", "not published: this node is leaving, ask another")
+            return Refusal(
+                503, "leaving", "not published: this node is leaving the cluster; use another node"
+            )
         return None
 
     def announce(self, topic: str, payload: bytes) -> None:
