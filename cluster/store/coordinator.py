@@ -157,9 +157,11 @@ class Coordinator:
     def _check_request(self, request: DataRequest) -> Refusal | None:
         config = self._config
         if not request.key:
-            return Refusal(400, "empty key", "a key has at least one byte")
+            return Refusal(400, "empty key", "the key must not be empty")
         if len(request.key) > config.key_bytes_max:
-            return Refusal(413, "key too long", f"a key has at most {config.key_bytes_max} bytes")
+            return Refusal(
+                413, "key too long", f"the key exceeds the limit of {config.key_bytes_max} bytes"
+            )
         if isinstance(request, GetRequest):
             quorum = max(request.r, request.pr)
         else:
@@ -171,16 +173,27 @@ class Coordinator:
                 return refusal
         if quorum and self._out.config.architecture.kind != "masterless":
             reason = (
-                f"a {self._out.config.architecture.kind} cluster decides how many copies it asks"
+                f"a {self._out.config.architecture.kind} cluster doesn't support custom quorums"
             )
-            return Refusal(400, "quorum fixed", f"{reason}: leave r, w, pr and pw out")
+            return Refusal(400, "quorum fixed", f"{reason}; omit r, w, pr and pw")
         if quorum > self._ring.replicas:
-            detail = f"there are {self._ring.replicas} copies of each key, {quorum} were asked for"
+            detail = (
+                f"the requested quorum of {quorum} exceeds the number of replicas "
+                f"({self._ring.replicas})"
+            )
             return Refusal(400, "quorum too large", detail)
         if self._members.leaving:
-            return Refusal(503, "leaving", "not written: this node is leaving, ask another")
+            return Refusal(
+                503,
+                "leaving",
+                "not written: this node is leaving the cluster; send the request to another node",
+            )
         if len(self.operations.open) >= config.operations_max:
-            return Refusal(503, "overload", "not written: too many operations here, try again")
+            return Refusal(
+                503,
+                "overload",
+                "not written: this node has too many open operations; try again later",
+            )
         return None
 
     # --- timeouts -----------------------------------------------------------------------------
@@ -269,13 +282,23 @@ class Coordinator:
 
 def _check_value(request: PutRequest, config: DataConfig) -> Refusal | None:
     if len(request.value) > config.value_bytes_max:
-        return Refusal(413, "value too long", f"a value has at most {config.value_bytes_max} bytes")
+        return Refusal(
+            413, "value too long", f"the value exceeds the limit of {config.value_bytes_max} bytes"
+        )
     if reserved(request.content_type):
-        return Refusal(400, "reserved type", f"only updates store {request.content_type}")
+        return Refusal(
+            400,
+            "reserved type",
+            f"the content type {request.content_type} is reserved for updates of typed values",
+        )
     return None
 
 
 def _check_reserved_key(request: WriteRequest) -> Refusal | None:
     if room_of(request.key) is None:
         return None
-    return Refusal(400, "reserved key", "only rooms write under room/: speak to the room instead")
+    return Refusal(
+        400,
+        "reserved key",
+        "keys under room/ are reserved for rooms; send a message to the room instead",
+    )

@@ -259,7 +259,7 @@ def _add_to_entry(
 
 def _check_counter_range(entries: CounterEntries) -> str:
     if any(abs(amount) > ENTRY_MAX for amount in entries.values()):
-        return "the counter would pass what fits 64 bits"
+        return "the counter would overflow its 64-bit range"
     return ""
 
 
@@ -330,7 +330,7 @@ def join_members(a: Members, seen_a: SeenDots, b: Members, seen_b: SeenDots) -> 
 
 def _check_set_size(members: Members, limits: DataConfig) -> str:
     if len(members) > limits.set_elements_max:
-        return f"a set has at most {limits.set_elements_max} elements"
+        return f"the set would exceed the limit of {limits.set_elements_max} elements"
     return ""
 
 
@@ -471,7 +471,7 @@ class FieldMap(Struct, frozen=True, array_like=True):
 
     def excess(self, limits: DataConfig) -> str:
         if len(self.counters) + len(self.sets) + len(self.registers) > limits.map_fields_max:
-            return f"a map has at most {limits.map_fields_max} fields"
+            return f"the map would exceed the limit of {limits.map_fields_max} fields"
         errors = [_check_counter_range(entries) for entries in self.counters.values()]
         errors += [_check_set_size(members, limits) for members in self.sets.values()]
         return next(filter(None, errors), "")
@@ -521,7 +521,7 @@ def _parse_set_update(body: bytes) -> SetAdd | SetRemove:
         return SetAdd(change.add)
     if change.remove is not None and change.add is None:
         return SetRemove(change.remove)
-    raise msgspec.ValidationError("one of add and remove")
+    raise msgspec.ValidationError("specify exactly one of add and remove")
 
 
 def _parse_map_update(body: bytes) -> MapUpdate | MapRemove:
@@ -531,7 +531,7 @@ def _parse_map_update(body: bytes) -> MapUpdate | MapRemove:
     field = msgspec.json.decode(parts.pop("field"), type=FieldName)
     kind = msgspec.json.decode(parts.pop("type", b'""'), type=str)
     if kind not in FIELD_TYPES:
-        raise msgspec.ValidationError("a field has a type: counter, set or register")
+        raise msgspec.ValidationError("the field type must be counter, set or register")
     # The keys other than "field" and "type" form the update for the field's type.
     update = TYPES[kind].change(msgspec.json.encode(parts))
     assert isinstance(update, FieldUpdate)
@@ -693,7 +693,7 @@ def plain(state: State) -> Shown:
 
 def join(a: State, b: State) -> State:
     """Merge two CRDT states, which must have the same type."""
-    assert type(a) is type(b), "two types are not joined"
+    assert type(a) is type(b), "cannot join states of different types"
     other: Any = b
     return a.join(other)
 
@@ -703,7 +703,9 @@ def apply(state: State, update: Update, dot: Dot, at: int = 0) -> State:
 
     The update must match the type of the state.
     """
-    assert TYPE_OF[type(update)] == _NAMES[type(state)], "the caller compares types first"
+    assert TYPE_OF[type(update)] == _NAMES[type(state)], (
+        "the update doesn't match the type of the state"
+    )
     change: Any = update
     return join(state, state.delta(change, dot, at))
 
@@ -719,13 +721,13 @@ def updated(
     old_state = state_of(held) if has_live_value else TYPES[update_type].empty
     if old_state is None or _NAMES[type(old_state)] != update_type:
         current_content = (
-            "values in conflict" if old_state is None else f"a {_NAMES[type(old_state)]}"
+            "conflicting values" if old_state is None else f"a {_NAMES[type(old_state)]}"
         )
         if old_state is None and len(held.siblings) == 1:
             current_content = "a plain value"
         return Misfit(
-            f"the key holds {current_content}, not a {update_type}; replace it by a put with the context"
-            " of a read, or use another key",
+            f"the key contains {current_content}, not a {update_type}; overwrite it with a put that has "
+            "the context of a read, or use another key",
             "type-conflict" if old_state is None and len(held.siblings) > 1 else "wrong-type",
         )
     field_error = _check_field_type(old_state, update)
@@ -738,8 +740,10 @@ def updated(
     blob = _encode(new_state)
     if not isinstance(update, SetRemove | MapRemove):
         if len(blob) > limits.value_bytes_max:
-            limit_text = f"a value has at most {limits.value_bytes_max} bytes"
-            return Misfit(f"{limit_text}, this would have {len(blob)}", "value-too-long")
+            limit_text = f"the limit is {limits.value_bytes_max} bytes"
+            return Misfit(
+                f"the value would have {len(blob)} bytes, but {limit_text}", "value-too-long"
+            )
         if excess := new_state.excess(limits):
             return Misfit(excess, "limit-exceeded")
     return put(held, held.context, actor, blob, PREFIX + update_type, at)

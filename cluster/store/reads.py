@@ -64,7 +64,7 @@ class Reads:
         op.readers = self._placement.readers(op.partition)
         needed = max(op.w, op.pw)
         if len(op.readers) < needed:
-            detail = f"{len(op.readers)} of {needed} replicas can be reached"
+            detail = f"only {len(op.readers)} of {needed} required replicas are reachable"
             self._operations.finish(op, Refusal(503, "no quorum", detail), "failed")
             return
         if op.all_owners:
@@ -268,9 +268,9 @@ class Reads:
                 op, Refusal(503, "no quorum", self._describe_unknown_outcome(op)), "failed"
             )
             return
-        detail = f"{self._count_quorum_responses(op)} of {max(op.w, op.pw)} replicas answered"
+        detail = f"only {self._count_quorum_responses(op)} of {max(op.w, op.pw)} required replicas responded"
         if op.met_filling:
-            detail += "; others are still being filled"
+            detail += "; other replicas are still receiving the partition"
         self._operations.finish(op, Refusal(503, "no quorum", detail), "failed")
 
     def _describe_unknown_outcome(self, op: Operation) -> str:
@@ -278,9 +278,9 @@ class Reads:
         owners = self._placement.ring.owners[op.partition]
         missing_owners = " ".join(n for n in owners if n not in op.done) or "its owners"
         evidence = (
-            "only stand-ins have some of it" if op.versions.siblings else "nobody else has it"
+            "only fallback nodes returned data" if op.versions.siblings else "no other node has it"
         )
-        return f"it may exist: {evidence}, and {missing_owners} cannot tell now"
+        return f"the key might exist: {evidence}, and {missing_owners} cannot currently confirm whether it exists"
 
     def _finish(self, op: Operation) -> None:
         exists = has_value(op.versions)

@@ -89,26 +89,26 @@ class RecordCache:
 _TOO_MANY_SIBLINGS = Refusal(
     409,
     "too many siblings",
-    "not written: the key has too many unresolved values; read it, then write with the context"
-    " of that read",
+    "not written: the key has too many unresolved siblings; read the key, and then write "
+    "with the context of that read",
 )
 _CONTEXT_TOO_LONG = Refusal(
     409,
     "context too long",
-    "not written: this key's causal context has as many entries as it may; read it, then write it"
-    " under another key",
+    "not written: the key's causal context has reached its size limit; read the value and "
+    "write it under another key",
 )
 _TYPED_VALUE_CONFLICT = Refusal(
     409,
     "does not fit",
-    "not written: the key holds a typed value; change it by an update, or replace it by a put with"
-    " the context of a read",
+    "not written: the key contains a typed value; change it with an update, or overwrite "
+    "it with a put that has the context of a read",
 )
 _TOO_MANY_HINTS = Refusal(
     503,
     "too many hints",
-    "not written: this node stands in for an owner for whom it keeps as many hints as it may;"
-    " ask another",
+    "not written: this fallback node has reached its hint limit for an unavailable owner; "
+    "send the request to another node",
 )
 
 
@@ -285,7 +285,7 @@ class Replica:
                 hint = self._hints.keep(target, partition, key)
                 if hint is None:
                     if then is not None:
-                        then(f"{self._out.name} already keeps as many hints for {target} as it may")
+                        then(f"{self._out.name} has reached its limit of hints for {target}")
                     return
                 writes.append(hint)
             if self._out.may_trace():

@@ -275,17 +275,19 @@ def plan(
     members = set(ring.members)
     for name in joins:
         if name in members:
-            raise PlanError(f"{name} is on the ring already, it cannot join", "already-member")
+            raise PlanError(
+                f"{name} cannot join because it is already in the ring", "already-member"
+            )
     for name in drains:
         if name not in members:
             member_names = " ".join(sorted(members))
             raise PlanError(
-                f"{name} is not on the ring, it cannot be drained (there are: {member_names})",
+                f"{name} cannot be drained because it is not in the ring (members: {member_names})",
                 "not-member",
             )
     remaining = (members | set(joins)) - set(drains)
     if not remaining:
-        raise PlanError("nobody would be left to hold anything", "no-members")
+        raise PlanError("the change would leave no nodes in the ring", "no-members")
     after = build_ring(tuple(sorted(remaining)), ring.partitions, owners_wanted, slack)
     moves = tuple(
         PartitionMove(partition, to, before, keys.get(partition))

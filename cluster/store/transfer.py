@@ -580,7 +580,7 @@ class Transfers:
             or transfer.only_drainers
             or (order.act == "resume" and not transfer.cancelled)
         ):
-            expected_state = "being filled by" if order.act == "cancel" else "cancelled at"
+            expected_state = "being transferred to" if order.act == "cancel" else "cancelled on"
             detail = f"partition {partition} is not {expected_state} {self._out.name}"
             self._out.reply(request, Refusal(409, "no such transfer", detail))
             return
@@ -602,7 +602,11 @@ class Transfers:
     def _store_cancelled(self, request: RequestId | None = None) -> None:
         def on_persisted(refused: str) -> None:
             if request is not None:
-                error = Refusal(503, "not stored", f"a restart would forget it: {refused}")
+                error = Refusal(
+                    503,
+                    "not stored",
+                    f"the change could not be saved and will be lost on restart: {refused}",
+                )
                 self._out.reply(request, error if refused else None)
 
         blob = msgspec.msgpack.encode(tuple(sorted(self._cancelled)))
@@ -848,7 +852,7 @@ class Transfers:
         """
         for transfer in list(self._transfers.values()):
             if transfer.source == name and transfer.number:
-                self._stall(transfer, f"the link to {name} broke")
+                self._stall(transfer, f"the connection to {name} was lost")
                 transfer.retry_at = self._out.now + self._config.transfer_retry_us
         self.pump()
 

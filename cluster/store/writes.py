@@ -71,7 +71,7 @@ class Writes:
         op.pw = request.pw
         needed = max(op.w, op.pw)
         if reachable < needed:
-            detail = f"not written: {reachable} of {needed} replicas can be reached"
+            detail = f"not written: only {reachable} of {needed} required replicas are reachable"
             self._operations.finish(op, Refusal(503, "no quorum", detail), "not written")
             return
         refusal = self._mint(op, request, local_target)
@@ -204,7 +204,11 @@ class Writes:
         if op.answered:
             self._operations.close(op)
             return
-        detail = op.trouble or f"{len(op.done)} of {max(op.w, 1)} replicas confirmed in time"
+        detail = (
+            op.trouble
+            or f"only {len(op.done)} of {max(op.w, 1)} required replicas acknowledged the write in "
+            "time"
+        )
         context = op.versions.context
         response = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, detail)
         self._operations.finish(op, response, "maybe written")
