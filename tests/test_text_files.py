@@ -31,5 +31,5 @@ def test_a_secret_may_be_any_bytes(tmp_path: Path) -> None:
 def test_half_a_letter_is_said_to_be_no_text(tmp_path: Path) -> None:
     path = tmp_path / "secret"
     path.write_bytes(b"\xff\xfe\x00\xdc\x41\x00")
-    with pytest.raises(SecretError, match="no text; save it as UTF-8"):
+    with pytest.raises(SecretError, match="not a valid text file"):
         SecretFile(path).lines()

@@ -26,7 +26,7 @@ class Order(Struct):
         ('{"share": -1}', "share must be at least 0.0"),
         (
             '{"names": ["a", "no room"]}',
-            "names[1] may have up to 32 characters, of A-Z a-z 0-9 _ . -",
+            "names[1] must have at most 32 characters from the set A-Z a-z 0-9 _ . -",
         ),
         ('{"names": 1}', "Expected `array`, got `int` - at `$.names`"),
     ],

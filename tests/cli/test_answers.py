@@ -167,15 +167,15 @@ def test_what_is_typed_as_a_number_is_the_number_that_the_window_takes(
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["--type", "counter", "--add", "1.5"], "a counter is changed by --add and one whole number"),
-        (["--type", "counter", "--add", "1", "2"], "one whole number"),
-        (["--type", "counter", "--field", "x", "--add", "1"], "only a map has fields"),
-        (["--type", "set", "--field-type", "set", "--add", "1"], "only a map has fields"),
-        (["--type", "set", "--remove"], "its elements"),
-        (["--type", "register", "--add", "1"], "a register is changed by --set"),
-        (["--type", "map", "--remove", "score"], "which field of the map?"),
-        (["--type", "map", "--add", "1"], "which field of the map?"),
-        (["--type", "map", "--field", "f", "--set", "a"], "a field that holds a counter (--field-type)"),
+        (["--type", "counter", "--add", "1.5"], "updating a counter requires --add with one integer"),
+        (["--type", "counter", "--add", "1", "2"], "one integer"),
+        (["--type", "counter", "--field", "x", "--add", "1"], "apply only to maps"),
+        (["--type", "set", "--field-type", "set", "--add", "1"], "apply only to maps"),
+        (["--type", "set", "--remove"], "at least one element"),
+        (["--type", "register", "--add", "1"], "updating a register requires --set"),
+        (["--type", "map", "--remove", "score"], "updating a map requires --field"),
+        (["--type", "map", "--add", "1"], "updating a map requires --field"),
+        (["--type", "map", "--field", "f", "--set", "a"], "a counter field (see --field-type)"),
     ],
 )  # fmt: skip
 @pytest.mark.wording

@@ -146,7 +146,7 @@ def test_after_two_dashes_no_word_is_an_option(words: str, taken: dict[str, obje
     [
         (["kv", "put", "k", "-", "--at", NOBODY], "standard input is closed"),
         (["room", NOBODY, "r1", "call", "-"], "standard input is closed"),
-        (["overlay"], "nobody could see it here"),
+        (["overlay"], "requires an interactive terminal"),
     ],
 )
 @pytest.mark.wording
@@ -162,7 +162,7 @@ def test_options_without_a_command_are_the_demos(capsys: pytest.CaptureFixture[s
     """It is what runs without a command."""
     with pytest.raises(SystemExit):
         masterless.main(["--nodes", "31"])
-    assert "masterless demo: argument --nodes: '31'" in capsys.readouterr().err
+    assert "masterless demo: argument --nodes: " in capsys.readouterr().err
     with pytest.raises(SystemExit, match="0"):
         masterless.main(["--help"])
     assert "COMMAND" in capsys.readouterr().out

@@ -114,7 +114,7 @@ def test_who_was_removed_is_mentioned_and_no_fault() -> None:
 def test_the_table_has_a_row_for_each_node_in_order_and_for_each_room() -> None:
     said = judged(place("a", N10, queue=2), place("b", N2, queue=5), place("c", N2, queue=1))
     assert rooms_text(said) == [
-        "3 rooms on 2 nodes, each runs once.",
+        "3 rooms on 2 nodes, each has exactly one instance.",
         "node  rooms  serving  starting  moving  failed  queued  longest  bytes",
         "n2    2      2        0         0       0       6       5        200",
         "n10   1      1        0         0       0       2       2        100",
@@ -123,7 +123,7 @@ def test_the_table_has_a_row_for_each_node_in_order_and_for_each_room() -> None:
         "a     n10   3 of n10  -     serving  2      100",
         "b     n2    3 of n2   -     serving  5      100",
         "c     n2    3 of n2   -     serving  1      100",
-        f"registry {said.digest}: the same on every node that knows the same",
+        f"registry digest {said.digest} (identical on all nodes that have the same room list)",
     ]
 
 
@@ -181,14 +181,16 @@ TOKEN = '{"number":3,"node":"n2","epoch":1}'
 @pytest.mark.wording
 def test_the_note_says_who_answered_under_which_token() -> None:
     call = RoomReply("r", "call", 200, "n2", TOKEN, b'{"players":3}')
-    assert reply_note(call) == "r on n2 answered (token 3 of n2)"
+    assert reply_note(call) == "r on n2 replied (token 3 of n2)"
     made = replace(call, act="open", status=201)
     assert reply_note(made) == "r on n2 is open (token 3 of n2)"
     assert "already" in reply_note(replace(call, act="open"))
     again = replace(call, act="open", body=b'{"made":false,"revived":true}')
-    assert reply_note(again) == "r on n2 was given up after crashes, and runs again (token 3 of n2)"
-    assert "forgotten" in reply_note(replace(call, act="close"))
-    assert "nobody knows" in reply_note(replace(call, act="cast", status=202))
+    assert (
+        reply_note(again) == "r on n2 was restarted after it had crashed too often (token 3 of n2)"
+    )
+    assert "deleted" in reply_note(replace(call, act="close"))
+    assert "no result" in reply_note(replace(call, act="cast", status=202))
 
 
 @pytest.mark.parametrize(
@@ -214,15 +216,15 @@ def test_the_answer_as_a_document(body: bytes, reply: object) -> None:
         (["room", "1", "r", "shout"], 2, "invalid choice: 'shout'"),
         (["room", "1", "r", "cast"], 2, "tell the room what?"),
         (["room", "1", "r", "close", "{}"], 2, "close takes no message"),
-        (["room", "1", "r", "call", "{}", "--keep", "heir"], 2, "when a room is opened"),
+        (["room", "1", "r", "call", "{}", "--keep", "heir"], 2, "only with the open action"),
         (["room", "1", "r", "open", "{}", "--keep", "disk"], 2, "invalid choice: 'disk'"),
         (["room", "1"], 2, "NAME"),
-        (["room", "1", ".."], 2, "'..' is not a room's name"),
-        (["room", "1", "a/b"], 2, "is not a room's name"),
-        (["room", "1", "r" * 65], 2, "is not a room's name"),
-        (["room", "1", "r\n"], 2, "is not a room's name"),
-        (["room", "1", "r"], 3, "no node answers at 127.0.0.1:1"),
-        (["rooms", "1"], 3, "no node answers at 127.0.0.1:1"),
+        (["room", "1", ".."], 2, "invalid room name '..'"),
+        (["room", "1", "a/b"], 2, "invalid room name"),
+        (["room", "1", "r" * 65], 2, "invalid room name"),
+        (["room", "1", "r\n"], 2, "invalid room name"),
+        (["room", "1", "r"], 3, "cannot connect to 127.0.0.1:1"),
+        (["rooms", "1"], 3, "cannot connect to 127.0.0.1:1"),
         (["rooms"], 2, "ADDRESS"),
     ],
 )

@@ -183,14 +183,17 @@ def test_options_that_would_be_passed_over_say_what_they_belong_to(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     for words, sentence in (
-        (("--notes", "99999"), "--notes: 99999 is not a port from 0 to 65535"),
-        (("--notes", "9" * 5_000), "is not a port from 0 to 65535"),
-        (("--notes-host", "0.0.0.0"), "add --notes PORT"),
-        (("--notes", "http://127.0.0.1:1/notes", "--notes-host", "0.0.0.0"), "add --notes PORT"),
-        (("--with-notes", "--check"), "add --export FILE.html"),
-        (("--serve-host", "0.0.0.0"), "add --serve PORT"),
-        (("--serve", "0", "--check"), "--serve is for the stage"),
-        (("--serve", "0"), "the stage needs a terminal"),
+        (("--notes", "99999"), "invalid --notes port 99999: must be between 0 and 65535"),
+        (("--notes", "9" * 5_000), "must be between 0 and 65535"),
+        (("--notes-host", "0.0.0.0"), "requires --notes PORT"),
+        (
+            ("--notes", "http://127.0.0.1:1/notes", "--notes-host", "0.0.0.0"),
+            "requires --notes PORT",
+        ),
+        (("--with-notes", "--check"), "requires --export FILE.html"),
+        (("--serve-host", "0.0.0.0"), "requires --serve PORT"),
+        (("--serve", "0", "--check"), "--serve cannot be used with --check"),
+        (("--serve", "0"), "presenting requires a terminal"),
     ):
         code, said = refused(capsys, *words)
         assert code == 2

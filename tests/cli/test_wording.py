@@ -139,69 +139,74 @@ def plans_and_drain() -> list[str]:
 
 
 WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
-    "rooms-none": (lambda: rooms_text(judged()), ["No room is open."]),
+    "rooms-none": (lambda: rooms_text(judged()), ["No rooms are open."]),
     "rooms-twice": (
         lambda: rooms_text(judged(place("a"), place("b"), place("b", N2))),
-        ["2 rooms on 2 nodes, b runs TWICE."],
+        ["2 rooms on 2 nodes, b runs on MULTIPLE nodes."],
     ),
     "rooms-moving": (
         lambda: rooms_text(judged(place("b", N1, "moving", to="n2"), place("b", N2, "starting"))),
-        ["1 room on 2 nodes, 1 starts or moves just now.", "moving to n2"],
+        ["1 room on 2 nodes, 1 is starting or moving.", "moving to n2"],
     ),
     "rooms-one-failed": (
         lambda: rooms_text(judged(place("a"), place("b", N2, "failed"))),
-        ["2 rooms on 1 node, b was given up after too many crashes."],
+        ["2 rooms on 1 node, b was stopped after too many crashes."],
     ),
     "rooms-many-failed": (
         lambda: rooms_text(judged(*(place(name, N1, "failed") for name in "abcd"))),
-        ["4 rooms, 4 rooms were given up after too many crashes."],
+        ["4 rooms, 4 rooms were stopped after too many crashes."],
     ),
     "rooms-silent": (
         lambda: rooms_text(judged(place("a"), silent=(N2, N10))),
-        ["1 room on 1 node, it runs once; n2 n10 did not answer, so rooms may be missing here."],
+        [
+            "1 room on 1 node, it has exactly one instance; n2 n10 did not respond, so the list might be incomplete."
+        ],
     ),
     "rooms-dead": (
         lambda: rooms_text(missing(place("a"), place("b", N2), dead=(N3, N4))),
-        ["each runs once there; n3 and n4 cannot be asked: what they run is unknown here."],
+        ["on the reachable nodes; n3 and n4 could not be queried, so their rooms are not listed."],
     ),
     "rooms-only-dead": (
         lambda: rooms_text(missing(dead=(N2,))),
-        ["No room is known of, n2 cannot be asked: what it runs is unknown here."],
+        ["No rooms found, n2 could not be queried, so its rooms are not listed."],
     ),
     "rooms-removed": (
         lambda: rooms_text(missing(place("a"), dead=(), removed=(N2,))),
-        ["it runs once; n2 was removed and not asked."],
+        ["exactly one instance; n2 was removed from the ring and not queried."],
     ),
     "rooms-blocked": (
         blocked_room,
-        ["a waits for disks that cannot be reached.", "serving, waits for disks"],
+        ["a is waiting for unreachable replicas.", "serving, waiting for replicas"],
     ),
     "rooms-node": (
         nodes_without_rooms,
-        ["n99 is no member; there are n1 n2", "n3 cannot be asked: it is believed dead"],
+        [
+            "n99 is not a member of the cluster (members: n1 n2)",
+            "cannot query n3 because it is marked as dead",
+        ],
     ),
     "flow-stalled": (
         lambda: flow_text(None),
         [
-            "n3 does not answer.",
-            "quiz  demand: stages ask  STALLED: n3 does not answer, so nothing gets past",
-            "1,234 items at the source, for 2.0 s",
+            "n3 is not responding.",
+            "quiz  demand: stages ask  STALLED: the pipeline is blocked because n3 is not responding",
+            "1,234 items waiting at the source for 2.0 s",
             "queue      57 of 100",
         ],
     ),
     "flow-untold": (
         lambda: flow_text({"node": "n3", "flows": [], "stages": []}),
-        ["n3     has not heard of it yet"],
+        ["n3     pipeline definition not received yet"],
     ),
     "flow-ended": (
         ended_flow,
-        ["quiz  shed: full queues refuse  ENDED: 800 of 2,000 items done, 1,100 refused"],
+        ["quiz  shed: full queues refuse  FINISHED: 800 of 2,000 items processed, 1,100 refused"],
     ),
-    "flow-none": (lambda: PipelineWatch().text(flows({}), 1), ["No pipeline runs."]),
-    "incidents-none": (lambda: incidents_text(incidents_at(QUIET)), ["No failure is on record."]),
+    "flow-none": (lambda: PipelineWatch().text(flows({}), 1), ["No pipelines are running."]),
+    "incidents-none": (lambda: incidents_text(incidents_at(QUIET)), ["No incidents recorded."]),
     "incidents-open": (
         lambda: incidents_text(incidents_at(DEAD)),
-        ["waits for 60 stored for n4 on n1 n3 n5", "Not over: 1 of 1 failure."],
+        ["waiting for 60 stored for n4 on n1 n3 n5", "1 of 1 incident still open."],
     ),
     "incidents-over": (
         lambda: [incidents_at(story()[-1].at).incidents[0].summary],
@@ -209,18 +214,18 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "incidents-incomplete": (
         lambda: incidents_text(incidents(NodeRecords([], [N1], [N4], {N1: 1_200}), QUIET)),
-        ["n4 does not answer; what it remembers is missing.", "n1 had to forget 1,200 older facts"],
+        ["n4 is not responding, so its event history", "n1 has discarded 1,200 older events"],
     ),
-    "transfers-none": (lambda: transfers_text([]), ["Nothing is being filled and no hint waits."]),
+    "transfers-none": (lambda: transfers_text([]), ["No partition transfers are in progress"]),
     "plans": (
         plans_and_drain,
         [
-            "When n4 joins:",
-            "4 partitions would have fewer than 3 owners: too few nodes would be left.",
-            "n4 is not on the ring",
-            "n3 is not lost",
-            "nobody knows n4",
-            "n3  gives up its places",
+            "If n4 joins:",
+            "4 partitions would have fewer than 3 replicas, because too few nodes would remain.",
+            "n4 cannot be drained because it is not in the ring",
+            "cannot remove n3 because it is still running",
+            "unknown node n4",
+            "n3  draining",
         ],
     ),
     "status-silent": (
@@ -229,7 +234,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "status-faults": (
         lambda: status_with(QUIET, N2, faults=("cut from n1",)),
-        ["faults in force at n2: cut from n1"],
+        ["active faults on n2: cut from n1"],
     ),
     "status-http": (
         lambda: status_with(QUIET, N2, window_fails=REFUSES),
@@ -237,21 +242,21 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "status-hung": (
         lambda: status_with(DEAD, N4, window_fails=HANGS),
-        ["n4 is paused or stuck: kill -CONT its process"],
+        ["n4 is paused or hung: run kill -CONT on its process"],
     ),
     "status-ended": (
         lambda: status_with(DEAD, N4, window_fails=REFUSES),
-        ["n4 can return: start what has ended again"],
+        ["To bring n4 back, restart it with the same data directory"],
     ),
     "status-wait": (restart_wait, ["n1 is still copying 7 partitions."]),
-    "kv-put": (lambda: write_notes("put", 2), ["beside the older value"]),
-    "kv-delete": (lambda: write_notes("delete", 1), ["the value stays"]),
+    "kv-put": (lambda: write_notes("put", 2), ["stored as a sibling"]),
+    "kv-delete": (lambda: write_notes("delete", 1), ["was not deleted"]),
     "requests": (
         request_errors,
         [
-            "(timed out), but it was sent: it may still take effect",
-            "takes connections and does not answer",
-            "no node answers at 127.0.0.1:",
+            "(timed out). The request was sent and might still take effect.",
+            "accepted the connection but did not respond",
+            "cannot connect to 127.0.0.1:",
         ],
     ),
 }

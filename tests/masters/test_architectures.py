@@ -158,7 +158,7 @@ def test_wording_of_a_write_rejected_because_the_master_is_dead() -> None:
     them.wait(2)
     refused = them.ask("n2", PutRequest(b"k", b"v"))
     assert isinstance(refused, Refusal)
-    assert refused.detail == "not written: the master, n1, is believed dead"
+    assert refused.detail == "not written: the master, n1, is marked as dead"
 
 
 def test_a_bounded_mailbox_refuses_what_has_no_room_and_answers_the_rest() -> None:

@@ -25,16 +25,19 @@ EARLIER = claim("n1", epoch=EPOCH - 5)
         (
             LATER,
             [
-                f"another process now runs as n1, at {LATER.gossip}",
+                f"a newer process is running as n1 at {LATER.gossip}",
                 "this computer's clock was set back",
-                "stop that one, which needs a name of its own, and start this one again",
+                "stop the other process, give it a different name, and restart this node",
             ],
         ),
         (
             replace(EARLIER, state=MemberState.LEFT, accuser=NodeId("n2"), disk=EPOCH + 1),
             ["n1 was forgotten", "empty data directory"],
         ),
-        (replace(EARLIER, disk=EPOCH + 1), ["n1 has a newer disk", "may have the only copies"]),
+        (
+            replace(EARLIER, disk=EPOCH + 1),
+            ["n1 has a newer data directory", "may have the only copies"],
+        ),
     ],
     ids=["name-taken", "forgotten", "newer-disk"],
 )
@@ -48,9 +51,9 @@ def test_wording_of_halts(own_claim: Claim, phrases: list[str]) -> None:
 @pytest.mark.parametrize(
     ("name", "text"),
     [
-        ("n2", "n2 is alive: stop it, or tell it to leave"),
-        ("n1", "n1 is this node itself: tell it to leave"),
-        ("n9", "n1 knows no n9"),
+        ("n2", "n2 is alive; stop it first, or use `leave` instead"),
+        ("n1", "n1 is the node that received this request; use `leave` instead"),
+        ("n9", "n9 is not a member known to n1"),
     ],
 )
 def test_wording_of_a_rejected_forget(name: str, text: str) -> None:
@@ -66,4 +69,7 @@ def test_wording_of_forget_in_a_cluster_with_a_master() -> None:
     world = World(3, config=replace(DEMO, architecture=architecture))
     response = world.call("n1", ForgetCommand((NodeId("n3"),)))
     assert isinstance(response, Refusal)
-    assert response.detail == "this cluster counts on those that founded it"
+    assert (
+        response.detail
+        == "members can't be forgotten in an architecture that depends on its founders"
+    )

@@ -180,8 +180,8 @@ def test_wording_of_the_first_and_last_log_lines(
     guarded_run: tuple[int, dict[str, Any], list[str]],
 ) -> None:
     _, ready, (began, ended) = guarded_run
-    assert f"started as process {ready['pid']}" in began
-    assert ended.endswith("n1  ended: whoever started it is gone")
+    assert f"started with PID {ready['pid']}" in began
+    assert ended.endswith("n1  stopped: standard input was closed")
 
 
 @pytest.mark.real

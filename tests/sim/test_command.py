@@ -151,7 +151,7 @@ def test_an_interrupted_sweep_says_how_far_it_came() -> None:
 def test_wording_of_an_interrupted_sweep() -> None:
     _, first_line, summary, _ = interrupt_sweep()
     assert first_line.startswith("seeds 1..5000")
-    assert re.match(r"interrupted after \d+ of 5000 seeds, 0 broken; ", summary)
+    assert re.match(r"interrupted after \d+ of 5000 seeds, 0 failed; ", summary)
 
 
 def test_two_processes_with_different_hash_seeds_play_the_same_world() -> None:

@@ -83,7 +83,11 @@ def test_a_kill_is_known_at_once() -> None:
 @pytest.mark.wording
 def test_wording_separates_quoted_figures_from_measured_ones() -> None:
     lines = pair_text(play_once("death-alike", SEED))
-    (line,) = (line for line in lines if line.startswith("  not counted here: Erlang's default"))
+    (line,) = (
+        line
+        for line in lines
+        if line.startswith("  published value (not measured here): Erlang's default")
+    )
     assert "45 to 75 s" in line
     assert "net_ticktime 60 s" in lines[lines.index(line) + 1]
     assert all(len(line) <= 100 for line in lines)
@@ -292,9 +296,9 @@ def test_a_broken_claim_makes_the_record_not_fine() -> None:
 @pytest.mark.wording
 def test_wording_of_a_broken_claim() -> None:
     lines = pair_text(record_with_broken_claim())
-    assert "  ✗ BROKEN: nothing moves" in lines
+    assert "  ✗ FAILED: nothing moves" in lines
     assert "      3 keys (must be 0; 10 keys)" in lines
-    assert lines[-1] == "  3 of 4 claims held"
+    assert lines[-1] == "  3 of 4 checks passed"
 
 
 def test_without_a_name_the_command_lists_them() -> None:
@@ -311,7 +315,7 @@ def test_wording_of_a_played_pair() -> None:
     assert ran.returncode == 0, ran.stderr
     lines = ran.stdout.splitlines()
     assert lines[0] == "one-token · pair 8 · seed 5"
-    assert lines[-1] == "  every claim held"
+    assert lines[-1] == "  all checks passed"
     assert all(len(line) <= 100 for line in lines)
 
 

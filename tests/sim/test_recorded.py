@@ -39,13 +39,13 @@ def test_faults_come_at_their_moments_and_the_same_words_make_the_same_recording
 
 
 INVALID_ARGUMENTS = [
-    (["--do", "kill", "n3"], "first says when"),
+    (["--do", "kill", "n3"], "must be a time in seconds"),
     (["--do", "5", "kill", "n4"], "Unknown node 'n4'. The nodes are: n1, n2, n3"),
-    (["--do", "5", "ring"], "does nothing to a cluster"),
+    (["--do", "5", "ring"], "does not inject a fault"),
     (["--do", "5", "partition", "n1,n2,n3"], "nodes on both sides"),
-    (["--do", "9", "heal"], "the world ends after 9 s"),
-    (["--check"], "leave out --record"),
-    (["--serve", "0"], "leave out --serve"),
+    (["--do", "9", "heal"], "the simulation ends after 9 s"),
+    (["--check"], "cannot be used with --record"),
+    (["--serve", "0"], "cannot be used with --serve"),
 ]
 
 
@@ -111,10 +111,10 @@ def test_wording_of_progress_and_of_an_existing_file(
     masterless.main([*command, "--do", "0.5 kill n3", "--do", "1 kill n3"])
     output = capsys.readouterr()
     assert output.out.startswith("0.5 s  killed n3\n")
-    assert " shows it, with --export " in output.out
+    assert "To view the recording, run: " in output.out
     assert output.err == "1 s  kill n3: n3 does not run: s starts it\n"
     masterless.main(command)
-    assert "choose another name" in capsys.readouterr().err
+    assert "already exists" in capsys.readouterr().err
 
 
 @pytest.mark.wording
@@ -122,5 +122,5 @@ def test_wording_of_progress_and_of_an_existing_file(
 def test_wording_of_a_full_disk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     masterless.main([*WORLD, "--record", str(tmp_path / "a.rec")])
     error = capsys.readouterr().err
-    assert "No space left on device; " in error
-    assert "facts are kept" in error
+    assert "No space left on device. " in error
+    assert "written so far are intact" in error

@@ -34,19 +34,19 @@ COUNTER = apply_update(CounterAdd(1))
 @pytest.mark.parametrize(
     ("versions", "update", "text"),
     [
-        (COUNTER, SetAdd(("x",)), "the key holds a counter, not a set"),
+        (COUNTER, SetAdd(("x",)), "the key contains a counter, not a set"),
         (
             merge(COUNTER, apply_update(SetAdd(("x",)), "n2.1.1")),
             CounterAdd(1),
-            "the key holds values in conflict",
+            "the key contains conflicting values",
         ),
-        (EMPTY, SetAdd((1, 2, 3, 4)), "a set has at most 3 elements"),
+        (EMPTY, SetAdd((1, 2, 3, 4)), "the set would exceed the limit of 3 elements"),
         (
             apply_update(MapUpdate("a", CounterAdd(1))),
             MapUpdate("b", CounterAdd(1)),
-            "a map has at most 1 fields",
+            "the map would exceed the limit of 1 fields",
         ),
-        (EMPTY, RegisterSet("x" * 500), "a value has at most 400 bytes"),
+        (EMPTY, RegisterSet("x" * 500), "the limit is 400 bytes"),
     ],
 )
 def test_wording_of_rejected_updates(versions: Versions, update: Update, text: str) -> None:
@@ -58,9 +58,9 @@ def test_wording_of_rejected_updates(versions: Versions, update: Update, text: s
 @pytest.mark.parametrize(
     ("joins", "drains", "text"),
     [
-        (("n1",), (), "n1 is on the ring already"),
-        ((), ("n9",), "n9 is not on the ring"),
-        ((), ("n1",), "nobody would be left"),
+        (("n1",), (), "n1 cannot join because it is already in the ring"),
+        ((), ("n9",), "n9 cannot be drained because it is not in the ring"),
+        ((), ("n1",), "would leave no nodes"),
     ],
 )
 def test_wording_of_invalid_plans(
@@ -74,7 +74,7 @@ def test_wording_of_invalid_plans(
 def test_wording_of_fixed_messages() -> None:
     assert CANCELLED == "cancelled by the operator"
     assert NO_SPACE == "no space left on device"
-    assert _TYPED_VALUE_CONFLICT.detail.startswith("not written: the key holds a typed value")
+    assert _TYPED_VALUE_CONFLICT.detail.startswith("not written: the key contains a typed value")
 
 
 def test_wording_of_a_write_without_a_quorum() -> None:

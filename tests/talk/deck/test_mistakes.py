@@ -410,7 +410,7 @@ def test_all_mistakes_begin_with_the_first_and_there_are_none_where_there_is_no_
     [
         (None, "this file cannot be read: No such file"),
         (b"One\n===\n\0\n", "a zero byte"),
-        ("Узел умер\n".encode("cp1251"), "unknown code page.*: save it as UTF-8"),
+        ("Узел умер\n".encode("cp1251"), "encoding is not recognized; save the file as UTF-8"),
         (b"<!-- include: deck.md -->", "includes itself"),
         (b"<!-- bogus -->", "“bogus” is no command; "),
         (

@@ -98,11 +98,11 @@ def test_a_terminals_recording_ends_with_the_same_text_as_the_picture(
 @pytest.mark.parametrize(
     ("words", "why"),
     [
-        (["a.gif"], "agg makes a GIF"),
-        (["a.svg", "--at", "900"], "is not in this recording of 5 s"),
+        (["a.gif"], "convert it with agg"),
+        (["a.svg", "--at", "900"], "is outside the recording, which is 5 s long"),
         (["a.svg", "--at", "noon"], "noon"),
-        (["a.svg", "--select", "n9"], "there is no node n9, only n1"),
-        (["a.svg", "--serve", "0"], "leave out --serve"),
+        (["a.svg", "--select", "n9"], "unknown node n9. Choose from: n1"),
+        (["a.svg", "--serve", "0"], "cannot be used with --serve"),
     ],
 )
 @pytest.mark.wording

@@ -28,16 +28,16 @@ def wrong_calls(tmp_path: Path) -> list[tuple[tuple[str, ...], int, str]]:
     there = tmp_path / "there.rec"
     there.write_bytes(b"x")
     return [
-        (("record",), 2, "record needs a node's ADDRESS and a FILE.rec"),
-        (("record", "127.0.0.1:1", str(there)), 2, "is there already: choose another name"),
-        (("record", "127.0.0.1:1", str(tmp_path / "new.rec")), 3, "no node answers"),
-        (("record", "127.0.0.1:1", "--repair", str(there)), 2, "takes one file and no address"),
+        (("record",), 2, "record requires an ADDRESS and an output FILE.rec"),
+        (("record", "127.0.0.1:1", str(there)), 2, "already exists"),
+        (("record", "127.0.0.1:1", str(tmp_path / "new.rec")), 3, "cannot connect to"),
+        (("record", "127.0.0.1:1", "--repair", str(there)), 2, "cannot be used with an address"),
         (("record", "--repair", str(there)), 1, "is no recording"),
         (("record", "--repair", str(tmp_path / "none")), 1, "No such file"),
         (("replay", str(there)), 1, "is no recording"),
         (("replay", str(tmp_path / "none")), 1, "No such file"),
         (("replay", str(tmp_path)), 1, "Is a directory"),
-        (("demo", "--host", "0.0.0.0"), 2, "--host says for whom a page is: add --serve PORT"),
+        (("demo", "--host", "0.0.0.0"), 2, "--host requires --serve PORT"),
     ]
 
 
@@ -54,7 +54,7 @@ def test_wrong_calls_have_this_wording(tmp_path: Path, capsys: pytest.CaptureFix
     for words, _, phrase in wrong_calls(tmp_path):
         assert phrase in said(capsys, *words)[1]
     path = recorded(tmp_path / "a.rec", list(story()[:300]))
-    assert "nobody could see a dashboard here; --serve PORT" in said(capsys, "replay", str(path))[1]
+    assert "requires a terminal. Use --serve PORT" in said(capsys, "replay", str(path))[1]
 
 
 def test_options_may_stand_between_the_address_and_the_file(

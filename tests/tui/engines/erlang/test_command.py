@@ -83,8 +83,8 @@ async def test_another_cookie_is_a_sentence_without_it() -> None:
     [
         (("status", "127.0.0.1:1", "--cookie", "x"), "--cookie is for erlang://NAME@HOST only"),
         (("status", f"erlang://{NAME}?cookie=x"), "use --cookie FILE"),
-        (("incidents", f"erlang://{NAME}"), "inspect, status, members and record read them"),
-        (("rooms", f"erlang://{NAME}"), "inspect, status, members and record read them"),
+        (("incidents", f"erlang://{NAME}"), "Only inspect, status, members and record"),
+        (("rooms", f"erlang://{NAME}"), "Only inspect, status, members and record"),
         (("status", "erlang://n1"), "write erlang://NAME@HOST"),
     ],
 )
