@@ -346,7 +346,7 @@ def _build_config(options: NodeOptions) -> Config:
             f"--replicas must be between 1 and {REPLICAS_MAX}.", kind="bad-replicas"
         )
     _check_bind("--gossip", options.gossip, public=options.public or bool(options.secret_file))
-    _check_bind("--window", options.window, public=options.public or bool(options.token_file))
+    _check_bind("--http", options.window, public=options.public or bool(options.token_file))
     _check_remote_addresses(options)
     if bool(options.tls_cert) != bool(options.tls_key):
         raise WrongCallError(
@@ -435,7 +435,7 @@ def _check_remote_addresses(options: NodeOptions) -> None:
     addresses = [("--join", address) for address in options.join]
     addresses += [
         ("--advertise", options.advertise),
-        ("--advertise-window", options.advertise_window),
+        ("--advertise-http", options.advertise_window),
     ]
     for option, address in addresses:
         endpoint = split_name(address)
