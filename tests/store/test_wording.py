@@ -46,7 +46,7 @@ COUNTER = apply_update(CounterAdd(1))
             MapUpdate("b", CounterAdd(1)),
             "the map would exceed the limit of 1 fields",
         ),
-        (EMPTY, RegisterSet("x" * 500), "the limit is 400 bytes"),
+        (EMPTY, RegisterSet("x" * 500), "the value would have 525 bytes, but the limit is 400"),
     ],
 )
 def test_wording_of_rejected_updates(versions: Versions, update: Update, text: str) -> None:
