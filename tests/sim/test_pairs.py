@@ -83,11 +83,7 @@ def test_a_kill_is_known_at_once() -> None:
 @pytest.mark.wording
 def test_wording_separates_quoted_figures_from_measured_ones() -> None:
     lines = pair_text(play_once("death-alike", SEED))
-    (line,) = (
-        line
-        for line in lines
-        if line.startswith("  published value (not measured here): Erlang's default")
-    )
+    (line,) = (line for line in lines if line.startswith("  not measured here: Erlang's default"))
     assert "45 to 75 s" in line
     assert "net_ticktime 60 s" in lines[lines.index(line) + 1]
     assert all(len(line) <= 100 for line in lines)

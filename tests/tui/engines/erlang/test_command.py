@@ -81,7 +81,7 @@ async def test_another_cookie_is_a_sentence_without_it() -> None:
 @pytest.mark.parametrize(
     ("words", "sentence"),
     [
-        (("status", "127.0.0.1:1", "--cookie", "x"), "--cookie is for erlang://NAME@HOST only"),
+        (("status", "127.0.0.1:1", "--cookie", "x"), "can be used only with erlang://NAME@HOST"),
         (("status", f"erlang://{NAME}?cookie=x"), "use --cookie FILE"),
         (("incidents", f"erlang://{NAME}"), "Only inspect, status, members and record"),
         (("rooms", f"erlang://{NAME}"), "Only inspect, status, members and record"),

@@ -140,7 +140,7 @@ def test_address_error(address, start):
 
 @pytest.mark.parametrize(
     ("replace_file", "message"),
-    [(False, "was removed meanwhile"), (True, "was replaced by another file meanwhile")],
+    [(False, "was deleted during"), (True, "was replaced by another file during")],
 )
 async def test_error_for_a_recording_whose_file_is_lost(replace_file, message, tmp_path):
     path, other = tmp_path / "a.rec", tmp_path / "b.rec"
