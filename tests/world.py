@@ -50,17 +50,17 @@ class CodedWorld(simulator.World):
 
     def _reply(self, host: Host, request: RequestId, response: Response) -> None:
         """At once."""
-        asked = self._asks.pop(request, None)
+        asked = self._pending_requests.pop(request, None)
         if asked is not None:
             host.asked.discard(request)
             asked[1](response)
 
-    def _gone(self, host: Host, *, silent: bool) -> None:
+    def _on_process_exit(self, host: Host, *, silent: bool) -> None:
         """What it was asked stays without an answer."""
         for request in host.asked:
-            del self._asks[request]
+            del self._pending_requests[request]
         host.asked.clear()
-        super()._gone(host, silent=silent)
+        super()._on_process_exit(host, silent=silent)
 
 
 class World:
@@ -136,7 +136,7 @@ class World:
     # --- questions -------------------------------------------------------------------------------
 
     def give(self, host: Host, event: Input) -> None:
-        self._world._give(host, event)
+        self._world._feed(host, event)
 
     def ask(self, name: str, request: Request) -> RequestId:
         """Its answer will be in `replies`; none if the node dies before it."""

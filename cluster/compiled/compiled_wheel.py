@@ -1,10 +1,11 @@
-"""The build backend: setuptools', which also makes a wheel with a compiled core when it is asked to.
+"""A build backend that wraps setuptools and can compile the core with mypyc.
 
-    pip install . --config-settings compiled=yes
+To enable compilation, run `pip install . --config-settings compiled=yes`.
 
-The usual wheel is made first. mypyc then compiles the modules of `CORE` into extension modules beside their
-sources, and Python prefers those. It cannot compile msgspec's classes: they, and what they need of their module, go
-into a Python module of their own (`split`). A module that mypyc refuses stays Python, and the build names it.
+The backend first builds a pure Python wheel. mypyc then compiles the modules in `CORE` to extension
+modules next to their sources, which Python imports in preference. mypyc cannot compile msgspec
+classes, so `split` moves them and their dependencies to a separate Python module. A module that
+mypyc rejects stays uncompiled, and the build prints its name.
 """
 
 from __future__ import annotations
@@ -40,78 +41,80 @@ NEEDS = ("mypy>=2.3,<3", "wheel>=0.45", "msgspec")
 Settings = dict[str, Any] | None
 
 
-# --- the hooks of PEP 517 ------------------------------------------------------------------------
+# --- PEP 517 hooks -------------------------------------------------------------------------------
 
 
-def _usual(hook: str) -> Any:
+def _setuptools_hook(hook: str) -> Any:
     return getattr(import_module("setuptools.build_meta"), hook)
 
 
 def __getattr__(name: str) -> Any:
-    """All hooks that are not below."""
+    """Delegate every hook that this module doesn't define to setuptools."""
     if name.startswith("_"):
         raise AttributeError(name)
-    return _usual(name)
+    return _setuptools_hook(name)
 
 
-def _asked(config_settings: Settings) -> bool:
+def _wants_compilation(config_settings: Settings) -> bool:
     return (config_settings or {}).get("compiled") == "yes"
 
 
 def get_requires_for_build_wheel(config_settings: Settings = None) -> list[str]:
-    usual = _usual("get_requires_for_build_wheel")(config_settings)
-    return [*usual, *NEEDS] if _asked(config_settings) else usual
+    requirements = _setuptools_hook("get_requires_for_build_wheel")(config_settings)
+    return [*requirements, *NEEDS] if _wants_compilation(config_settings) else requirements
 
 
 def build_wheel(
     wheel_directory: str, config_settings: Settings = None, metadata_directory: str | None = None
 ) -> str:
-    build = _usual("build_wheel")
-    if not _asked(config_settings):
+    build = _setuptools_hook("build_wheel")
+    if not _wants_compilation(config_settings):
         return build(wheel_directory, config_settings, metadata_directory)
     with TemporaryDirectory() as folder:
-        made = Path(folder, build(folder, config_settings, metadata_directory))
+        wheel_path = Path(folder, build(folder, config_settings, metadata_directory))
         tree = Path(folder, "unpacked")
-        with ZipFile(made) as wheel:
+        with ZipFile(wheel_path) as wheel:
             wheel.extractall(tree)
         compile_core(tree)
         return _pack(tree, Path(wheel_directory))
 
 
 def _pack(tree: Path, folder: Path) -> str:
-    """Make a wheel for this Python and machine alone; returns its name."""
-    (about,) = tree.glob("*.dist-info/WHEEL")
+    """Pack `tree` into a wheel tagged for this Python version and platform, and return its file
+    name.
+    """
+    (metadata_file,) = tree.glob("*.dist-info/WHEEL")
     python = f"cp{sys.version_info.major}{sys.version_info.minor}"
     machine = re.sub(r"\W", "_", sysconfig.get_platform())
-    text = about.read_text().replace("Purelib: true", "Purelib: false")
-    about.write_text(text.replace("py3-none-any", f"{python}-{python}-{machine}"))
+    text = metadata_file.read_text().replace("Purelib: true", "Purelib: false")
+    metadata_file.write_text(text.replace("py3-none-any", f"{python}-{python}-{machine}"))
     before = set(folder.glob("*.whl"))
     subprocess.run([sys.executable, "-m", "wheel", "pack", tree, "-d", folder], check=True)
-    (made,) = set(folder.glob("*.whl")) - before
-    return made.name
+    (wheel_path,) = set(folder.glob("*.whl")) - before
+    return wheel_path.name
 
 
 # --- compiling -----------------------------------------------------------------------------------
 
 
 def compile_core(tree: Path) -> None:
-    """Put extension modules beside the sources of `CORE` in a folder that holds the installed packages."""
+    """Compile the `CORE` modules of the unpacked wheel in `tree` to extension modules."""
     paths = [path for pattern in CORE for path in sorted(tree.glob(pattern))]
     sources = {str(p.relative_to(tree)): p.read_text() for p in paths if p.name != "__init__.py"}
     for name, source in sources.items():
-        kept = name.removesuffix(".py") + "_structs"
-        core, structs = split(source, kept.replace("/", "."))
+        structs_module = name.removesuffix(".py") + "_structs"
+        core, structs = split(source, structs_module.replace("/", "."))
         (tree / name).write_text(core)
         if structs:
-            (tree / f"{kept}.py").write_text(structs)
-    left = set(sources)
-    while refused := _mypyc(tree, sorted(left)):
-        sys.stdout.write(f"stays Python: {' '.join(sorted(refused))}\n")
-        left -= refused
-        for name in refused:
+            (tree / f"{structs_module}.py").write_text(structs)
+    remaining = set(sources)
+    while rejected := _mypyc(tree, sorted(remaining)):
+        sys.stdout.write(f"stays Python: {' '.join(sorted(rejected))}\n")
+        remaining -= rejected
+        for name in rejected:
             (tree / name).write_text(sources[name])
     for name, source in sources.items():
-        (tree / name).write_text(source)  # tracebacks show it
+        (tree / name).write_text(source)  # Restore the source for tracebacks.
     rmtree(tree / "build")
 
 
@@ -127,9 +130,12 @@ setup(name="core", py_modules=[], ext_modules=extensions, script_args=["build_ex
 
 
 def _mypyc(tree: Path, names: list[str]) -> set[str]:
-    """Compile these together; returns those that it cannot, and then none is compiled."""
+    """Compile the modules together, and return the names of those that mypyc rejects.
+
+    If any module is rejected, none is compiled.
+    """
     options = ["--config-file=", "--follow-imports=silent", "--ignore-missing-imports"]
-    ran = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", _SETUP, str(os.cpu_count() or 1), *options, *names],
         cwd=tree,
         stdout=subprocess.PIPE,
@@ -137,27 +143,27 @@ def _mypyc(tree: Path, names: list[str]) -> set[str]:
         text=True,
         check=False,
     )
-    if ran.returncode == 0:
+    if result.returncode == 0:
         return set()
-    blamed = re.findall(r"^(\S+\.py):\d+: (?!note|warning)", ran.stdout, re.MULTILINE)
-    refused = set(blamed) & set(names)
-    if not refused:
-        raise SystemExit(f"mypyc failed:\n{ran.stdout[-4_000:]}")
-    return refused
+    failed_files = re.findall(r"^(\S+\.py):\d+: (?!note|warning)", result.stdout, re.MULTILINE)
+    rejected = set(failed_files) & set(names)
+    if not rejected:
+        raise SystemExit(f"mypyc failed:\n{result.stdout[-4_000:]}")
+    return rejected
 
 
-def _names(node: ast.AST) -> set[str]:
-    return {each.id for each in ast.walk(node) if isinstance(each, ast.Name)}
+def _referenced_names(node: ast.AST) -> set[str]:
+    return {child.id for child in ast.walk(node) if isinstance(child, ast.Name)}
 
 
-def _defines(node: ast.stmt) -> set[str]:
+def _defined_names(node: ast.stmt) -> set[str]:
     match node:
         case ast.ClassDef() | ast.FunctionDef() | ast.AsyncFunctionDef():
             return {node.name}
         case ast.Assign():
-            return set[str]().union(*map(_names, node.targets))
+            return set[str]().union(*map(_referenced_names, node.targets))
         case ast.AnnAssign():
-            return _names(node.target)
+            return _referenced_names(node.target)
         case _:
             return set()
 
@@ -166,35 +172,35 @@ SUBCLASSED = "@mypyc_attr(allow_interpreted_subclasses=True)"
 
 
 def split(source: str, kept: str) -> tuple[str, str]:
-    """A module without its msgspec classes, which it imports from the module `kept`, and the source of that.
+    """Move a module's msgspec classes to the module named `kept`, and return both sources.
 
-    What those classes name of their module goes with them. Other classes without a base are marked, so that
-    a program may derive from them as it may in Python. Every line stays at its number.
+    Definitions that those classes depend on move with them. Other classes without a base class are
+    marked so that interpreted code can subclass them. Line numbers are preserved.
     """
     tree = ast.parse(source)
-    definitions = {name: node for node in tree.body for name in _defines(node)}
+    definitions = {name: node for node in tree.body for name in _defined_names(node)}
     moved: set[str] = set()
     for name, node in definitions.items():
         bases = node.bases if isinstance(node, ast.ClassDef) else []
         if any(ast.unparse(base) in {"Struct", "msgspec.Struct", *moved} for base in bases):
             moved.add(name)
-    waiting = list(moved)
-    while waiting:
-        more = (_names(definitions[waiting.pop()]) & definitions.keys()) - moved
-        moved |= more
-        waiting += more
+    pending = list(moved)
+    while pending:
+        dependencies = (_referenced_names(definitions[pending.pop()]) & definitions.keys()) - moved
+        moved |= dependencies
+        pending += dependencies
     core, structs = source.splitlines(), source.splitlines()
-    bring = f"from {kept} import {', '.join(sorted(moved))}"
+    import_line = f"from {kept} import {', '.join(sorted(moved))}"
     for node in tree.body:
-        names = _defines(node)
+        names = _defined_names(node)
         if not names:
             continue
         decorators = node.decorator_list if isinstance(node, ast.ClassDef | ast.FunctionDef) else []
-        first = min(each.lineno for each in (node, *decorators)) - 1
+        first = min(child.lineno for child in (node, *decorators)) - 1
         lines = core if names & moved else structs
         lines[first : node.end_lineno] = [""] * ((node.end_lineno or 0) - first)
         if names & moved:
-            core[first], bring = bring, ""
+            core[first], import_line = import_line, ""
         elif isinstance(node, ast.ClassDef) and not (node.bases or decorators):
             core[first - 1] = SUBCLASSED
     future = core.index("from __future__ import annotations")

@@ -1,4 +1,5 @@
-"""Real node processes on this machine: started, hurt, healed, cleaned up after.
+"""The lab: a local cluster of real node processes, with fault injection and cleanup.
 
-The lab talks to running nodes as any client does: over their HTTP API, and with `cluster.api.client`.
+The lab communicates with running nodes like any client, through their HTTP API and
+`cluster.api.client`.
 """

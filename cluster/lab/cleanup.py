@@ -1,15 +1,15 @@
-"""The cleanup process: outlives the lab by a moment, kills its nodes and removes its directory.
+"""A helper process that kills the lab's nodes and removes its directory after the lab exits.
 
-It holds the reading end of a pipe. While the lab lives it learns what the lab has started; when
-the pipe closes, however the lab ended (also SIGKILL), it kills what is still registered and removes
-the temporary directory. It is started in a session of its own and with SIGINT, SIGTERM and SIGHUP
-blocked (`processes.CleanupProcess`), so neither Ctrl-C nor a hangup ends it early. Run as a file by
-`python -I -S`, hence only quick imports at the top.
+The lab registers processes and directories through a pipe. The pipe closes however the lab exits,
+even on SIGKILL, and that triggers the cleanup. The helper runs in its own session with SIGINT,
+SIGTERM and SIGHUP blocked (see `processes.CleanupProcess`), so neither Ctrl-C nor a hangup stops it
+early. It runs as a script under `python -I -S`, so it imports only fast standard modules.
 
-Lines: `+PID` registers, `-PID` forgets, `dPATH` names a directory to remove.
+Each input line is a command: `+PID` registers a process, `-PID` unregisters it, and `dPATH`
+registers a directory.
 
-Where the system can, a process is held by a pidfd, so that a number reused by another program's
-process is never hit; a stopped process dies of SIGKILL like any other.
+Where possible, a process is tracked by a pidfd, so that an unrelated process with a reused PID is
+never killed.
 """
 
 import os
@@ -26,29 +26,31 @@ class Cleanup:
 
     def __init__(self) -> None:
         self.held: dict[int, int] = {}
-        """pid -> pidfd, or -1 where there are none."""
+        """The pidfd of each registered PID, or -1 if pidfds are unavailable."""
         self.directories: list[str] = []
 
     def take(self, line: str) -> None:
-        """One line from the lab. Anything else is dropped."""
+        """Apply one command line from the lab. Invalid lines are ignored."""
         if line.startswith("d") and len(self.directories) < REGISTERED_MAX:
             self.directories.append(line[1:])
         elif line[1:].isdigit():
             pid = int(line[1:])
             if line[0] == "+" and len(self.held) < REGISTERED_MAX:
-                self.held[pid] = _hold(pid)
+                self.held[pid] = _open_pidfd(pid)
             elif line[0] == "-":
                 fd = self.held.pop(pid, -1)
                 if fd >= 0:
                     os.close(fd)
 
     def clean_up(self) -> None:
-        """Kill, wait until gone, remove."""
+        """Kill the registered processes, wait for them to exit, and remove the registered
+        directories.
+        """
         for pid, fd in self.held.items():
             _kill(pid, fd)
         deadline = time.monotonic() + GONE_WITHIN_S
         for pid, fd in self.held.items():
-            while not _gone(pid, fd) and time.monotonic() < deadline:
+            while not _has_exited(pid, fd) and time.monotonic() < deadline:
                 time.sleep(0.005)
         if self.directories:
             import shutil
@@ -57,7 +59,7 @@ class Cleanup:
                 shutil.rmtree(directory, ignore_errors=True)
 
 
-def _hold(pid: int) -> int:
+def _open_pidfd(pid: int) -> int:
     opener = getattr(os, "pidfd_open", None)
     if opener is None:
         return -1
@@ -74,10 +76,10 @@ def _kill(pid: int, fd: int) -> None:
         else:
             os.kill(pid, signal.SIGKILL)
     except OSError:
-        pass  # it is gone already, which is what we wanted
+        pass  # The process has already exited.
 
 
-def _gone(pid: int, fd: int) -> bool:
+def _has_exited(pid: int, fd: int) -> bool:
     if fd >= 0:
         import select
 

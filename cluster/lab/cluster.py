@@ -1,10 +1,10 @@
-"""Real node processes on this machine, and everything that can be done to them.
+"""Management of a local cluster of real node processes, including fault injection.
 
-An act is announced as a fact before it is performed, so that in any recording the cause precedes
-its consequences; a process's end is announced when it is seen, whoever ended it.
+A fault is emitted as a fact before it is injected, so a recording always shows the cause before its
+effects. A process exit is emitted when it is observed, regardless of its cause.
 
-The nodes end by SIGKILL when the lab stops: acknowledged writes are on disk, and when a whole
-cluster ends nobody is left to say farewell to. Only `leave` is a departure.
+Stopping the lab kills the nodes with SIGKILL. That is safe because acknowledged writes are already
+on disk, and a graceful leave is pointless when the whole cluster stops.
 """
 
 from __future__ import annotations
@@ -66,22 +66,25 @@ def founding_architecture(kind: ArchitectureName, names: tuple[NodeId, ...]) -> 
 
 
 def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> ArchitectureConfig:
-    """The architecture that the cluster file says, or else what is wanted, which it says from now on.
+    """Return the architecture that is stored in `root`, or store and return `wanted` if there is
+    none.
 
-    Nodes are told their architecture and first members at every start, and all alike. With a directory
-    that lasts, the second start may name others than the first: voters that change without a vote would
-    let two majorities miss each other, so the cluster file holds.
+    Every node receives the architecture and the founding members at each start. The stored founders
+    take precedence, because changing the voters without a vote could produce two majorities that
+    don't overlap.
 
-    LabError when it holds a cluster of another architecture, or cannot be read or written.
+    Raise `LabError` if the directory contains a different architecture or is not accessible.
     """
     file = root / CLUSTER_FILE
     try:
         if not file.exists():
-            if any(root.glob("*/*")):  # disks from before there were architectures
-                return _same(root, ArchitectureConfig(), wanted)
+            if any(root.glob("*/*")):  # Data without a cluster file is masterless.
+                return _check_architecture(root, ArchitectureConfig(), wanted)
             file.write_bytes(msgspec.json.encode(wanted))
             return wanted
-        return _same(root, _decoder.decode(read_file(file, METADATA_FILE_BYTES_MAX)), wanted)
+        return _check_architecture(
+            root, _decoder.decode(read_file(file, METADATA_FILE_BYTES_MAX)), wanted
+        )
     except OSError as error:
         raise LabError(
             f"{file} cannot be used ({error.strerror}).", kind="directory-unusable"
@@ -92,21 +95,23 @@ def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> Archite
         ) from None
 
 
-def _same(root: Path, found: ArchitectureConfig, wanted: ArchitectureConfig) -> ArchitectureConfig:
-    if found.kind == wanted.kind:
-        return found
-    way = f"start it with --architecture {found.kind}, or name another directory"
+def _check_architecture(
+    root: Path, stored: ArchitectureConfig, wanted: ArchitectureConfig
+) -> ArchitectureConfig:
+    if stored.kind == wanted.kind:
+        return stored
+    advice = f"start it with --architecture {stored.kind}, or name another directory"
     raise LabError(
-        f"{root} holds a {found.kind} cluster, not a {wanted.kind} one; {way}.",
+        f"{root} holds a {stored.kind} cluster, not a {wanted.kind} one; {advice}.",
         kind="other-architecture",
     )
 
 
-# --- what its nodes are asked ---------------------------------------------------------------------
+# --- requests to nodes ----------------------------------------------------------------------------
 
 
 async def join(window: Address, seed: Address) -> None:
-    """Tell a node to join the cluster of another."""
+    """Make the node with the HTTP address `window` join a cluster through `seed`."""
     await answer_of(window, LocalApiClient(window).join(seed))
 
 
@@ -117,43 +122,51 @@ async def is_serving(
     *,
     others_away: bool = False,
 ) -> bool:
-    """Whether a node of a cluster of exactly these can do its part for clients.
+    """Return whether a node is ready to serve clients in a cluster that consists of `names`.
 
-    It places keys where these nodes' keys belong and answers for all its partitions. Where there
-    is a master it also knows who that is, and that all the others are there. With `others_away` the
-    cluster may have more members, which do not run now.
+    The node's ring must have the expected members, and no partition transfer may be in progress. In
+    an architecture with a master, the node must also know the master and see all other nodes as
+    alive. If `others_away` is true, the cluster may have additional members that are not running.
     """
-    said = await _snapshot(window)
-    if said is None or said.filling:
+    snapshot = await _snapshot(window)
+    if snapshot is None or snapshot.filling:
         return False
-    holders = frozenset(lay_out(architecture, RingConfig(), tuple(names)).members)
-    placed = frozenset(said.ring.members)
-    alive = {fate.claim.name for fate in said.members if fate.claim.state is MemberState.ALIVE}
-    known = frozenset((*alive, said.name))
+    expected_members = frozenset(lay_out(architecture, RingConfig(), tuple(names)).members)
+    ring_members = frozenset(snapshot.ring.members)
+    alive = {
+        member.claim.name for member in snapshot.members if member.claim.state is MemberState.ALIVE
+    }
+    known = frozenset((*alive, snapshot.name))
     if others_away:
-        whole, together = holders <= placed, names <= known
+        ring_complete, members_visible = expected_members <= ring_members, names <= known
     else:
-        whole, together = holders == placed, names == known or architecture.kind == "masterless"
-    # Who was just elected leads only when it knows what a majority holds.
-    rule = said.rule
-    led = bool(rule.master) and (rule.master != said.name or rule.leads)
-    return whole and together and (led or architecture.kind == "masterless")
+        ring_complete, members_visible = (
+            expected_members == ring_members,
+            names == known or architecture.kind == "masterless",
+        )
+    # A newly elected master leads only after it has read the state of a majority.
+    rule = snapshot.rule
+    has_master = bool(rule.master) and (rule.master != snapshot.name or rule.leads)
+    return ring_complete and members_visible and (has_master or architecture.kind == "masterless")
 
 
 async def master_term(window: Address) -> int:
-    """The term in which a node acts as master, 1 where there are no terms; 0: it does not, or is silent."""
-    said = await _snapshot(window)
-    return max(1, said.rule.term) if said is not None and said.rule.leads else 0
+    """Return the term in which a node is master, or 0 if it is not the master or doesn't respond.
+
+    In an architecture without terms, the master's term is 1.
+    """
+    snapshot = await _snapshot(window)
+    return max(1, snapshot.rule.term) if snapshot is not None and snapshot.rule.leads else 0
 
 
 async def keeps_no_hints(window: Address) -> bool:
-    """Whether a node has handed over every write that it kept for others."""
-    said = await _snapshot(window)
-    return said is not None and not any(depth.count for depth in said.hints)
+    """Return whether a node responds and has delivered all its hints."""
+    snapshot = await _snapshot(window)
+    return snapshot is not None and not any(depth.count for depth in snapshot.hints)
 
 
 async def _snapshot(window: Address) -> SnapshotTaken | None:
-    """None when it does not answer."""
+    """Fetch a node's snapshot, or return None if the request fails."""
     try:
         return (await LocalApiClient(window).snapshot())[1]
     except (HttpApiError, *UNDECODABLE):
@@ -163,23 +176,28 @@ async def _snapshot(window: Address) -> SnapshotTaken | None:
 # --- the lab --------------------------------------------------------------------------------------
 
 LEAVES_WITHIN_S = 10.0
-"""Beside the time in which it drains."""
+"""Seconds to wait for a node to leave, in addition to the time for draining its partitions."""
 SERVES_WITHIN_NS = 10_000_000_000
 HINTS_WITHIN_NS = 20_000_000_000
 FREE_WITHIN_NS = 1_000_000_000
-"""The nodes of a lab that was killed end when they notice: their disks are free soon after."""
+"""Time to wait for data directories to be unlocked. The nodes of a killed lab exit shortly after
+it.
+"""
 ASK_AGAIN_S = 0.05
 
-_Act = Callable[[NodeId], Awaitable[str]]
+_Action = Callable[[NodeId], Awaitable[str]]
 
 
 ONE_COPY: Final = "one copy of each key"
-"""What a cluster of one node keeps, also when nodes are added to it."""
+"""Description of a single-node cluster's replication, which stays the same when nodes are added."""
 
 
 def copies_for(nodes: int) -> int:
-    """Copies of each key in a cluster that starts with so many nodes: as usual, unless too few of
-    them are there to confirm a write. More nodes may come later, but copies stay as they are."""
+    """Return the replication factor for a new cluster of `nodes` nodes.
+
+    The result is the default, unless there are too few nodes for a write quorum. Adding nodes later
+    doesn't change the factor.
+    """
     enough = nodes >= DataConfig().write_quorum
     return RingConfig().replicas if enough else nodes
 
@@ -188,27 +206,29 @@ class LabOptions(Struct, frozen=True):
     nodes: int = 5
     profile: ProfileName = "demo"
     data: str = ""
-    """Empty: a temporary directory, removed at the end."""
+    """Directory for the nodes' data. If empty, the lab uses a temporary directory and removes it.
+    """
     cluster: str = ""
-    """Empty: a name of our own, so that two demonstrations never mix."""
+    """Name of the cluster. If empty, the lab generates a unique name, so that two labs never merge.
+    """
     allow_faults: bool = True
     seed: int | None = None
-    """Each node's random stream; None: different in every run."""
+    """Seed of the nodes' random number generators, or None for a different seed in every run."""
     architecture: ArchitectureName = "masterless"
-    """Who decides; the founders are the nodes it starts with."""
+    """Architecture of the cluster. The initial nodes are its founding members."""
     log: str = ""
-    """Where its nodes write down what happens, all into one file."""
+    """Path of a log file that all nodes share."""
     rooms: str = ""
-    """The file with kinds of rooms beside the bundled one."""
+    """Path of a Python file that defines additional room types."""
 
 
 class Lab:
-    """Starts nodes, injects faults, undoes them."""
+    """A local cluster that starts node processes, injects faults and undoes them."""
 
     def __init__(
         self, options: LabOptions, facts: LabFacts, server: ForkServer | None = None
     ) -> None:
-        """`server`: one that was started before and is closed with the lab."""
+        """Create the lab without starting any node. The lab takes ownership of `server`, if given."""
         if not 1 <= options.nodes <= NODES_MAX:
             raise LabError(
                 f"Ask for 1 to {NODES_MAX} nodes, not {options.nodes}.", kind="bad-node-count"
@@ -218,7 +238,7 @@ class Lab:
         self.cluster = options.cluster or f"lab-{os.getpid()}"
         self.nodes = LabNodes(self.root)
         self.architecture = ArchitectureConfig()
-        """Known in full once the lab starts."""
+        """The cluster's architecture. `start` sets the final value."""
         self._undo_stack = UndoStack()
         self.links = LabLinks(self.nodes, facts, self._undo_stack)
         self._facts = facts
@@ -228,11 +248,14 @@ class Lab:
         self._starts: set[asyncio.Task[None]] = set()
         self._stopped = False
 
-    # --- the whole -------------------------------------------------------------------------------
+    # --- cluster lifecycle -----------------------------------------------------------------------
 
     async def start(self) -> tuple[Ready, ...]:
-        """Start every node at once and join them through the first. All, or LabError and none."""
-        self._go_on()
+        """Start all nodes concurrently, and join them through the first.
+
+        If any node fails to start, stop all of them and raise `LabError`.
+        """
+        self._check_not_stopped()
         self._cleanup = CleanupProcess()
         self._fork_server = self._fork_server or new_fork_server()
         if self._fork_server is not None:
@@ -241,43 +264,44 @@ class Lab:
             self._cleanup.directory(self.root)
         nodes = [self.nodes.new() for _ in range(self.options.nodes)]
         try:
-            await _all_free(nodes)
-            self._go_on()
+            await _wait_for_unlocked_directories(nodes)
+            self._check_not_stopped()
             _make_directory(self.root)
-            founded = founding_architecture(self.options.architecture, self.nodes.names())
+            requested = founding_architecture(self.options.architecture, self.nodes.names())
             self.architecture = (
-                architecture_of_directory(self.root, founded) if self.options.data else founded
+                architecture_of_directory(self.root, requested) if self.options.data else requested
             )
-            await self._all(self._bring_up(node, ()) for node in nodes)
+            await self._run_all(self._start_node(node, ()) for node in nodes)
             first, *others = nodes
-            await self._all(join(node.window, first.gossip) for node in others)
+            await self._run_all(join(node.window, first.gossip) for node in others)
             if not self.options.data:
                 tell_windows(self.root, (node.window for node in nodes))
         except BaseException:
-            # Also on Ctrl-C: whatever was started so far must not outlive this.
+            # Stop the nodes that have started, even on Ctrl-C.
             await self.stop()
             raise
         return tuple(node.process.ready for node in nodes if node.process is not None)
 
     async def serving(self, *, others_away: bool = False) -> bool:
-        """Wait until every node serves on a ring of all; False when that takes too long.
+        """Wait until every node serves clients and has the complete ring. Return False on timeout.
 
-        `others_away`: the ring may have members that a kept directory knows and nobody started.
+        If `others_away` is true, the ring may include members from an earlier run that were not
+        started.
         """
         deadline = monotonic_ns() + SERVES_WITHIN_NS
         names = frozenset(self.nodes.names())
         while monotonic_ns() < deadline:
-            asked = (
+            checks = (
                 is_serving(w, names, self.architecture, others_away=others_away)
                 for w in self.windows().values()
             )
-            if all(await asyncio.gather(*asked)):
+            if all(await asyncio.gather(*checks)):
                 return True
             await asyncio.sleep(ASK_AGAIN_S)
         return False
 
     async def master(self) -> NodeId | None:
-        """The node that acts as master, by its own word; of several, the one in the latest term."""
+        """Return the node that reports being master in the highest term, or None if there is none."""
         nodes = self.nodes.running()
         terms = await asyncio.gather(*(master_term(node.window) for node in nodes))
         term, _, name = max(
@@ -287,17 +311,17 @@ class Lab:
         return name if term else None
 
     async def hints_home(self) -> bool:
-        """Wait until no live node keeps hints any more; False when that takes too long."""
+        """Wait until the running nodes have delivered all their hints. Return False on timeout."""
         deadline = monotonic_ns() + HINTS_WITHIN_NS
         while monotonic_ns() < deadline:
-            windows = [node.window for node in self.nodes.running()]
-            if all(await asyncio.gather(*map(keeps_no_hints, windows))):
+            http_addresses = [node.window for node in self.nodes.running()]
+            if all(await asyncio.gather(*map(keeps_no_hints, http_addresses))):
                 return True
             await asyncio.sleep(ASK_AGAIN_S)
         return False
 
     async def stop(self) -> None:
-        """Kill what runs, forget what was temporary. Idempotent; leaves nothing behind."""
+        """Kill all nodes and remove the temporary directory. This method is idempotent."""
         if self._stopped:
             return
         self._stopped = True
@@ -316,12 +340,14 @@ class Lab:
             await asyncio.to_thread(self._cleanup.close)
 
     def windows(self) -> dict[NodeId, Address]:
-        """The HTTP addresses of nodes that have a process (a paused one too)."""
+        """Return the HTTP address of each node that is running or paused."""
         present = self.nodes.present()
         return {node.name: node.window for node in present if node.process is not None}
 
     def addresses(self) -> tuple[NodeAddresses, ...]:
-        """The addresses that a client would try: every node that was ever ready and has not left."""
+        """Return the addresses of every node that has been started and has not left, even if it is
+        down.
+        """
         present = self.nodes.present()
         return tuple(
             NodeAddresses(s.name, s.gossip, s.window) for s in present if s.window != ANY_PORT
@@ -332,86 +358,89 @@ class Lab:
         return process is not None and process.paused
 
     def is_running(self, name: NodeId) -> bool:
-        """Whether it has a process, paused or not."""
+        """Return whether a node has a process, which may be paused."""
         return self.nodes.get(name).process is not None
 
-    # --- acts ------------------------------------------------------------------------------------
+    # --- actions ---------------------------------------------------------------------------------
 
     async def kill(self, name: NodeId) -> str:
-        """SIGKILL, as `kill -9` does."""
-        said = await self._kill(name)
-        self._undo_by(f"start {name} again", name, self._start_again, running=False)
-        return said
+        """Kill a node with SIGKILL, and return a status message."""
+        message = await self._kill(name)
+        self._push_undo(f"start {name} again", name, self._restart, running=False)
+        return message
 
     async def wipe(self, name: NodeId) -> str:
-        """SIGKILL, and its disk is gone: what is started again has the name and nothing else."""
-        said = await self._wipe(name)
-        self._undo_by(f"start {name} again", name, self._start_again, running=False)
-        return said
+        """Kill a node with SIGKILL and delete its data directory. Return a status message."""
+        message = await self._wipe(name)
+        self._push_undo(f"start {name} again", name, self._restart, running=False)
+        return message
 
     async def restart(self, name: NodeId) -> str:
-        """The same name, data directory and ports; new ports if a stranger took the old ones."""
-        said = await self._start_again(name)
-        self._undo_by(f"kill {name} again", name, self._kill, running=True)
-        return said
+        """Restart a node with the same name and data directory, and return a status message.
+
+        The node gets new ports only if another process has taken its old ones.
+        """
+        message = await self._restart(name)
+        self._push_undo(f"kill {name} again", name, self._kill, running=True)
+        return message
 
     async def pause(self, name: NodeId) -> str:
-        """SIGSTOP: it hears nothing and says nothing until resumed."""
-        said = await self._pause(name)
+        """Suspend a node with SIGSTOP, and return a status message."""
+        message = await self._pause(name)
         self._undo_stack.push(
             UndoStep(f"resume {name}", lambda: self._resume(name), lambda: self.is_paused(name))
         )
-        return said
+        return message
 
     async def resume(self, name: NodeId) -> str:
-        """SIGCONT."""
-        said = await self._resume(name)
-        self._undo_by(f"pause {name} again", name, self._pause, running=True)
-        return said
+        """Resume a paused node with SIGCONT, and return a status message."""
+        message = await self._resume(name)
+        self._push_undo(f"pause {name} again", name, self._pause, running=True)
+        return message
 
     async def add(self) -> str:
-        """One more node, under a name never used here before."""
+        """Start an additional node with an unused name, and return a status message."""
         node = self.nodes.new()
         try:
-            await self._all([self._bring_up(node, self.nodes.seeds(node.name))])
+            await self._run_all([self._start_node(node, self.nodes.seeds(node.name))])
         except BaseException:
-            # Also when cancelled: a node without a process would be shown as a node.
+            # Remove the entry even on cancellation, or it would be displayed as a node.
             self.nodes.drop(node)
             raise
         await self.links.retell()
-        self._undo_by(f"send {node.name} away", node.name, self._leave, running=True)
+        self._push_undo(f"send {node.name} away", node.name, self._leave, running=True)
         return f"{node.name} was started and joins."
 
     async def leave(self, name: NodeId) -> str:
-        """SIGTERM: the node says farewell, so that nobody takes its end for a failure."""
-        said = await self._leave(name)
-        self._undo_by(f"start {name} again", name, self._start_again, running=False)
-        return said
+        """Make a node leave the cluster gracefully with SIGTERM, and return a status message."""
+        message = await self._leave(name)
+        self._push_undo(f"start {name} again", name, self._restart, running=False)
+        return message
 
     def can_undo(self) -> str:
-        """The next step of `undo`, in words; empty when there is none."""
+        """Return a description of the next undo step, or "" if there is none."""
         return self._undo_stack.label()
 
     async def undo(self) -> str:
-        """Take back the latest act that still can be."""
+        """Undo the latest action that can still be undone, and return a status message."""
         inverse = self._undo_stack.pop()
         if inverse is None:
             raise LabError("There is nothing to undo.", kind="nothing-to-undo")
         return await inverse.apply()
 
-    def _undo_by(
+    def _push_undo(
         self,
         label: str,
         name: NodeId,
-        act: _Act,
+        action: _Action,
         *,
         running: bool,
     ) -> None:
         self._undo_stack.push(
-            UndoStep(label, lambda: act(name), lambda: self.is_running(name) is running)
+            UndoStep(label, lambda: action(name), lambda: self.is_running(name) is running)
         )
 
-    # --- the same without a way back -------------------------------------------------------------
+    # --- actions without undo steps --------------------------------------------------------------
 
     async def _kill(self, name: NodeId) -> str:
         process = self.nodes.process(name)
@@ -428,18 +457,18 @@ class Lab:
         await asyncio.to_thread(shutil.rmtree, node.data, ignore_errors=True)
         return f"{name} was killed and its disk wiped."
 
-    async def _start_again(self, name: NodeId) -> str:
+    async def _restart(self, name: NodeId) -> str:
         node = self.nodes.get(name)
         if node.process is not None or node.starting:
             raise LabError(f"{name} is running already.", kind="already-running")
         seeds = self.nodes.seeds(name)
         try:
-            await self._all([self._bring_up(node, seeds)])
+            await self._run_all([self._start_node(node, seeds)])
         except LabError as error:
             if error.kind != "address-in-use":
                 raise
             node.gossip = node.window = ANY_PORT
-            await self._all([self._bring_up(node, seeds)])
+            await self._run_all([self._start_node(node, seeds)])
         node.left = False
         self._facts.emit(FaultHealed("kill", name))
         wiped, node.wiped = node.wiped, False
@@ -454,7 +483,7 @@ class Lab:
             raise LabError(f"{name} is paused already.", kind="already-paused")
         self._facts.emit(FaultInjected("pause", name))
         process.pause()
-        self._observe(name, process)
+        self._emit_process_state(name, process)
         return f"{name} was paused (SIGSTOP)."
 
     async def _resume(self, name: NodeId) -> str:
@@ -463,7 +492,7 @@ class Lab:
             raise LabError(f"{name} is not paused.", kind="not-paused")
         process.resume()
         self._facts.emit(FaultHealed("pause", name))
-        self._observe(name, process)
+        self._emit_process_state(name, process)
         await self.links.retell()
         return f"{name} runs again (SIGCONT)."
 
@@ -487,10 +516,10 @@ class Lab:
             ) from None
         return f"{name} said farewell and left."
 
-    # --- starting and watching -------------------------------------------------------------------
+    # --- starting and monitoring processes -------------------------------------------------------
 
-    async def _bring_up(self, node: LabNode, seeds: tuple[Address, ...]) -> None:
-        self._go_on()
+    async def _start_node(self, node: LabNode, seeds: tuple[Address, ...]) -> None:
+        self._check_not_stopped()
         assert self._cleanup is not None
         _make_directory(node.data)
         start = NodeStart(
@@ -513,7 +542,7 @@ class Lab:
         try:
             process = await start_node(start, self._cleanup.register, self._fork_server)
         except BaseException:
-            # Also when cancelled: the screens were told that it is starting.
+            # The node was reported as starting, so report its exit even on cancellation.
             self._facts.emit(ProcessObserved(node.name, "gone", 0, node.window))
             raise
         finally:
@@ -522,7 +551,7 @@ class Lab:
         node.gossip, node.window = process.ready.gossip, process.ready.window
         node.told, node.loses, node.late_ms = frozenset(), 0.0, 0
         node.gone.clear()
-        self._observe(node.name, process)
+        self._emit_process_state(node.name, process)
         watcher = asyncio.get_running_loop().create_task(self._watch(node, process))
         self._watchers.add(watcher)
         watcher.add_done_callback(self._watchers.discard)
@@ -536,17 +565,20 @@ class Lab:
         self._facts.emit(ProcessObserved(node.name, "gone", process.pid, node.window))
         node.gone.set()
 
-    def _observe(self, name: NodeId, process: NodeProcess) -> None:
+    def _emit_process_state(self, name: NodeId, process: NodeProcess) -> None:
         state = "paused" if process.paused else "running"
         self._facts.emit(ProcessObserved(name, state, process.pid, process.ready.window))
 
-    def _go_on(self) -> None:
-        """LabError once the lab has stopped: what starts now would be left behind."""
+    def _check_not_stopped(self) -> None:
+        """Raise `LabError` if the lab has stopped, because a node started now would be orphaned."""
         if self._stopped:
             raise LabError("The lab was stopped meanwhile.", kind="lab-stopped")
 
-    async def _all(self, coroutines: Iterable[Coroutine[None, None, None]]) -> None:
-        """Run beside each other; all end before the first failure is raised; `stop` cancels."""
+    async def _run_all(self, coroutines: Iterable[Coroutine[None, None, None]]) -> None:
+        """Run coroutines concurrently, wait for all of them, and then raise the first error.
+
+        `stop` cancels the coroutines.
+        """
         loop = asyncio.get_running_loop()
         tasks = [loop.create_task(coroutine) for coroutine in coroutines]
         self._starts.update(tasks)
@@ -556,19 +588,22 @@ class Lab:
             self._starts.difference_update(tasks)
             for task in tasks:
                 task.cancel()
-        self._go_on()
+        self._check_not_stopped()
         for result in results:
             if isinstance(result, BaseException):
                 raise result
 
 
-async def _all_free(nodes: Iterable[LabNode]) -> None:
-    """All disks or none: those on a few would join whoever runs on the others, and die there."""
+async def _wait_for_unlocked_directories(nodes: Iterable[LabNode]) -> None:
+    """Wait until all data directories are unlocked, or raise `LabError`.
+
+    If only some nodes started, they would join the cluster that uses the other directories.
+    """
     deadline = monotonic_ns() + FREE_WITHIN_NS
     for node in nodes:
-        while refused := in_use(node.data):
+        while conflict := in_use(node.data):
             if monotonic_ns() > deadline:
-                raise LabError(refused, kind="directory-in-use")
+                raise LabError(conflict, kind="directory-in-use")
             await asyncio.sleep(ASK_AGAIN_S)
 
 

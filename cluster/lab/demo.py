@@ -1,18 +1,12 @@
-"""Commands over real nodes on this machine: the demonstration with its quiz and faults, and nodes alone.
+"""The `demo` and `up` commands, which run a cluster of real nodes on this machine.
 
-The dashboard drives a `Demo` by node name and draws nothing from it but facts. Every act returns one
-past-tense sentence for the status line, or raises `LabError` with one that says what to do next.
-Everything runs on the caller's event loop; nothing here is called from another thread.
+`Demo` adds a quiz workload and fault injection to the cluster. The dashboard calls its actions by
+node name, and learns the cluster's state only from facts. Each action returns a message for the
+status line or raises `LabError`. All methods must be called on the same event loop.
 
-    show = Demo(DemoOptions(nodes=5), on_fact=source.take)
-    await show.start()                 # returns when every node is up and has been told to join
-    await show.kill(NodeId("n4"))
-    await show.undo()                  # n4 comes back, same name, same disk, same ports
-    await show.stop()                  # within a second; nothing is left behind
-
-`masterless up` (`UpCommand`) prints where each node is and then only what went wrong. Ctrl-C, SIGTERM, a hangup,
-or the end of standard input with --stdin-guard, stop all nodes. Their disks stay when --data named a place,
-and the same command brings the same nodes back.
+`UpCommand` implements `masterless up`. It prints each node's addresses, and after that only errors.
+SIGINT, SIGTERM and SIGHUP stop all nodes, as does the end of standard input with --exit-on-eof.
+With --data, the data directories are kept, and the same command restarts the same nodes.
 """
 
 from __future__ import annotations
@@ -45,14 +39,17 @@ from cluster.rooms.behaviour import Keep
 from cluster.runtime.process import heeded
 
 AUDIT_MAX = 3_000
-"""Answers read back after something was mended; more would take longer than people look."""
+"""Maximum number of quiz answers to read back after a fault is healed, which keeps the audit short.
+"""
 
 
 class Demo:
     def __init__(
         self, options: DemoOptions, on_fact: OnFact, server: ForkServer | None = None
     ) -> None:
-        """`server`: starts the nodes, and ends with us; without one we start our own."""
+        """Create the demo. It takes ownership of `server`, or starts its own fork server if that is
+        None.
+        """
         self.options = options
         self._facts = LabFacts(on_fact)
         self.lab = Lab(
@@ -72,66 +69,73 @@ class Demo:
             self.lab.addresses,
             PeerLines(self.lab.cluster),
         )
-        roomy = options.architecture in ("masterless", "single")
+        supports_rooms = options.architecture in ("masterless", "single")
         self.players = RoomPlayers(
-            RoomsOptions(rooms=options.rooms if roomy else 0),
+            RoomsOptions(rooms=options.rooms if supports_rooms else 0),
             Random(options.seed + 1),
             self.lab.addresses,
             self.lab.cluster,
         )
-        self._opening: asyncio.Task[None] | None = None
-        self._auditing: asyncio.Task[None] | None = None
+        self._workload_starter: asyncio.Task[None] | None = None
+        self._audit_task: asyncio.Task[None] | None = None
         self._audits = 0
         self._quizzes: dict[str, tuple[Keep, int]] = {}
-        """Rooms that were filled: how they keep their state, and answers they acknowledged."""
+        """The state retention mode and the number of acknowledged answers of each room that `quiz`
+        opened.
+        """
 
     async def start(self) -> None:
-        """Start all nodes at once and join them. LabError when that cannot be done.
+        """Start all nodes and join them into a cluster. Raise `LabError` on failure.
 
-        Returns when they run; the quiz's first question comes when all of them serve.
+        The workload starts in the background once all nodes serve clients.
         """
         await self.lab.start()
-        self._opening = asyncio.create_task(self._open())
+        self._workload_starter = asyncio.create_task(self._start_workload())
 
-    async def _open(self) -> None:
+    async def _start_workload(self) -> None:
         await self.lab.serving()
         self.workload.start()
         self.players.start()
 
     async def stop(self) -> None:
-        """End everything within a second. May be called twice, and before `start` has returned."""
-        beside = [task for task in (self._opening, self._auditing) if task is not None]
-        for task in beside:
+        """Stop the workload and all nodes. This method is idempotent, and safe to call during
+        `start`.
+        """
+        tasks = [task for task in (self._workload_starter, self._audit_task) if task is not None]
+        for task in tasks:
             task.cancel()
-        await asyncio.gather(*beside, return_exceptions=True)
+        await asyncio.gather(*tasks, return_exceptions=True)
         await asyncio.gather(self.workload.stop(), self.players.stop())
         await self.lab.stop()
 
-    # --- what there is ---------------------------------------------------------------------------
+    # --- queries ---------------------------------------------------------------------------------
 
     def names(self) -> tuple[NodeId, ...]:
-        """All nodes ever started and not sent away, in natural order, alive or not."""
+        """Return the names of all nodes that have not left, including dead ones, in natural order."""
         return self.lab.nodes.names()
 
     def windows(self) -> dict[NodeId, Address]:
-        """The window of each node that has a process (a paused one too). Changes as nodes do.
+        """Return the HTTP address of each node that is running or paused.
 
         A `ProcessObserved` fact announces each change.
         """
         return self.lab.windows()
 
     def can_undo(self) -> str:
-        """The next step of `undo`, e.g. "start n4 again"; empty when nothing can be undone."""
+        """Return a description of the next undo step, such as "start n4 again", or "" if there is
+        none.
+        """
         return self.lab.can_undo()
 
-    # --- acts: one past-tense sentence, or LabError ---------------------------------------------
+    # --- actions, which return a status message or raise LabError -------------------------------
 
     async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
-        """Injects a fault by the word that people use (`cluster.faults`). `pause` and `isolate` done twice end.
+        """Run a fault command from `cluster.faults`, and return a status message.
 
-        `lose` has no node but how many of a hundred packets, `slow` after its node by how many milliseconds.
+        `pause` and `isolate` toggle their fault. `lose` takes a percentage instead of a node, and
+        `slow` takes a node and a delay in milliseconds.
         """
-        on_a_node = {
+        node_actions = {
             "kill": self.kill,
             "start": self.restart,
             "pause": self.pause,
@@ -141,8 +145,8 @@ class Demo:
             "leave": self.leave,
         }
         match order, nodes:
-            case _, (name,) if order in on_a_node:
-                return await on_a_node[order](name)
+            case _, (name,) if order in node_actions:
+                return await node_actions[order](name)
             case "cut", (a, b):
                 return await self.cut(a, b)
             case "partition", side:
@@ -166,22 +170,22 @@ class Demo:
         return await self.lab.kill(name)
 
     async def restart(self, name: NodeId) -> str:
-        """Start a killed node again: same name, same data directory, same ports."""
-        return self._mended(await self.lab.restart(name))
+        """Restart a killed node with the same name, data directory and ports."""
+        return self._schedule_audit(await self.lab.restart(name))
 
     async def pause(self, name: NodeId) -> str:
-        """SIGSTOP; SIGCONT when it is paused already."""
+        """Pause a node with SIGSTOP, or resume it if it is already paused."""
         if self.lab.is_paused(name):
             return await self.resume(name)
         return await self.lab.pause(name)
 
     async def resume(self, name: NodeId) -> str:
-        return self._mended(await self.lab.resume(name))
+        return self._schedule_audit(await self.lab.resume(name))
 
     async def isolate(self, name: NodeId) -> str:
-        """Cut its links to all other nodes, both ways; mend them when they are cut already."""
+        """Cut all links between a node and its peers, or heal them if the node is already isolated."""
         if self.lab.links.is_isolated(name):
-            return self._mended(await self.lab.links.heal(name))
+            return self._schedule_audit(await self.lab.links.heal(name))
         return await self.lab.links.isolate(name)
 
     async def cut(self, a: NodeId, b: NodeId) -> str:
@@ -192,7 +196,7 @@ class Demo:
         return await self.lab.links.partition(side)
 
     async def heal(self) -> str:
-        return self._mended(await self.lab.links.heal())
+        return self._schedule_audit(await self.lab.links.heal())
 
     async def add(self) -> str:
         return await self.lab.add()
@@ -201,50 +205,54 @@ class Demo:
         return await self.lab.leave(name)
 
     async def undo(self) -> str:
-        return self._mended(await self.lab.undo())
+        return self._schedule_audit(await self.lab.undo())
 
     async def audit(self, sample: int = 0) -> Audit:
-        """Read back acknowledged answers (all, or so many of them) and say which are unreadable."""
+        """Read back `sample` acknowledged answers, or all if it is 0, and report the unreadable
+        ones.
+        """
         return await self.workload.audit(sample)
 
     async def quiz(self, room: str, keep: Keep) -> str:
-        """Open a room that keeps its state so, and fill it with answers."""
+        """Open a quiz room with the state retention mode `keep`, and submit answers to it."""
         if room in self._quizzes:
             raise LabError(f"{room} is open already: name another.", kind="room-already-open")
-        given = await self.players.quiz(room, keep)
-        self._quizzes[room] = (keep, given)
+        acknowledged = await self.players.quiz(room, keep)
+        self._quizzes[room] = (keep, acknowledged)
         await self.count(room)
-        return f"{room} has acknowledged {given} answers (kept: {keep})."
+        return f"{room} has acknowledged {acknowledged} answers (kept: {keep})."
 
     async def count(self, room: str) -> str:
-        """Ask such a room how many of its answers it still has."""
+        """Report how many acknowledged answers a room that `quiz` opened still has."""
         if room not in self._quizzes:
             raise LabError(
                 f"Nobody knows what {room} had: `fill {room} heir` opens it.",
                 kind="room-state-unknown",
             )
-        keep, given = self._quizzes[room]
-        held = await self.players.count(room)
-        self._facts.emit(RoomCounted(room, keep, given, held))
-        return f"{room} has {held} of the {given} answers it acknowledged."
+        keep, acknowledged = self._quizzes[room]
+        remaining = await self.players.count(room)
+        self._facts.emit(RoomCounted(room, keep, acknowledged, remaining))
+        return f"{room} has {remaining} of the {acknowledged} answers it acknowledged."
 
-    def _mended(self, said: str) -> str:
-        """Something was made whole: soon ask whether anything was lost meanwhile."""
-        if self._auditing is not None:
-            self._auditing.cancel()
-        self._auditing = asyncio.create_task(self._audit_when_whole())
-        return said
+    def _schedule_audit(self, message: str) -> str:
+        """Schedule an audit for lost writes after a fault was healed, and return the message
+        unchanged.
+        """
+        if self._audit_task is not None:
+            self._audit_task.cancel()
+        self._audit_task = asyncio.create_task(self._audit_after_recovery())
+        return message
 
-    async def _audit_when_whole(self) -> None:
-        # A write that fallbacks took is readable by all only when its hints are back.
+    async def _audit_after_recovery(self) -> None:
+        # A write that went to fallback nodes is readable everywhere only after hinted handoff.
         await self.lab.serving()
         await self.lab.hints_home()
-        # One more answer each time: whoever folds the counts can tell a new audit from the last.
+        # Vary the sample size, so that consumers of the counts can distinguish successive audits.
         self._audits += 1
         await self.workload.audit(AUDIT_MAX + self._audits)
 
 
-# --- `masterless up`: nodes without a dashboard, until told to stop ------------------------------------
+# --- `masterless up`: a cluster without a dashboard ----------------------------------------------------
 
 STOPPING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 STANDARD_INPUT = 0
@@ -265,10 +273,10 @@ class UpOptions(Struct, frozen=True):
 
 
 class Stopping(asyncio.Event):
-    """Set when it is time to stop."""
+    """An event that is set when the command must stop."""
 
     interrupted = False
-    """By Ctrl-C."""
+    """Whether the stop was requested with Ctrl-C."""
 
     def by(self, number: signal.Signals) -> None:
         self.interrupted = number is signal.SIGINT
@@ -277,11 +285,13 @@ class Stopping(asyncio.Event):
 
 @contextmanager
 def stop_requests(*, stdin_guard: bool = False) -> Generator[Stopping]:
-    """Set by a signal, or by the end of standard input. Replaces Ctrl-C's traceback."""
+    """Yield an event that a stop signal sets. With `stdin_guard`, closing standard input also sets
+    it.
+    """
     loop = asyncio.get_running_loop()
     stopping = Stopping()
-    heard = heeded(STOPPING)
-    for number in heard:
+    signals = heeded(STOPPING)
+    for number in signals:
         loop.add_signal_handler(number, stopping.by, number)
     if stdin_guard:
 
@@ -294,7 +304,7 @@ def stop_requests(*, stdin_guard: bool = False) -> Generator[Stopping]:
     try:
         yield stopping
     finally:
-        for number in heard:
+        for number in signals:
             loop.remove_signal_handler(number)
 
 
@@ -306,7 +316,7 @@ class UpCommand:
         self, options: UpOptions, say: Callable[[str], None], warn: Callable[[str], None]
     ) -> None:
         self._options = options
-        self._say = say
+        self._print = say
         self._warn = warn
         self._lab = Lab(
             LabOptions(
@@ -324,40 +334,42 @@ class UpCommand:
         )
         self._ready = False
         self._stopping: asyncio.Event | None = None
-        self._all_gone = False
+        self._all_exited = False
 
     async def run(self) -> int:
-        """Start, say where they are, stay. Returns the exit code; may raise LabError.
+        """Start the nodes, print their addresses and run until stopped. Raise `LabError` if startup
+        fails.
 
-        0, 1 when all nodes ended by themselves, 130 after Ctrl-C.
+        Return the exit status: 130 after Ctrl-C, 1 if all nodes exited on their own, and 0
+        otherwise.
         """
         with stop_requests(stdin_guard=self._options.stdin_guard) as stopping:
             self._stopping = stopping
             starting = asyncio.ensure_future(self._lab.start())
             stopped = asyncio.ensure_future(stopping.wait())
             try:
-                with self._told_if_long("the nodes are starting; still waiting"):
+                with self._progress_if_slow("the nodes are starting; still waiting"):
                     await asyncio.wait((starting, stopped), return_when=asyncio.FIRST_COMPLETED)
                 if starting.done():
                     nodes = starting.result()
                     self._ready = True
                     await self._until_served(stopped)
                     for ready in () if stopping.is_set() else nodes:
-                        self._say(_line(ready, json=self._options.json))
+                        self._print(_format_ready(ready, json=self._options.json))
                     await stopped
             finally:
                 stopping.set()
-                with self._told_if_long("the nodes are told to end; still waiting"):
+                with self._progress_if_slow("the nodes are told to end; still waiting"):
                     await self._lab.stop()
                 await asyncio.gather(starting, stopped, return_exceptions=True)
         if stopping.interrupted:
             return 130
-        return 1 if self._all_gone else 0
+        return 1 if self._all_exited else 0
 
     async def _until_served(self, stopped: asyncio.Future[Literal[True]]) -> None:
-        """Waits until the cluster takes writes: whoever reads an address may write there at once."""
+        """Wait until the cluster accepts writes, so that a printed address is usable immediately."""
         serving = asyncio.ensure_future(self._lab.serving(others_away=True))
-        with self._told_if_long("the nodes run and find each other; still waiting"):
+        with self._progress_if_slow("the nodes run and find each other; still waiting"):
             await asyncio.wait((serving, stopped), return_when=asyncio.FIRST_COMPLETED)
         if not serving.done():
             serving.cancel()
@@ -365,32 +377,32 @@ class UpCommand:
             self._warn("the nodes run, but not all of them serve clients yet; `status` says why.")
 
     @contextmanager
-    def _told_if_long(self, sentence: str) -> Generator[None]:
-        """Tells a person at a terminal what is waited for, after `PATIENCE_S`."""
+    def _progress_if_slow(self, message: str) -> Generator[None]:
+        """Print a progress message on a terminal if the block runs longer than `PROGRESS_DELAY_S`."""
         if not sys.stderr.isatty():
             yield
             return
-        later = asyncio.get_running_loop().call_later(PATIENCE_S, self._warn, sentence)
+        timer = asyncio.get_running_loop().call_later(PATIENCE_S, self._warn, message)
         try:
             yield
         finally:
-            later.cancel()
+            timer.cancel()
 
     def _on_fact(self, fact: Fact) -> None:
-        seen = fact.payload
+        payload = fact.payload
         stopping = self._stopping
         if stopping is None or stopping.is_set() or not self._ready:
             return
-        if isinstance(seen, ProcessObserved) and seen.state == "gone":
-            words = self._lab.nodes.get(seen.subject).last_words
-            self._warn(f"{seen.subject} (process {seen.pid}) ended: {words}")
+        if isinstance(payload, ProcessObserved) and payload.state == "gone":
+            exit_reason = self._lab.nodes.get(payload.subject).last_words
+            self._warn(f"{payload.subject} (process {payload.pid}) ended: {exit_reason}")
             if not self._lab.windows():
                 self._warn("no node is left; starting the same command again brings them back.")
-                self._all_gone = True
+                self._all_exited = True
                 stopping.set()
 
 
-def _line(ready: Ready, *, json: bool) -> str:
+def _format_ready(ready: Ready, *, json: bool) -> str:
     if json:
         return msgspec.json.encode(ready).decode()
     addresses = f"window http://{ready.window}  gossip {ready.gossip}"  # verbatim

@@ -1,4 +1,4 @@
-"""A lab's temporary directory: its name, and the file in it by which others find the running cluster."""
+"""A lab's temporary directory, and the file in it that lets other commands find the cluster."""
 
 from __future__ import annotations
 
@@ -11,24 +11,24 @@ from typing import Final
 
 PREFIX: Final = "masterless-"
 WINDOWS: Final = "windows"
-"""A line for each node that the lab started with."""
+"""Name of the file that lists the HTTP addresses of the lab's initial nodes, one per line."""
 
 
 def fresh_directory() -> Path:
-    """A name nobody else has; made only after the cleanup process knows it."""
+    """Return a unique temporary path. The caller creates it after registering it for cleanup."""
     return Path(tempfile.gettempdir()) / f"{PREFIX}{os.getpid()}-{monotonic_ns():x}"
 
 
 def tell_windows(root: Path, windows: Iterable[str]) -> None:
-    (root / WINDOWS).write_text("".join(f"{window}\n" for window in windows), encoding="ascii")
+    (root / WINDOWS).write_text("".join(f"{address}\n" for address in windows), encoding="ascii")
 
 
 def running_windows() -> list[str]:
-    """Of this user's labs. What a killed one left is removed within moments, by its cleanup process."""
-    found: list[str] = []
+    """Return the HTTP addresses of the nodes in this user's running labs."""
+    addresses: list[str] = []
     for file in sorted(Path(tempfile.gettempdir()).glob(f"{PREFIX}*/{WINDOWS}")):
         try:
-            found += file.read_text(encoding="ascii").split()
+            addresses += file.read_text(encoding="ascii").split()
         except (OSError, ValueError):
-            continue  # another user's, or gone by now
-    return found
+            continue  # The file belongs to another user or was just removed.
+    return addresses

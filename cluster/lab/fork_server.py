@@ -1,12 +1,12 @@
-"""Starts nodes quickly: a process that has imported all that a node needs, and forks for each.
+"""A fork server that imports a node's modules once and then forks each node process.
 
-Nine tenths of a node's start are imports, and a lab starts many nodes. `multiprocessing` has
-such a server too, but its children import our own main module and report through a helper process.
+Imports take nine tenths of a node's startup time. The fork server of `multiprocessing` is
+unsuitable, because its children import the main module and report through a helper process.
 
-A forked node is a child of the lab like any other, with its own session, exit status and command line:
-the server forks twice, the process between ends at once, and the kernel hands the orphan to the lab,
-which asks for that while it waits. So nothing depends on the server once a node runs. Where a system
-has no such calls, or the server has ended, nodes are started without it.
+A forked node is an ordinary child of the lab, with its own session, exit status and command line.
+The server forks twice and the intermediate process exits, so the kernel reparents the node to the
+lab, which is temporarily a subreaper. A running node therefore doesn't depend on the server. If the
+system lacks these features or the server has exited, nodes are started normally.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from __future__ import annotations
 import gc
 
 if __name__ == "__main__":
-    gc.disable()  # imports leave hardly any garbage, and to look for it takes a thirtieth of the time
+    gc.disable()  # Imports create little garbage, so collecting it wastes time.
 
 import asyncio
 import json
@@ -31,29 +31,29 @@ from typing import IO, Final
 from cluster.runtime.process import import_lightly
 
 COMMAND_LINE_MAX: Final = 2_048
-"""Bytes of a node's command line that `ps` can show."""
+"""Bytes reserved for the command line that `ps` shows for a forked node."""
 REQUEST_BYTES_MAX: Final = 65_536
 FORKS_WITHIN_S: Final = 5.0
-"""It takes about 5 ms, in which the lab does nothing else."""
+"""Timeout for a fork, in seconds. A fork takes about 5 ms and blocks the lab's event loop."""
 _PR_SET_CHILD_SUBREAPER: Final = 36
 
 
 def can_fork() -> bool:
-    """Whether this system hands orphans to whom we want, and tells of their end."""
+    """Return whether the system supports child subreapers and pidfds, which the fork server needs."""
     return sys.platform == "linux" and hasattr(os, "pidfd_open")
 
 
-# --- the lab's end ----------------------------------------------------------------------------------
+# --- client side, in the lab ------------------------------------------------------------------------
 
 
 class ForkServer:
     def __init__(self, environment: Mapping[str, str]) -> None:
-        """Start it. It imports while the lab does other things."""
-        self._socket, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        with theirs:
+        """Start the server process, which imports the node's modules in the background."""
+        self._socket, server_socket = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        with server_socket:
             self._process = subprocess.Popen(
                 [sys.executable, "-P", "-m", __name__, " " * COMMAND_LINE_MAX],
-                stdin=theirs.fileno(),
+                stdin=server_socket.fileno(),
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,
                 start_new_session=True,
@@ -68,34 +68,43 @@ class ForkServer:
         return self._process.pid
 
     async def start(self, command: list[str], line_bytes_max: int) -> ForkedProcess | None:
-        """Start `command`, a node's. None: that cannot be done here, and nothing was started."""
+        """Fork a node that runs `command`. Return None if the server is unavailable or the fork
+        fails.
+        """
         if not await self._can_fork():
             return None
         (stdin, guard), (output, stdout), (errors, stderr) = os.pipe(), os.pipe(), os.pipe()
-        ours = os.fdopen(guard, "wb", 0), os.fdopen(output, "rb", 0), os.fdopen(errors, "rb", 0)
+        parent_ends = (
+            os.fdopen(guard, "wb", 0),
+            os.fdopen(output, "rb", 0),
+            os.fdopen(errors, "rb", 0),
+        )
         try:
-            readers = [await _reader(file, line_bytes_max) for file in ours[1:]]
+            readers = [await _reader(file, line_bytes_max) for file in parent_ends[1:]]
             pid = self._fork(command, (stdin, stdout, stderr))
         finally:
             for file in (stdin, stdout, stderr):
                 os.close(file)
         if pid:
-            return ForkedProcess(pid, ours[0], *readers)
-        ours[0].close()
+            return ForkedProcess(pid, parent_ends[0], *readers)
+        parent_ends[0].close()
         return None
 
     async def _can_fork(self) -> bool:
-        """Wait until it has imported everything. False: it has ended."""
+        """Wait until the server has finished its imports. Return False if it has exited."""
         try:
             return bool(await asyncio.shield(self._imported)) and self._process.poll() is None
         except OSError:
             return False
 
     def _fork(self, command: list[str], files: tuple[int, int, int]) -> int:
-        """The new process, 0 if there is none. Nothing can interrupt us before we know it."""
+        """Request a fork, and return the new PID or 0 on failure.
+
+        This call blocks, so that cancellation cannot lose track of the new process.
+        """
         self._socket.settimeout(FORKS_WITHIN_S)
         try:
-            with _orphans_are_ours():
+            with _as_subreaper():
                 socket.send_fds(self._socket, [json.dumps(command).encode()], files)
                 return int(self._socket.recv(16) or 0)
         except OSError:
@@ -103,7 +112,7 @@ class ForkServer:
             return 0
 
     async def close(self) -> None:
-        """End it; the nodes stay."""
+        """Stop the server. Forked nodes keep running."""
         self._imported.cancel()
         await asyncio.wait((self._imported,))
         self._socket.close()
@@ -112,8 +121,8 @@ class ForkServer:
 
 
 @contextmanager
-def _orphans_are_ours() -> Generator[None]:
-    """Be the parent of descendants whose parent ends. OSError if the system does not want it."""
+def _as_subreaper() -> Generator[None]:
+    """Make this process a child subreaper within the block. Raise `OSError` if that fails."""
     import ctypes
 
     prctl = ctypes.CDLL(None, use_errno=True).prctl
@@ -147,17 +156,17 @@ class ForkedProcess:
         self.stdout = stdout
         self.stderr = stderr
         self._stdin = stdin
-        """Held open for its --stdin-guard."""
+        """The node's standard input, which is kept open because the node exits when it closes."""
         self._ended = asyncio.Event()
         self._pidfd = os.pidfd_open(pid)
-        asyncio.get_running_loop().add_reader(self._pidfd, self._collect)
+        asyncio.get_running_loop().add_reader(self._pidfd, self._reap)
 
     async def wait(self) -> int:
         await self._ended.wait()
         assert self.returncode is not None
         return self.returncode
 
-    def _collect(self) -> None:
+    def _reap(self) -> None:
         asyncio.get_running_loop().remove_reader(self._pidfd)
         os.close(self._pidfd)
         self._stdin.close()
@@ -170,7 +179,7 @@ class ForkedProcess:
 
 
 def _import_node() -> None:
-    """Everything that `cluster.__main__` imports late for a node without a secret."""
+    """Import the modules that `cluster.__main__` loads lazily for a node without a secret."""
     import_lightly()
     import argparse  # noqa: F401
     import ctypes  # noqa: F401
@@ -189,18 +198,21 @@ def _import_node() -> None:
 
 
 def _serve(lab: socket.socket) -> list[str]:
-    """Fork a node for each request. Returns in the node, with its command; exits when the lab is gone."""
+    """Fork a node for each request, and exit when the lab disconnects.
+
+    This function returns only in a forked node, with that node's command line.
+    """
     while True:
         request, files, _, _ = socket.recv_fds(lab, REQUEST_BYTES_MAX, 3)
         if not request:
             sys.exit()
         orphaned, parent_lives = os.pipe()
-        between = os.fork()
-        if between:
+        intermediate_pid = os.fork()
+        if intermediate_pid:
             os.close(orphaned)
             for file in files:
                 os.close(file)
-            _, failed = os.waitpid(between, 0)
+            _, failed = os.waitpid(intermediate_pid, 0)
             os.close(parent_lives)
             if failed:
                 lab.send(b"0")
@@ -212,7 +224,7 @@ def _serve(lab: socket.socket) -> list[str]:
         if node:
             os._exit(0)
         os.close(parent_lives)
-        os.read(orphaned, 1)  # ends when the lab is our parent
+        os.read(orphaned, 1)  # Wait until this process has been reparented to the lab.
         os.close(orphaned)
         os.setsid()
         lab.send(b"%d" % os.getpid())
@@ -222,32 +234,32 @@ def _serve(lab: socket.socket) -> list[str]:
         return json.loads(request)
 
 
-def _show_command(command: list[str]) -> None:
-    """Have `ps` show it: written over the server's own arguments, which leave room for it.
+def _set_process_title(command: list[str]) -> None:
+    """Set the command line that `ps` shows, by overwriting the server's padded arguments.
 
-    A last byte that is not 0 tells the kernel that there is one text, which ends at the first 0.
+    A nonzero last byte makes the kernel read the area as one null-terminated string.
     """
     fields = Path("/proc/self/stat").read_text().rpartition(")")[2].split()
     start, end = int(fields[45]), int(fields[46])
-    room = end - start - 2
-    if room < COMMAND_LINE_MAX:
-        return  # this system does not tell where they are
+    capacity = end - start - 2
+    if capacity < COMMAND_LINE_MAX:
+        return  # The system doesn't report the arguments' address.
 
     import ctypes
 
-    text = " ".join(command).encode(errors="surrogateescape")[:room]
+    text = " ".join(command).encode(errors="surrogateescape")[:capacity]
     ctypes.memmove(start, text.ljust(end - start - 1, b"\0") + b" ", end - start)
 
 
 def main() -> None:
-    """Serve; a forked node leaves this loop and goes on as `python -m cluster` does."""
-    _show_command([sys.executable, "-P", "-m", "cluster.lab.fork_server"])
+    """Run the fork server. Each forked node continues from here like `python -m cluster`."""
+    _set_process_title([sys.executable, "-P", "-m", "cluster.lab.fork_server"])
     _import_node()
-    gc.freeze()  # else each node copies every page that its first collection marks
+    gc.freeze()  # Otherwise, a node's first collection would copy every shared page.
     with socket.socket(fileno=os.dup(0)) as lab:
         lab.send(b"!")
         command = _serve(lab)
-    _show_command(command)
+    _set_process_title(command)
     sys.argv[1:] = command[command.index("cluster") + 1 :]
     runpy.run_module("cluster", run_name="__main__", alter_sys=True)
 

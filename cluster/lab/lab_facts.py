@@ -1,7 +1,7 @@
-"""Facts of the node "lab": what it saw and did, numbered and stamped as a node's facts are.
+"""Facts that the lab emits under the node name "lab", with sequence numbers and timestamps.
 
-A kill has no other witness than the one who sent it, so the lab speaks in the same vocabulary as
-the nodes and is folded like any of them.
+Only the lab knows about actions such as a kill, so it reports them as facts, which are processed
+like those of any node.
 """
 
 from __future__ import annotations

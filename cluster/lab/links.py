@@ -1,12 +1,12 @@
-"""Cuts, loss and delay between the lab's nodes, by fault injection in the nodes' own transports.
+"""Network faults between the lab's nodes: cuts, packet loss and delay.
 
-Cuts overlap: n4 may be isolated inside a partition, and healing one leaves the other. So what is
-kept are the acts; who is cut off from whom is computed from all of them and from the nodes that
-exist now (a node added later falls on the larger side).
+Cuts can overlap. For example, a node can be isolated within a partition, and healing one fault
+leaves the other. The lab therefore stores the injected cuts, and computes the affected links from
+them and the current nodes. A node that is added later is on the unlisted side of each cut.
 
-Both ends of a link are told (`POST /fault`); one told end is enough for it to be cut. A paused node
-is told when it runs again, a restarted one begins with whole links and is told anew. Of what passes
-a lossy link each end loses its part; late is what one node sends.
+Both ends of a link receive the fault through `POST /fault`, although one end is enough to cut it. A
+node receives the current faults again when it is resumed or restarted. Each end of a lossy link
+drops its share of the packets, and only the sender applies a delay.
 """
 
 from __future__ import annotations
@@ -26,34 +26,34 @@ from cluster.lab.processes import LabNode, LabNodes, answer_of
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.membership.members import Address, NodeId, natural_order
 
-# --- what nodes are told ----------------------------------------------------------------------------
+# --- fault requests ---------------------------------------------------------------------------------
 
 
 async def set_cuts(window: Address, before: frozenset[NodeId], wanted: frozenset[NodeId]) -> None:
-    """Bring a node's own cuts from what it was told before to what is wanted."""
-    if mended := before - wanted:
-        await _fault(window, "heal", peers=sorted(mended))
+    """Change the set of peers that a node is cut off from, from `before` to `wanted`."""
+    if healed := before - wanted:
+        await _fault(window, "heal", peers=sorted(healed))
     if severed := wanted - before:
         await _fault(window, "cut", peers=sorted(severed))
 
 
 async def set_loss(window: Address, part: float) -> None:
-    """Tell a node to lose this part of its packets, whoever sends or receives them."""
+    """Make a node drop the fraction `part` of its incoming and outgoing packets."""
     await _fault(window, "loss", fraction=part)
 
 
 async def set_delay(window: Address, late_ms: int) -> None:
-    """Tell a node to send everything so much later."""
+    """Make a node delay all outgoing packets by `late_ms` milliseconds."""
     await _fault(window, "delay", delay_ms=late_ms)
 
 
 async def heal_all(window: Address) -> None:
-    """End all faults of a node's transport: those that are to stay it has to be told anew."""
+    """Heal all network faults of a node. The caller must inject again any that should remain."""
     await _fault(window, "heal")
 
 
-async def _fault(window: Address, kind: FaultKind, **what: object) -> None:
-    await answer_of(window, LocalApiClient(window).fault(kind, **what))
+async def _fault(window: Address, kind: FaultKind, **arguments: object) -> None:
+    await answer_of(window, LocalApiClient(window).fault(kind, **arguments))
 
 
 # --- cuts -------------------------------------------------------------------------------------------
@@ -64,7 +64,9 @@ CUTS_MAX = 32
 
 
 class LinkCut(Struct, frozen=True):
-    """One act. `side` against `others`; no others: against everyone else."""
+    """An injected cut between the nodes in `side` and `others`. If `others` is empty, it means all
+    the rest.
+    """
 
     kind: CutKind
     side: frozenset[NodeId]
@@ -81,7 +83,7 @@ class LinkCuts:
         self.acts: list[LinkCut] = []
 
     def add(self, cut: LinkCut) -> bool:
-        """False when it is in force already, or when there are too many."""
+        """Add a cut. Return False if it is already active or the limit is reached."""
         if cut in self.acts or len(self.acts) >= CUTS_MAX:
             return False
         self.acts.append(cut)
@@ -92,7 +94,7 @@ class LinkCuts:
             self.acts.remove(cut)
 
     def severed(self, name: NodeId, names: Iterable[NodeId]) -> frozenset[NodeId]:
-        """Whom `name` must not reach."""
+        """Return the nodes among `names` that are cut off from the node `name`."""
         return frozenset(
             other
             for other in names
@@ -100,16 +102,16 @@ class LinkCuts:
         )
 
     def isolation_of(self, name: NodeId) -> LinkCut | None:
-        """The act that isolates `name`, if there is one."""
-        alone = LinkCut("isolate", frozenset((name,)))
-        return alone if alone in self.acts else None
+        """Return the cut that isolates the node `name`, or None if it is not isolated."""
+        isolation = LinkCut("isolate", frozenset((name,)))
+        return isolation if isolation in self.acts else None
 
 
 NONE_LOST: Final = "No packet is lost on purpose; say how many: 20 % of them."
 
 
 def loss_at_each_end(percent: int) -> float:
-    """The share that a sender and a receiver each lose, so that together they lose so much."""
+    """Return the fraction that the sender and the receiver each drop for a total loss of `percent`."""
     return 1 - math.sqrt(1 - percent / 100)
 
 
@@ -119,18 +121,19 @@ class LabLinks:
         self._facts = facts
         self._undo_stack = undo_stack
         self._cuts = LinkCuts()
-        self._lost = 0
-        """Of a hundred packets between any two nodes."""
-        self._late: dict[NodeId, int] = {}
-        """Whose messages leave so many milliseconds later."""
-        self._telling = asyncio.Lock()
-        """Held while nodes are told: what they were told before is known only then."""
+        self._loss_percent = 0
+        """Injected packet loss between any two nodes, in percent."""
+        self._delays_ms: dict[NodeId, int] = {}
+        """Injected delay of each node's outgoing packets, in milliseconds."""
+        self._update_lock = asyncio.Lock()
+        """Lock that serializes updates, because each one depends on the faults that were last sent.
+        """
 
     def is_isolated(self, name: NodeId) -> bool:
         return self._cuts.isolation_of(name) is not None
 
     async def isolate(self, name: NodeId) -> str:
-        """Cut it off from every other node, both ways; clients still reach it."""
+        """Cut all links between a node and its peers. Clients can still reach the node."""
         self._nodes.process(name)
         return await self._cut(LinkCut("isolate", frozenset((name,))), f"{name} was cut off.")
 
@@ -141,11 +144,11 @@ class LabLinks:
         rest = [name for name in self._nodes.names() if name not in side]
         if not side or not rest:
             raise LabError("A partition needs nodes on both sides.", kind="one-sided-partition")
-        said = f"{' '.join(side)} and {' '.join(rest)} were cut off from each other."
-        return await self._cut(LinkCut("partition", frozenset(side)), said)
+        message = f"{' '.join(side)} and {' '.join(rest)} were cut off from each other."
+        return await self._cut(LinkCut("partition", frozenset(side)), message)
 
     async def cut(self, a: NodeId, b: NodeId) -> str:
-        """Cut one link, both ways."""
+        """Cut the link between two nodes in both directions."""
         self._nodes.get(a)
         self._nodes.get(b)
         if a == b:
@@ -154,126 +157,136 @@ class LabLinks:
         return await self._cut(cut, f"The link between {a} and {b} was cut.")
 
     async def heal(self, name: NodeId | None = None) -> str:
-        """Mend all links, or only what `isolate(name)` cut."""
+        """Heal all cuts, or only the isolation of the node `name`."""
         if name is None:
-            acts = list(self._cuts.acts)
+            cuts = list(self._cuts.acts)
         else:
-            alone = self._cuts.isolation_of(name)
-            acts = [alone] if alone is not None else []
-        if not acts:
-            bad = ["lose nothing"] * bool(self._lost)  # verbatim
-            bad += [f"slow {n} nothing" for n in self._late]  # verbatim
-            also = f" Other faults end with: {', '.join(bad)}." if bad else ""
+            isolation = self._cuts.isolation_of(name)
+            cuts = [isolation] if isolation is not None else []
+        if not cuts:
+            commands = ["lose nothing"] * bool(self._loss_percent)  # verbatim
+            commands += [f"slow {n} nothing" for n in self._delays_ms]  # verbatim
+            advice = f" Other faults end with: {', '.join(commands)}." if commands else ""
             raise LabError(
-                f"No link is cut.{also}" if name is None else f"{name} is not cut off.",
+                f"No link is cut.{advice}" if name is None else f"{name} is not cut off.",
                 kind="not-cut",
             )
-        said = await self._mend(acts)
+        message = await self._heal_cuts(cuts)
         self._undo_stack.push(
             UndoStep(
                 "cut the links again",
-                lambda: self._sever(acts),
-                lambda: not any(act in self._cuts.acts for act in acts),
+                lambda: self._restore_cuts(cuts),
+                lambda: not any(active_cut in self._cuts.acts for active_cut in cuts),
             )
         )
-        return said
+        return message
 
     async def lose(self, percent: int) -> str:
-        """Lose so many of a hundred packets between any two nodes, until told otherwise; 0: none."""
+        """Drop `percent` of the packets between any two nodes. A value of 0 ends the loss."""
         if not 0 <= percent <= LOST_PERCENT_MAX:
             raise LabError(
                 f"Between 0 and {LOST_PERCENT_MAX} % of all packets can be lost.", kind="bad-loss"
             )
-        before = self._lost
+        before = self._loss_percent
         if percent == before:
             raise LabError(
                 f"{percent} % of all packets are lost already." if percent else NONE_LOST,
                 kind="loss-unchanged",
             )
-        said = await self._lose(percent)
+        message = await self._lose(percent)
         if not before:
-            again = UndoStep("lose no more packets", lambda: self._lose(0), lambda: self._lost > 0)
-            self._undo_stack.push(again)
-        return said
+            undo_step = UndoStep(
+                "lose no more packets", lambda: self._lose(0), lambda: self._loss_percent > 0
+            )
+            self._undo_stack.push(undo_step)
+        return message
 
     async def slow(self, name: NodeId, late_ms: int) -> str:
-        """Hold up all that a node sends to others by so much, until told otherwise; 0: no longer."""
+        """Delay a node's outgoing packets by `late_ms` milliseconds. A value of 0 ends the delay."""
         if not 0 <= late_ms <= DELAY_MS_MAX:
             raise LabError(
                 f"A node is slowed down by at most {DELAY_MS_MAX // 1_000} s.", kind="bad-delay"
             )
         self._nodes.process(name)
-        if not late_ms and name not in self._late:
+        if not late_ms and name not in self._delays_ms:
             raise LabError(f"{name} is not slowed down; say by how much: 1 s.", kind="not-delayed")
-        said = await self._slow(name, late_ms)
+        message = await self._slow(name, late_ms)
         if late_ms:
-            again = UndoStep(
-                f"let {name} send at once", lambda: self._slow(name, 0), lambda: name in self._late
+            undo_step = UndoStep(
+                f"let {name} send at once",
+                lambda: self._slow(name, 0),
+                lambda: name in self._delays_ms,
             )
-            self._undo_stack.push(again)
-        return said
+            self._undo_stack.push(undo_step)
+        return message
 
     async def retell(self, *, everybody: bool = False) -> None:
-        """Bring every node that can listen up to date. Raises if nobody could be told; `everybody`: if one
-        could not."""
-        async with self._telling:
-            await self._retell(everybody=everybody)
+        """Send the current faults to every running node that is out of date.
 
-    async def _retell(self, *, everybody: bool) -> None:
+        Raise `LabError` if all updates fail, or if any update fails and `everybody` is true.
+        """
+        async with self._update_lock:
+            await self._sync_nodes(everybody=everybody)
+
+    async def _sync_nodes(self, *, everybody: bool) -> None:
         names = self._nodes.names()
-        part = loss_at_each_end(self._lost)
-        telling = [
+        loss_fraction = loss_at_each_end(self._loss_percent)
+        updates = [
             (node, wanted)
             for node in self._nodes.running()
             if (node.told, node.loses, node.late_ms)
             != (
-                wanted := (self._cuts.severed(node.name, names), part, self._late.get(node.name, 0))
+                wanted := (
+                    self._cuts.severed(node.name, names),
+                    loss_fraction,
+                    self._delays_ms.get(node.name, 0),
+                )
             )
         ]
         results = await asyncio.gather(
-            *(_tell(node, *wanted) for node, wanted in telling), return_exceptions=True
+            *(_update_node(node, *wanted) for node, wanted in updates), return_exceptions=True
         )
         failures = [result for result in results if isinstance(result, BaseException)]
-        if failures and (everybody or len(failures) == len(telling)):
+        if failures and (everybody or len(failures) == len(updates)):
             raise failures[0]
 
     async def _lose(self, percent: int) -> str:
-        before, self._lost = self._lost, percent
+        before, self._loss_percent = self._loss_percent, percent
         names = self._nodes.names()
-        if not before:  # the cause is told before its consequences
+        if not before:  # Emit the cause before its effects.
             for name in names:
                 self._facts.emit(FaultInjected("loss", name, (), f"{percent} %"))
         try:
             await self.retell()
         except LabError:
-            self._lost = before
+            self._loss_percent = before
             raise
         finally:
-            if not self._lost:
+            if not self._loss_percent:
                 for name in names:
                     self._facts.emit(FaultHealed("loss", name))
         return f"{percent} % of all packets are lost." if percent else "No more packets are lost."
 
     async def _slow(self, name: NodeId, late_ms: int) -> str:
-        before = self._late.pop(name, 0)
+        before = self._delays_ms.pop(name, 0)
         if late_ms:
-            self._late[name] = late_ms
+            self._delays_ms[name] = late_ms
             self._facts.emit(FaultInjected("delay", name, (), f"{late_ms} ms"))
         try:
             await self.retell()
         except LabError:
-            self._late.pop(name, None)
+            self._delays_ms.pop(name, None)
             if before:
-                self._late[name] = before
+                self._delays_ms[name] = before
             raise
         finally:
-            if name not in self._late:
+            if name not in self._delays_ms:
                 self._facts.emit(FaultHealed("delay", name))
         if not late_ms:
             return f"{name} sends at once again."
         return f"What {name} sends leaves {late_ms:,} ms later."
 
-    async def _cut(self, cut: LinkCut, said: str) -> str:
+    async def _cut(self, cut: LinkCut, message: str) -> str:
         if not self._cuts.add(cut):
             raise LabError("That is cut already; heal it first.", kind="already-cut")
         self._facts.emit(FaultInjected(cut.kind, *self._ends(cut)))
@@ -284,45 +297,51 @@ class LabLinks:
             self._facts.emit(FaultHealed(cut.kind, *self._ends(cut)))
             raise
         self._undo_stack.push(
-            UndoStep("heal the links", lambda: self._mend([cut]), lambda: cut in self._cuts.acts)
+            UndoStep(
+                "heal the links", lambda: self._heal_cuts([cut]), lambda: cut in self._cuts.acts
+            )
         )
-        return said
+        return message
 
-    async def _mend(self, acts: list[LinkCut]) -> str:
-        for act in acts:
-            self._cuts.remove(act)
+    async def _heal_cuts(self, cuts: list[LinkCut]) -> str:
+        for active_cut in cuts:
+            self._cuts.remove(active_cut)
         try:
-            await self.retell(everybody=True)  # one end that was not told keeps a link cut
+            await self.retell(everybody=True)  # A link stays cut unless both ends are updated.
         except LabError:
-            for act in acts:
-                self._cuts.add(act)  # so that they can be healed again
+            for active_cut in cuts:
+                self._cuts.add(active_cut)  # Allow the heal to be retried.
             raise
-        for act in acts:
-            self._facts.emit(FaultHealed(act.kind, *self._ends(act)))
+        for active_cut in cuts:
+            self._facts.emit(FaultHealed(active_cut.kind, *self._ends(active_cut)))
         return "The links are whole again."
 
-    async def _sever(self, acts: list[LinkCut]) -> str:
-        for act in acts:
-            self._cuts.add(act)
-            self._facts.emit(FaultInjected(act.kind, *self._ends(act)))
+    async def _restore_cuts(self, cuts: list[LinkCut]) -> str:
+        for active_cut in cuts:
+            self._cuts.add(active_cut)
+            self._facts.emit(FaultInjected(active_cut.kind, *self._ends(active_cut)))
         await self.retell()
         return "The links were cut again."
 
     def _ends(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:
-        """A fact's subject and peers: with several nodes on a side, the first speaks for it."""
+        """Return the subject and the peers for a cut's fact. The subject is the first node of
+        `side`.
+        """
         side = sorted(cut.side, key=natural_order)
         others = sorted(cut.others, key=natural_order)
         return side[0], tuple(others or [n for n in self._nodes.names() if n not in cut.side])
 
 
-async def _tell(node: LabNode, severed: frozenset[NodeId], part: float, late_ms: int) -> None:
-    """Bring one node up to date, and remember what it was told."""
-    if (node.loses and not part) or (node.late_ms and not late_ms):
+async def _update_node(
+    node: LabNode, severed: frozenset[NodeId], loss_fraction: float, late_ms: int
+) -> None:
+    """Send one node the faults that have changed, and record its new state."""
+    if (node.loses and not loss_fraction) or (node.late_ms and not late_ms):
         await heal_all(node.window)
         node.told, node.loses, node.late_ms = frozenset(), 0.0, 0
-    if node.loses != part:
-        await set_loss(node.window, part)
-        node.loses = part
+    if node.loses != loss_fraction:
+        await set_loss(node.window, loss_fraction)
+        node.loses = loss_fraction
     if node.late_ms != late_ms:
         await set_delay(node.window, late_ms)
         node.late_ms = late_ms

@@ -1,6 +1,6 @@
-"""Options of a demonstration.
+"""Options of the demo.
 
-Apart from `cluster.lab.demo`, whose imports would hold up the dashboard's first picture.
+They are separate from `cluster.lab.demo`, whose imports would delay the dashboard's first frame.
 """
 
 from __future__ import annotations
@@ -14,11 +14,12 @@ class DemoOptions(Struct, frozen=True):
     nodes: int = 5
     profile: ProfileName = "demo"
     seed: int = 0
-    """Chooses the players, rooms and answers. Printed, so that a run can be repeated."""
+    """Random seed for the players, rooms and answers. It is printed so that a run can be repeated.
+    """
     answers_per_s: float = 40.0
     data: str = ""
-    """Where the nodes keep their disks; empty: a temporary directory that is removed at the end."""
+    """Directory for the nodes' data. If empty, the demo uses a temporary directory and removes it.
+    """
     architecture: ArchitectureName = "masterless"
-    """Who decides."""
     rooms: int = 40
-    """Quiz rooms that are opened and played in; a cluster with masters has none."""
+    """Number of quiz rooms to open. It applies only to the masterless and single architectures."""

@@ -1,8 +1,8 @@
-"""Node processes of the lab: started, signalled, watched; and their names, disks and ports.
+"""The lab's node processes, and the names, directories and ports that persist across restarts.
 
-A started process has said its ready line. Its standard input is a pipe that we hold open
-(--stdin-guard): when we end, however we end, it closes. It runs in a session of its own, so that
-Ctrl-C in our terminal reaches only us and we decide what becomes of it.
+A node counts as started once it has printed its ready line. Its standard input is a pipe from the
+lab, and the node exits when that pipe closes. Each node runs in its own session, so Ctrl-C in the
+terminal reaches only the lab.
 """
 
 from __future__ import annotations
@@ -44,18 +44,18 @@ IGNORED = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class CleanupProcess:
-    """The lab's end of `cleanup.py`. Closing it, or dying, makes it clean up what is registered.
+    """A handle to the `cleanup.py` process, which cleans up when this handle is closed or the lab
+    dies.
 
-    Telling is a write to a pipe and never waits: if the lab dies in the next instruction, the cleanup
-    process still reads what was written.
+    Registration is a single write to a pipe, so it takes effect even if the lab dies immediately
+    afterwards.
     """
 
     def __init__(self) -> None:
         self._directories: list[Path] = []
         program = Path(__file__).with_name("cleanup.py")
-        # Blocked signals stay blocked in the child, so there is no moment in which one hits it
-        # before it can ignore them.
-        before = signal.pthread_sigmask(signal.SIG_BLOCK, IGNORED)
+        # The child inherits the signal mask, so these signals cannot kill it even during startup.
+        previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, IGNORED)
         try:
             self._process = subprocess.Popen(
                 [sys.executable, "-I", "-S", str(program)],
@@ -67,42 +67,42 @@ class CleanupProcess:
                 bufsize=0,
             )
         finally:
-            signal.pthread_sigmask(signal.SIG_SETMASK, before)
+            signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
 
     @property
     def pid(self) -> int:
         return self._process.pid
 
     def directory(self, path: Path) -> None:
-        """Register a directory, before it is made."""
+        """Register a directory for removal. Call this before creating the directory."""
         self._directories.append(path)
-        self._tell(b"d" + os.fsencode(path))
+        self._send_line(b"d" + os.fsencode(path))
 
     def register(self, pid: int) -> None:
-        self._tell(b"+%d" % pid)
+        self._send_line(b"+%d" % pid)
 
     def forget(self, pid: int) -> None:
-        """It has ended; its number may now belong to a stranger."""
-        self._tell(b"-%d" % pid)
+        """Unregister a process that has exited, because its PID may be reused."""
+        self._send_line(b"-%d" % pid)
 
     def close(self) -> None:
-        """Let it clean up and wait for its end (blocking, bounded)."""
+        """Trigger the cleanup, and block for up to `GUARD_ENDS_WITHIN_S` seconds until it finishes."""
         if self._process.stdin is not None:
             self._process.stdin.close()
         try:
             self._process.wait(GUARD_ENDS_WITHIN_S)
         except subprocess.TimeoutExpired:
-            return  # it is still removing a large directory, and ends by itself
-        if self._process.returncode:  # somebody killed it
+            return  # The process is still removing a large directory and will exit later.
+        if self._process.returncode:  # The cleanup process was killed.
             for path in self._directories:
                 shutil.rmtree(path, ignore_errors=True)
 
-    def _tell(self, line: bytes) -> None:
+    def _send_line(self, line: bytes) -> None:
         assert self._process.stdin is not None
         try:
             self._process.stdin.write(line + b"\n")
         except (BrokenPipeError, ValueError):
-            pass  # the guard was killed by someone; nodes still run with --stdin-guard
+            pass  # The cleanup process is gone, but the nodes still exit with the lab.
 
 
 ENDS_WITHIN_S = 5.0
@@ -122,14 +122,16 @@ class NodeStart(Struct, frozen=True):
     seed: int | None = None
     architecture: ArchitectureConfig = ArchitectureConfig()
     replicas: int = RingConfig().replicas
-    """Copies of each key, the same at every node of a cluster."""
+    """Replication factor, which must be the same on every node of a cluster."""
     log: str = ""
-    """The file of its `--log`."""
+    """Value of the node's `--log` option."""
     rooms: str = ""
-    """The file of its `--rooms`."""
+    """Value of the node's `--rooms` option."""
 
     def command(self) -> list[str]:
-        """The process's arguments. `-P`: a folder named cluster where we stand is not ours."""
+        """Return the node's command line. `-P` keeps a `cluster` folder in the working directory
+        off the path.
+        """
         command = [sys.executable, "-P", "-m", "cluster", "--stdin-guard"]
         command += ["--name", self.name, "--data", self.data, "--cluster", self.cluster]
         command += ["--gossip", self.gossip, "--window", self.window, "--profile", self.profile]
@@ -152,7 +154,9 @@ class NodeStart(Struct, frozen=True):
 
 
 class NodeProcess:
-    """A running (or paused, or ended) process that has been ready once."""
+    """A node process that has reported that it is ready. It may since have been paused or have
+    exited.
+    """
 
     def __init__(
         self,
@@ -175,15 +179,17 @@ class NodeProcess:
 
     @property
     def ended(self) -> bool:
-        """Whether its end has been seen."""
+        """Whether the process is known to have exited."""
         return self._process.returncode is not None
 
     def kill(self) -> None:
-        """SIGKILL: no farewell, no flush."""
+        """Kill the process with SIGKILL, so that it neither leaves the cluster nor flushes its
+        writes.
+        """
         self._signal(signal.SIGKILL)
 
     def pause(self) -> None:
-        """SIGSTOP: alive and silent."""
+        """Suspend the process with SIGSTOP."""
         self._signal(signal.SIGSTOP)
         self.paused = True
 
@@ -192,36 +198,38 @@ class NodeProcess:
         self.paused = False
 
     def terminate(self) -> None:
-        """SIGTERM: leave gracefully."""
+        """Send SIGTERM, which makes the node leave the cluster gracefully."""
         self._signal(signal.SIGTERM)
 
     async def wait(self) -> str:
-        """Wait for its end; return its fatal error, or else its last line on standard error."""
+        """Wait for the process to exit, and return its fatal error, last error line or exit status."""
         await self._process.wait()
         lines = await self._errors
         code = self._process.returncode or 0
-        said = f"signal {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
+        exit_status = f"signal {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
         if code == 1 and self._output is not None and self.failure is None:
             self.failure = _decode_failure(await self._output.readline())
         if self.failure is not None:
             return self.failure.detail
-        return lines[-1].removeprefix("masterless: ") if lines else said
+        return lines[-1].removeprefix("masterless: ") if lines else exit_status
 
     def _signal(self, number: int) -> None:
         send_signal(self._process, number)
 
 
 def node_environment() -> dict[str, str]:
-    """Ours, with this program's own code in front, wherever it was started from."""
+    """Return the environment for a node, with this package first on `PYTHONPATH`."""
     root = str(Path(__file__).resolve().parents[2])
     path = os.environ.get("PYTHONPATH", "")
-    # A secret in our own environment is another cluster's: these are reached from this machine only.
-    ours = {name: value for name, value in os.environ.items() if not name.startswith("MASTERLESS_")}
-    return {**ours, "PYTHONPATH": f"{root}{os.pathsep}{path}" if path else root}
+    # Omit MASTERLESS_* variables, such as a secret, because they belong to another cluster.
+    environment = {
+        name: value for name, value in os.environ.items() if not name.startswith("MASTERLESS_")
+    }
+    return {**environment, "PYTHONPATH": f"{root}{os.pathsep}{path}" if path else root}
 
 
 def new_fork_server() -> ForkServer | None:
-    """None where nodes are started without one."""
+    """Start a fork server, or return None if the system doesn't support one."""
     return ForkServer(node_environment()) if can_fork() else None
 
 
@@ -231,7 +239,7 @@ async def _keep_tail(stream: asyncio.StreamReader) -> deque[str]:
         try:
             line = await stream.readline()
         except ValueError:
-            continue  # longer than our buffer: dropped, the next line will do
+            continue  # Skip a line that exceeds the buffer.
         if not line:
             return lines
         if text := line.decode("utf-8", "replace").strip():
@@ -241,10 +249,10 @@ async def _keep_tail(stream: asyncio.StreamReader) -> deque[str]:
 async def start_node(
     start: NodeStart, register: Callable[[int], None], server: ForkServer | None = None
 ) -> NodeProcess:
-    """Start a node and wait for its ready line. Whatever goes wrong, no process is left.
+    """Start a node and wait for its ready line. If that fails, kill the process and raise an error.
 
-    `register` is told the process's number before anything can interrupt us. With a `server` it takes
-    much less time.
+    `register` is called with the PID before cancellation can interrupt this function. Passing a
+    fork `server` makes the start much faster.
     """
     command = [*start.command(), "--json-errors"]
     process = await server.start(command, LINE_BYTES_MAX) if server is not None else None
@@ -270,7 +278,7 @@ async def start_node(
     except (TimeoutError, ValueError, *UNDECODABLE):
         ready = None
     except BaseException:
-        # Also when cancelled: nobody else knows of this process yet.
+        # Kill the process even on cancellation, because the caller has no handle to it yet.
         send_signal(process, signal.SIGKILL)
         errors.cancel()
         raise
@@ -278,11 +286,15 @@ async def start_node(
         await end_child(process)
         lines = await errors
         if failure := _decode_failure(line):
-            raise LabError(_why(start, failure.detail), kind=failure.error)
-        last = lines[-1] if lines else ""
-        if missing := re.match(r"ModuleNotFoundError: No module named '([\w.]+)'", last):
-            raise ModuleNotFoundError(missing[0], name=missing[1])  # the command knows what to do
-        raise LabError(_why(start, last.removeprefix("masterless: ")), kind="not-started")
+            raise LabError(_start_failure_message(start, failure.detail), kind=failure.error)
+        last_line = lines[-1] if lines else ""
+        if missing := re.match(r"ModuleNotFoundError: No module named '([\w.]+)'", last_line):
+            # The CLI explains how to install it.
+            raise ModuleNotFoundError(missing[0], name=missing[1])
+        raise LabError(
+            _start_failure_message(start, last_line.removeprefix("masterless: ")),
+            kind="not-started",
+        )
     return NodeProcess(process, ready, errors, process.stdout)
 
 
@@ -293,31 +305,31 @@ def _decode_failure(line: bytes) -> NodeFailure | None:
         return None
 
 
-def _why(start: NodeStart, last: str) -> str:
-    if last:
-        return f"{start.name} did not start: {last}"
+def _start_failure_message(start: NodeStart, last_line: str) -> str:
+    if last_line:
+        return f"{start.name} did not start: {last_line}"
     return f"{start.name} did not start within {READY_WITHIN_S:.0f} s; is this machine overloaded?"
 
 
 ANY_PORT: Final = Address("127.0.0.1:0")
 NODES_MAX: Final = 30
 SEEDS: Final = 3
-"""How many running nodes a starting one is told of."""
+"""Maximum number of seed addresses that a starting node receives."""
 
 
 async def answer_of(window: Address, request: Awaitable[T]) -> T:
-    """A node's answer. Raises LabError, which names the node, if it refuses or is silent."""
+    """Await an HTTP request to a node. Raise `LabError` if the node rejects it or doesn't respond."""
     try:
         return await request
     except HttpApiError as error:
         if not error.status:
-            sentence = f"The node at {window} does not answer; is it paused?"
-            raise LabError(sentence, kind="no-answer") from None
+            message = f"The node at {window} does not answer; is it paused?"
+            raise LabError(message, kind="no-answer") from None
         raise LabError(f"The node at {window} refused: {error}", kind="node-refused") from None
 
 
 class NodeAddresses(Struct, frozen=True):
-    """The addresses where clients reach one node. It may be dead: clients are not told."""
+    """The gossip and HTTP addresses of a node, which is not necessarily running."""
 
     name: NodeId
     gossip: Address
@@ -325,7 +337,7 @@ class NodeAddresses(Struct, frozen=True):
 
 
 class LabNode:
-    """A node's name, disk and ports, through all its lives. `process` is None between two."""
+    """A node's name, data directory and ports across restarts. `process` is None while it is down."""
 
     def __init__(self, name: NodeId, data: Path) -> None:
         self.name = name
@@ -337,42 +349,44 @@ class LabNode:
         self.gone = asyncio.Event()
         self.left = False
         self.wiped = False
-        """Its disk was taken away and it has not been started since."""
+        """Whether the data directory was deleted and the node has not been restarted since."""
         self.last_words = ""
-        """The last line the last life wrote to its standard error."""
+        """Description of why the node's last process exited."""
         self.failure: NodeFailure | None = None
         """The fatal error that its last process reported, if any."""
         self.told: frozenset[NodeId] = frozenset()
-        """From whom its present life knows itself cut off."""
+        """The peers that the current process is configured to be cut off from."""
         self.loses = 0.0
-        """Which part of its packets its present life was told to lose."""
+        """The fraction of packets that the current process is configured to drop."""
         self.late_ms = 0
-        """How much later its present life was told to send everything."""
+        """The delay in milliseconds that the current process is configured to add to outgoing
+        packets.
+        """
 
 
 class LabNodes:
     def __init__(self, root: Path) -> None:
         self.root = root
         self._by_name: dict[NodeId, LabNode] = {}
-        self._given = 0
+        self._last_number = 0
 
     def new(self) -> LabNode:
-        """Under a name never used here before."""
+        """Create the entry for a new node with an unused name."""
         if len(self.present()) >= NODES_MAX:
             raise LabError(
                 f"{NODES_MAX} nodes are as many as this lab runs.", kind="too-many-nodes"
             )
-        self._given += 1
-        name = NodeId(f"n{self._given}")
+        self._last_number += 1
+        name = NodeId(f"n{self._last_number}")
         node = self._by_name[name] = LabNode(name, self.root / name)
         return node
 
     def drop(self, node: LabNode) -> None:
-        """It never came up."""
+        """Remove the entry of a node that failed to start."""
         self._by_name.pop(node.name, None)
 
     def present(self) -> list[LabNode]:
-        """The nodes that have not left, alive or not, in natural order."""
+        """Return the nodes that have not left, including dead ones, in natural order."""
         nodes = (node for node in self._by_name.values() if not node.left)
         return sorted(nodes, key=lambda node: natural_order(node.name))
 
@@ -380,15 +394,15 @@ class LabNodes:
         return tuple(node.name for node in self.present())
 
     def running(self) -> list[LabNode]:
-        """The nodes with a process that is not paused."""
+        """Return the nodes that are running and not paused."""
         return [s for s in self.present() if s.process is not None and not s.process.paused]
 
     def all(self) -> list[LabNode]:
-        """Also those that left."""
+        """Return all nodes, including those that have left."""
         return list(self._by_name.values())
 
     def get(self, name: NodeId) -> LabNode:
-        """LabError, which lists the names there are, if it is not one of them."""
+        """Return the node with this name. Raise `LabError` if there is none."""
         node = self._by_name.get(name)
         if node is None:
             raise LabError(
@@ -398,12 +412,12 @@ class LabNodes:
         return node
 
     def process(self, name: NodeId) -> NodeProcess:
-        """LabError if it is not running."""
+        """Return a node's process. Raise `LabError` if the node is not running."""
         process = self.get(name).process
         if process is None:
             raise LabError(f"{name} is not running; start it again first.", kind="not-running")
         return process
 
     def seeds(self, name: NodeId) -> tuple[Address, ...]:
-        """A few running nodes for `name` to join through."""
+        """Return the gossip addresses of up to `SEEDS` running nodes other than `name`."""
         return tuple(node.gossip for node in self.running() if node.name != name)[:SEEDS]

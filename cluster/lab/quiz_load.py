@@ -1,9 +1,9 @@
-"""Quiz show as load on real nodes: answers to keys at a steady rate.
+"""A quiz workload for real nodes, which writes players' answers to keys at a steady rate.
 
-Open loop: an answer is due when it is due, whether or not the ones before have been acknowledged,
-so that an outage shows as missing answers and not as a polite pause. A client that gets no answer
-tries the next node; it does not know who is alive, only who failed it lately. Totals are exact and
-told every quarter of a second; the operations themselves are kept for the judge when asked.
+The load is open-loop: each write starts on schedule, even if earlier writes are unacknowledged. An
+outage therefore shows up as failed writes instead of a lower rate. A client that gets no response
+tries the next node, and knows only which nodes failed recently. Exact totals are emitted four times
+per second. The operations can also be retained for consistency checking.
 """
 
 from __future__ import annotations
@@ -40,15 +40,14 @@ class QuizAnswer(Struct, frozen=True):
     key: str
     value: bytes
     again: bool
-    """The player answered this question in an earlier round: replaces that answer."""
+    """Whether this answer replaces the player's answer from an earlier round."""
 
 
 class QuizScript:
-    """An endless sequence of quiz answers, the same for the same seed.
+    """An endless, seeded sequence of quiz answers.
 
-    Rooms of players answer one question after another; an answer is one key. When all questions
-    have been asked the show begins again and players change their old answers, so that a cluster
-    under an exhibition that runs all day holds a bounded number of keys.
+    Players in several rooms answer one question after another, and each answer is one key. After
+    the last question, a new round overwrites the old answers, so the number of keys stays bounded.
     """
 
     def __init__(self, random: Random, keys_max: int, rooms: int = 4, players: int = 10) -> None:
@@ -80,34 +79,33 @@ class QuizScript:
 
 
 class Audit(Struct, frozen=True):
-    """The result of reading acknowledged answers back."""
+    """The result of reading back acknowledged answers."""
 
     asked: int
-    """How many acknowledged answers were looked for."""
+    """Number of acknowledged answers that were checked."""
     missing: tuple[str, ...]
-    """Keys for which R replicas answered, and the acknowledged answer was not among theirs."""
+    """Keys whose quorum read succeeded but didn't return the acknowledged value."""
     unanswered: tuple[str, ...]
-    """Keys for which no node gave an answer within the audit's patience."""
+    """Keys that could not be read from any node within the audit's retry limit."""
 
     @property
     def unreadable(self) -> tuple[str, ...]:
-        """All that could not be read, for whatever reason."""
+        """All keys that are missing or could not be read."""
         return self.missing + self.unanswered
 
     def __str__(self) -> str:
         if not self.unreadable:
             return f"all {self.asked} acknowledged answers asked for are readable"
-        named = ", ".join(self.unreadable[:5])
+        examples = ", ".join(self.unreadable[:5])
         more = f" and {len(self.unreadable) - 5} more" if len(self.unreadable) > 5 else ""
-        return f"{len(self.unreadable)} of {self.asked} are unreadable: {named}{more}"
+        return f"{len(self.unreadable)} of {self.asked} are unreadable: {examples}{more}"
 
 
 class AnswerLedger:
-    """The value that each key must have when it is read back: the latest acknowledged one, or one that
-    may have replaced it.
+    """The values that a read of each key may correctly return.
 
-    A write whose outcome nobody knows may or may not be what a reader finds, so both are right
-    then. One entry a key, of a bounded number of keys: nothing is ever forgotten.
+    These are the latest acknowledged value and the values of writes with an unknown outcome.
+    Entries are never removed, because the number of keys is bounded.
     """
 
     def __init__(self) -> None:
@@ -119,60 +117,60 @@ class AnswerLedger:
         return len(self._acknowledged)
 
     def keys(self) -> list[str]:
-        """All keys with an acknowledged answer, oldest first."""
+        """Return all keys that have an acknowledged answer, oldest first."""
         return list(self._keys)
 
     def any(self, random: Random) -> str:
         return self._keys[random.randrange(len(self._keys))]
 
     def attempted(self, key: str, value: bytes) -> None:
-        """A write was sent. Until it is acknowledged or surely refused, it may be there."""
+        """Record that a write was sent, so that a read may return its value."""
         self._possible[key] = self._possible.get(key, frozenset()) | {value}
 
     def acknowledged(self, key: str, value: bytes) -> None:
-        """The cluster promised it. It replaces what its writer had read."""
+        """Record that a write was acknowledged and replaces the previous value."""
         if key not in self._acknowledged:
             self._keys.append(key)
         self._acknowledged[key] = value
         self._settle(key, value)
 
     def refused(self, key: str, value: bytes) -> None:
-        """It was surely not written."""
+        """Record that a write was definitely not applied."""
         self._settle(key, value)
 
     def right(self, key: str) -> frozenset[bytes]:
-        """The values one of which a reader must find now."""
+        """Return the acceptable values for a key. A correct read returns at least one of them."""
         value = self._acknowledged.get(key)
         possible = self._possible.get(key, frozenset())
         return possible if value is None else possible | {value}
 
     def _settle(self, key: str, value: bytes) -> None:
-        left = self._possible.get(key, frozenset()) - {value}
-        if left:
-            self._possible[key] = left
+        remaining = self._possible.get(key, frozenset()) - {value}
+        if remaining:
+            self._possible[key] = remaining
         else:
             self._possible.pop(key, None)
 
 
 class LoadHistory(OperationLog[ClientOperation]):
-    """The operations of one load, measured as they end, whether they are kept or not."""
+    """A workload's operation log. It measures availability even if it doesn't retain operations."""
 
     def __init__(self, began: int, kept_max: int) -> None:
         super().__init__(kept_max)
         self.running = Availability(began)
         self.writing = Availability(began)
-        """Writes alone: reads are answered also where nothing can be written."""
+        """Availability of writes alone, because reads can succeed while writes fail."""
         self.final: dict[str, tuple[str, ...]] = {}
-        """What the last audit found, key by key; those it could not read are missing."""
+        """The values that the last audit read, by key. Keys that it could not read are omitted."""
 
     def ask(
         self, kind: OperationKind, key: str, at: int, value: bytes = b"", read: Iterable[bytes] = ()
     ) -> ClientOperation:
-        """Somebody wants something; `read`: the values whose context it is written with."""
+        """Record the start of an operation. `read` contains the values that a write replaces."""
         saw = self.seen(key, map(text_of, read))
         operation = ClientOperation(0, 0, kind, key, at, value=text_of(value), saw=saw)
         self.begin(operation)
-        # Players are many and each waits for its own answer: none of them does two things at once.
+        # Treat each operation as a separate client, so that no client has concurrent operations.
         operation.client = operation.number
         return operation
 
@@ -191,7 +189,10 @@ class LoadHistory(OperationLog[ClientOperation]):
     def judged(
         self, reigns: tuple[MasterSpan, ...] = (), *, siblings: bool, until: int
     ) -> RunHistory:
-        """For the judge. The load has been paused and audited, or nothing is known to be lost."""
+        """Return the history for the consistency checker.
+
+        Pause and audit the workload first, or the checker cannot detect lost writes.
+        """
         return RunHistory(
             tuple(self.operations.values()),
             reigns,
@@ -206,52 +207,57 @@ PutResult = Literal["acknowledged", "refused", "maybe"]
 
 
 class Reading(Struct, frozen=True):
-    """The answers of R replicas: the values of all siblings (none: absent) and their context."""
+    """The result of a quorum read: the siblings' values (empty if the key is absent) and their
+    context.
+    """
 
     values: tuple[bytes, ...]
     context: Context
 
 
 class PlayerConnections(Protocol):
-    """The players' connections to nodes. Never raises for trouble on the way."""
+    """The workload's connections to nodes. Network errors are returned as results, never raised."""
 
     async def put(self, node: NodeAddresses, key: str, value: bytes, context: Context) -> PutResult:
-        """Write through one node. "refused": surely not written; "maybe": nobody knows."""
+        """Write through one node. "refused" means not applied, and "maybe" means an unknown
+        outcome.
+        """
         ...
 
     async def get(self, node: NodeAddresses, key: str) -> Reading | None:
-        """Read through one node. None: no answer."""
+        """Read through one node. Return None if the read fails."""
         ...
 
     async def close(self) -> None: ...
 
 
 class WorkloadOptions(Struct, frozen=True):
-    """Rate, patience and concurrency of the load."""
+    """The rate, retry limits and concurrency of the workload."""
 
     answers_per_s: float = 40.0
     reads_share: float = 0.2
-    """Of all operations; a read looks up an answer acknowledged before."""
+    """Fraction of operations that read a previously acknowledged answer."""
     tries_max: int = 5
-    """How many nodes one operation may try."""
+    """Maximum number of nodes to try for one operation."""
     avoid_us: int = 1_000_000
-    """A node that failed a client is asked last for this long."""
+    """Time after a failure during which a node is tried last."""
     in_flight_max: int = 256
-    """Operations under way; what comes due beyond that counts as failed."""
+    """Maximum number of concurrent operations. Operations beyond the limit count as failed."""
     keys_max: int = 50_000
-    """The quiz begins again past so many answers, and so the ledger is bounded."""
+    """Maximum number of distinct keys, after which the quiz starts a new round."""
     period_us: int = 250_000
     audit_parallel: int = 4
     audit_rounds: int = 20
-    """How often the audit asks all nodes for an answer that none would give."""
+    """Maximum number of times that the audit tries to read a key."""
     audit_wait_s: float = 0.2
     kept_max: int = 0
-    """Operations kept for the judge, about 400 bytes each; past it those that ended first are
-    forgotten. 0: none is kept."""
+    """Maximum number of operations to retain for consistency checking, at about 400 bytes each. The
+    oldest completed operations are evicted first, and 0 retains none.
+    """
 
 
 class Workload:
-    """Players that never tire. `nodes` says where nodes are now."""
+    """A continuous load of quiz answers. The `nodes` callback returns the current node addresses."""
 
     def __init__(
         self,
@@ -272,12 +278,12 @@ class Workload:
         self._random = random
         self._quiz = QuizScript(Random(random.getrandbits(64)), options.keys_max)
         self._nodes = nodes
-        self._lines = lines
+        self._player_connections = lines
         self._turn = 0
         self._failed_at: dict[NodeId, int] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._attempts = 0
-        """Operations that ended since the last count; the others are under way."""
+        """Number of operations that have finished since the last report."""
         self._successes = 0
         self._last_ack = facts.now()
         self._audited = 0
@@ -286,45 +292,45 @@ class Workload:
         self._loops: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
-        self._loops = [self._begin(self._pace()), self._begin(self._count())]
+        self._loops = [self._spawn(self._pace()), self._spawn(self._report_periodically())]
 
     async def stop(self) -> None:
-        """Stop asking, give up what is under way (those outcomes are "maybe"), hang up."""
+        """Stop the load and close the connections. Writes in progress get the outcome "maybe"."""
         for task in [*self._loops, *self._tasks]:
             task.cancel()
         await asyncio.gather(*self._loops, *self._tasks, return_exceptions=True)
         self._loops = []
-        await self._lines.close()
+        await self._player_connections.close()
 
     async def pause(self) -> None:
-        """Ask nothing more and wait for what is under way; the totals are final then."""
+        """Stop starting operations and wait for those in progress, so that the totals are final."""
         if self._loops:
             self._loops[0].cancel()
         while self._tasks:
             await asyncio.wait(self._tasks)
 
     def watch_gap(self) -> None:
-        """Begin to measure the longest gap between acknowledgements."""
+        """Start measuring the longest gap between acknowledgements."""
         self._last_ack = self._facts.now()
         self._longest_gap_us = 0
 
     def longest_gap_us(self) -> int:
-        """The longest time without any acknowledgement, since `watch_gap`."""
+        """Return the longest time without an acknowledged write since `watch_gap` was called."""
         return max(self._longest_gap_us, self._facts.now() - self._last_ack)
 
-    # --- asking ----------------------------------------------------------------------------------
+    # --- operations ------------------------------------------------------------------------------
 
     async def _pace(self) -> None:
         self.watch_gap()
         period_us = 1_000_000 / self.options.answers_per_s * (1 - self.options.reads_share)
-        # When we were paused, what fell due meanwhile is not made up for without end, nor so much at once
-        # that there were no places left: the cluster would be blamed for that.
+        # Limit the catch-up after this process was paused. A burst would exceed `in_flight_max`,
+        # and the resulting failures would be attributed to the cluster.
         behind_us = min(1_000_000.0, self.options.in_flight_max // 2 * period_us)
         due = float(self._facts.now())
         while True:
             now = self._facts.now()
             due = max(due + period_us, now - behind_us)
-            # Also when we are behind, what is under way has its turn: else none of it could end.
+            # Yield even when behind schedule, so that running operations can finish.
             await asyncio.sleep(max(0.0, (due - now) / 1_000_000))
             if len(self._tasks) >= self.options.in_flight_max:
                 self._attempts += 1
@@ -332,45 +338,47 @@ class Workload:
                 self._end(self.history.ask("write", "", now), "failed")
                 continue
             reads = len(self.ledger) > 0 and self._random.random() < self.options.reads_share
-            act = self._look_up(self.ledger.any(self._random)) if reads else self._answer()
-            task = self._begin(act)
+            operation = (
+                self._look_up(self.ledger.any(self._random)) if reads else self._write_answer()
+            )
+            task = self._spawn(operation)
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
     async def answer(self, count: int, at_once: int = 16) -> None:
-        """So many answers beside the steady ones, and wait until each has come to an end."""
-        left = iter(range(count))
+        """Write `count` answers in addition to the steady load, and wait until they finish."""
+        remaining = iter(range(count))
 
         async def player() -> None:
-            for _ in left:
-                await self._answer()
+            for _ in remaining:
+                await self._write_answer()
 
         await asyncio.gather(*(player() for _ in range(at_once)))
 
-    async def _answer(self) -> None:
+    async def _write_answer(self) -> None:
         answer = self._quiz.next()
         self.ledger.attempted(answer.key, answer.value)
-        before = await self._told(answer.key) if answer.again else None
+        before = await self._recorded_read(answer.key) if answer.again else None
         read, context = (before.values, before.context) if before is not None else ((), {})
         operation = self.history.ask("write", answer.key, self._facts.now(), answer.value, read)
-        unsure = False
+        outcome_unknown = False
         try:
             for node in self._route():
                 operation.node = node.name
-                result = await self._lines.put(node, answer.key, answer.value, context)
+                result = await self._player_connections.put(node, answer.key, answer.value, context)
                 if result == "acknowledged":
                     self._acknowledge(answer)
-                    operation.again = unsure
+                    operation.again = outcome_unknown
                     self._end(operation, "ok")
                     return
                 self._failed_at[node.name] = self._facts.now()
-                unsure = unsure or result == "maybe"
+                outcome_unknown = outcome_unknown or result == "maybe"
         except asyncio.CancelledError:
             self.maybe += 1
             raise
         self._attempts += 1
-        self._end(operation, "maybe" if unsure else "failed")
-        if unsure:
+        self._end(operation, "maybe" if outcome_unknown else "failed")
+        if outcome_unknown:
             self.maybe += 1
         else:
             self.failed += 1
@@ -386,14 +394,14 @@ class Workload:
         self.ledger.acknowledged(answer.key, answer.value)
 
     async def _look_up(self, key: str) -> None:
-        reading = await self._told(key)
+        reading = await self._recorded_read(key)
         self._attempts += 1
         if reading is None:
             self.failed += 1
         else:
             self._successes += 1
 
-    async def _told(self, key: str) -> Reading | None:
+    async def _recorded_read(self, key: str) -> Reading | None:
         operation = self.history.ask("read", key, self._facts.now())
         reading = await self._read(key, operation)
         if reading is None:
@@ -406,20 +414,20 @@ class Workload:
         for node in self._route():
             if operation is not None:
                 operation.node = node.name
-            reading = await self._lines.get(node, key)
+            reading = await self._player_connections.get(node, key)
             if reading is not None:
                 return reading
             self._failed_at[node.name] = self._facts.now()
         return None
 
     def _end(
-        self, operation: ClientOperation, outcome: OperationOutcome, told: Iterable[bytes] = ()
+        self, operation: ClientOperation, outcome: OperationOutcome, values: Iterable[bytes] = ()
     ) -> None:
         now = self._facts.now()
-        self.history.end(operation, outcome, now, tuple(map(text_of, told)))
+        self.history.end(operation, outcome, now, tuple(map(text_of, values)))
 
     def _route(self) -> list[NodeAddresses]:
-        """The nodes to try for one operation: in turn, those that failed lately last."""
+        """Return the nodes to try for one operation, round-robin, with recently failed nodes last."""
         nodes = list(self._nodes())
         if not nodes:
             return []
@@ -430,17 +438,17 @@ class Workload:
         nodes.sort(key=lambda node: self._failed_at.get(node.name, 0) > since)
         return nodes[: self.options.tries_max]
 
-    # --- counting --------------------------------------------------------------------------------
+    # --- reporting -------------------------------------------------------------------------------
 
-    async def _count(self) -> None:
+    async def _report_periodically(self) -> None:
         last = self._facts.now()
         while True:
             await asyncio.sleep(self.options.period_us / 1_000_000)
             now = self._facts.now()
-            self._say(now - last)
+            self._emit_totals(now - last)
             last = now
 
-    def _say(self, interval_us: int) -> None:
+    def _emit_totals(self, interval_us: int) -> None:
         attempts, self._attempts = self._attempts, 0
         successes, self._successes = self._successes, 0
         running, now = self.history.running, self._facts.now()
@@ -464,12 +472,12 @@ class Workload:
             )
         )
 
-    # --- judging ---------------------------------------------------------------------------------
+    # --- auditing --------------------------------------------------------------------------------
 
     async def audit(self, sample: int = 0) -> Audit:
-        """Read acknowledged answers back with R replicas each: all of them, or so many.
+        """Verify `sample` acknowledged answers, or all if it is 0, with quorum reads.
 
-        Whatever is written meanwhile is taken into account.
+        Concurrent writes are taken into account.
         """
         keys = self.ledger.keys()
         if 0 < sample < len(keys):
@@ -482,7 +490,7 @@ class Workload:
         async def reader() -> None:
             for key in waiting:
                 before = self.ledger.right(key)
-                reading = await self._read_patiently(key)
+                reading = await self._read_with_retries(key)
                 if reading is None:
                     unanswered.append(key)
                     continue
@@ -497,7 +505,7 @@ class Workload:
         self._audits += 1
         return audit
 
-    async def _read_patiently(self, key: str) -> Reading | None:
+    async def _read_with_retries(self, key: str) -> Reading | None:
         for _ in range(self.options.audit_rounds):
             reading = await self._read(key)
             if reading is not None:
@@ -505,18 +513,20 @@ class Workload:
             await asyncio.sleep(self.options.audit_wait_s)
         return None
 
-    def _begin(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         return asyncio.get_running_loop().create_task(coroutine)
 
 
 PATIENCE_S: Final = 0.7
-"""More than a coordinator needs to give up a silent replica and use a fallback."""
+"""Client timeout in seconds. It allows a coordinator to time out a replica and use a fallback node.
+"""
 CONTENT_TYPE: Final = "text/plain"
 
 
 class NodeConnections:
-    """One pipelined connection to each node, dialled anew when the node has moved to other ports,
-    as a restart does after a stranger took the old ones."""
+    """A pool with one pipelined connection per node, which is replaced if the node's address
+    changes.
+    """
 
     def __init__(self, cluster: str, timeout_s: float) -> None:
         self._cluster = cluster
@@ -524,7 +534,7 @@ class NodeConnections:
         self._clients: dict[NodeId, PeerClient] = {}
 
     def to(self, name: NodeId, address: Address) -> PeerClient:
-        """The connection to a node that is at this address now."""
+        """Return the connection to a node, creating a new one if its address has changed."""
         client = self._clients.get(name)
         if client is None or client.address != address:
             client = PeerClient(address, cluster=self._cluster, timeout_s=self._timeout_s)
@@ -538,18 +548,18 @@ class NodeConnections:
 
 
 class PeerLines:
-    """Connections over the nodes' peer ports (`PlayerConnections`)."""
+    """An implementation of `PlayerConnections` that uses the nodes' gossip ports."""
 
     def __init__(self, cluster: str) -> None:
         self._connections = NodeConnections(cluster, PATIENCE_S)
 
     async def put(self, node: NodeAddresses, key: str, value: bytes, context: Context) -> PutResult:
-        answer = await self._connections.to(node.name, node.gossip).put(
+        response = await self._connections.to(node.name, node.gossip).put(
             key.encode(), value, context=context, content_type=CONTENT_TYPE
         )
-        if not isinstance(answer, WriteResponse):
+        if not isinstance(response, WriteResponse):
             return "refused"
-        match answer.outcome:
+        match response.outcome:
             case "ok":
                 return "acknowledged"
             case "maybe written":
@@ -558,11 +568,11 @@ class PeerLines:
                 return "refused"
 
     async def get(self, node: NodeAddresses, key: str) -> Reading | None:
-        answer = await self._connections.to(node.name, node.gossip).get(key.encode())
-        if not isinstance(answer, ReadResponse):
+        response = await self._connections.to(node.name, node.gossip).get(key.encode())
+        if not isinstance(response, ReadResponse):
             return None
-        values = (sibling.value for sibling in answer.versions.siblings)
-        return Reading(tuple(v for v in values if v is not None), answer.versions.context)
+        values = (sibling.value for sibling in response.versions.siblings)
+        return Reading(tuple(v for v in values if v is not None), response.versions.context)
 
     async def close(self) -> None:
         await self._connections.close()

@@ -1,4 +1,4 @@
-"""Rooms of a quiz show as load on real nodes: hosts and players that ask and answer at a steady rate."""
+"""A quiz workload for rooms on real nodes, which sends questions and answers at a steady rate."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from cluster.rooms import quiz as short
 from cluster.rooms.behaviour import Keep
 
 ROOMS_PATIENCE_S: Final = 1.5
-"""Before another node is asked: longer than a handoff, shorter than an audience's."""
+"""Seconds to wait for a response before trying another node. This is longer than a room handoff."""
 OPEN_AGAIN_S: Final = 0.2
 _encode: Final = msgspec.json.Encoder().encode
 _QUESTIONS: Final = (
@@ -31,31 +31,31 @@ _QUESTIONS: Final = (
 
 
 class RoomsOptions(Struct, frozen=True):
-    """Number of rooms, and their load."""
+    """The number of quiz rooms and their load."""
 
     rooms: int = 40
-    """0: none is opened."""
+    """Number of rooms to open. A value of 0 disables the workload."""
     answers_per_s: float = 20.0
-    """In all rooms together."""
+    """Total answers per second across all rooms."""
     players: int = 6
-    """In each."""
+    """Number of players in each room."""
     tries_max: int = 4
-    """Nodes that one message may be tried at."""
+    """Maximum number of nodes to try for one message."""
     openings_max: int = 50
-    """How often a room that nobody opens is asked for."""
+    """Maximum number of attempts to open a room."""
     opening: int = 8
-    """Rooms opened at once."""
+    """Maximum number of rooms to open concurrently."""
     in_flight_max: int = 64
-    """Messages under way; what comes due beyond that is left out."""
+    """Maximum number of concurrent messages. Messages beyond the limit are skipped."""
 
 
 class RoomPlayers:
-    """Hosts and players of all rooms. `nodes` says where nodes are now.
+    """The simulated hosts and players of all quiz rooms. `nodes` returns the current node
+    addresses.
 
-    Each room has its own pace; together they ask `answers_per_s`. A question is asked when the last
-    has been answered by all, so that a room that is away falls behind and is not crowded when it is
-    back. Who gets no answer asks another node: answers to one question count once, whoever is
-    asked.
+    The players submit `answers_per_s` answers in total, and a new question starts after every
+    player has had a turn. A player that gets no response retries on another node, which is safe
+    because a room counts each player's answer only once.
     """
 
     def __init__(
@@ -71,32 +71,32 @@ class RoomPlayers:
         self._nodes = nodes
         self._connections = NodeConnections(cluster, ROOMS_PATIENCE_S)
         self._questions: dict[str, int] = {}
-        """The question that each open room is at."""
+        """The current question number of each open room."""
         self._waiting: list[tuple[str, str]] = []
-        """Who answers next: room and player."""
+        """The (room, player) pairs that have not answered the current question yet."""
         self._tasks: set[asyncio.Task[None]] = set()
         self._loop: asyncio.Task[None] | None = None
 
     def start(self) -> None:
         if self.options.rooms:
-            self._loop = asyncio.get_running_loop().create_task(self._play())
+            self._loop = asyncio.get_running_loop().create_task(self._run())
 
     async def stop(self) -> None:
-        """Give up what is under way and hang up."""
+        """Cancel the requests in progress and close the connections."""
         tasks = [*self._tasks, *([self._loop] if self._loop is not None else [])]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         await self._connections.close()
 
-    async def _play(self) -> None:
-        gate = asyncio.Semaphore(self.options.opening)
+    async def _run(self) -> None:
+        semaphore = asyncio.Semaphore(self.options.opening)
 
         async def open_one(room: str) -> None:
-            async with gate:
-                # To open a room that is open finds it: asking again does no harm.
+            async with semaphore:
+                # Opening a room is idempotent, so it is safe to retry.
                 for _ in range(self.options.openings_max):
-                    if await self._say(RoomRequest(room, "open", b"{}", again=True)):
+                    if await self._send(RoomRequest(room, "open", b"{}", again=True)):
                         self._questions[room] = 0
                         return
                     await asyncio.sleep(OPEN_AGAIN_S)
@@ -107,12 +107,14 @@ class RoomPlayers:
         while self._questions:
             await asyncio.sleep(pause)
             if len(self._tasks) < self.options.in_flight_max:
-                task = asyncio.get_running_loop().create_task(self._turn())
+                task = asyncio.get_running_loop().create_task(self._submit_answer())
                 self._tasks.add(task)
                 task.add_done_callback(self._tasks.discard)
 
-    async def _turn(self) -> None:
-        """The next player answers; when all of a round have, every room has a new question."""
+    async def _submit_answer(self) -> None:
+        """Submit the next player's answer. After all players have answered, advance to the next
+        question.
+        """
         if not self._waiting:
             self._waiting = [
                 (room, f"player-{player}")
@@ -126,7 +128,7 @@ class RoomPlayers:
         number = self._questions[room]
         text, choices = _QUESTIONS[number % len(_QUESTIONS)]
         answer = {"player": player, "question": number, "choice": self._random.randrange(4)}
-        # Asking for a question that stands already changes nothing: who comes first asks it.
+        # Posing the current question again has no effect, so every player sends it first.
         right = number % len(choices)
         ask = {"number": number, "question": text, "choices": choices, "right": right}
         if await self._call(room, {"ask": ask}) and await self._call(room, {"answer": answer}):
@@ -135,45 +137,52 @@ class RoomPlayers:
             self.failed += 1
 
     async def crash(self, room: str) -> None:
-        await self._say(RoomRequest(room, "call", _encode({"crash": {}})))
+        await self._send(RoomRequest(room, "call", _encode({"crash": {}})))
 
     async def quiz(self, room: str, keep: Keep) -> int:
-        """Open a room that keeps its state so, and have some players answer one question in it: how
-        many of their answers it acknowledged. Raises LabError when it cannot be opened."""
-        replies = [await self._insist(request) for request in short.short_quiz(room, keep)]
+        """Open a room with the retention mode `keep`, submit answers, and return how many it
+        acknowledged.
+
+        Raise `LabError` if the room doesn't respond.
+        """
+        replies = [
+            await self._request_with_retries(request) for request in short.short_quiz(room, keep)
+        ]
         return sum(map(short.counted, replies))
 
     async def count(self, room: str) -> int:
-        """Ask a room how many answers it has. Raises LabError when it does not say."""
-        return short.held(await self._insist(RoomRequest(room, "call", short.COUNT, again=True)))
+        """Return the number of answers in a room. Raise `LabError` if the room doesn't respond."""
+        return short.held(
+            await self._request_with_retries(RoomRequest(room, "call", short.COUNT, again=True))
+        )
 
-    async def _insist(self, request: RoomRequest) -> bytes:
-        """A room's answer, asked for until it comes."""
+    async def _request_with_retries(self, request: RoomRequest) -> bytes:
+        """Retry a request until the room replies. Raise `LabError` after `openings_max` attempts."""
         for _ in range(self.options.openings_max):
-            answer = await self._asked(request)
-            if isinstance(answer, RoomResponse):
-                return answer.reply
+            response = await self._try_nodes(request)
+            if isinstance(response, RoomResponse):
+                return response.reply
             await asyncio.sleep(OPEN_AGAIN_S)
         raise LabError(
             f"{request.room} does not answer: see `:rooms` who runs it.", kind="room-no-answer"
         )
 
     async def _call(self, room: str, message: dict[str, Any]) -> bool:
-        return await self._say(RoomRequest(room, "call", _encode(message), again=True))
+        return await self._send(RoomRequest(room, "call", _encode(message), again=True))
 
-    async def _say(self, request: RoomRequest) -> bool:
-        """Ask one node, then others; whether any answered."""
-        return isinstance(await self._asked(request), RoomResponse)
+    async def _send(self, request: RoomRequest) -> bool:
+        """Send a request, failing over between nodes, and return whether it succeeded."""
+        return isinstance(await self._try_nodes(request), RoomResponse)
 
-    async def _asked(self, request: RoomRequest) -> RoomResponse | None:
+    async def _try_nodes(self, request: RoomRequest) -> RoomResponse | None:
         nodes = list(self._nodes())
         self._random.shuffle(nodes)
         for node in nodes[: self.options.tries_max]:
-            answer: RoomResponse | Refusal = await self._connections.to(
+            response: RoomResponse | Refusal = await self._connections.to(
                 node.name, node.gossip
             ).room(request)
-            if isinstance(answer, RoomResponse):
-                return answer
-            if answer.status < 500:
+            if isinstance(response, RoomResponse):
+                return response
+            if response.status < 500:
                 return None
         return None

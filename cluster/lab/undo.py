@@ -1,7 +1,7 @@
-"""Undo for the lab: a bounded stack of inverse acts.
+"""The lab's undo stack, which stores the inverses of a bounded number of actions.
 
-A step that no longer makes sense (the node came back by other means) is dropped silently when its turn comes, so that
-undo always does something visible or says that there is nothing.
+A step that no longer applies, for example because the node was restarted in another way, is
+skipped. Undo therefore always has a visible effect or reports that there is nothing to undo.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ UNDO_MAX = 32
 
 
 class UndoStep(Struct, frozen=True):
-    """One act, backwards."""
+    """The inverse of one action."""
 
     label: str
-    """What it would do, as an order: "start n4 again"."""
+    """Description of the step in the imperative, such as "start n4 again"."""
     apply: Callable[[], Awaitable[str]]
     applies: Callable[[], bool]
-    """Whether it still makes sense."""
+    """Callback that returns whether the step still applies."""
 
 
 class UndoStack:
-    """Latest first. Taking an act back is not itself an act: u, u, u walks back in time."""
+    """A stack of undo steps. Undoing doesn't push a step, so repeated undos go further back."""
 
     def __init__(self) -> None:
         self._inverses: deque[UndoStep] = deque(maxlen=UNDO_MAX)
@@ -34,12 +34,12 @@ class UndoStack:
         self._inverses.append(inverse)
 
     def label(self) -> str:
-        """The entry that `pop` would return, in words; empty when there is none."""
+        """Return the label of the step that `pop` would return, or "" if there is none."""
         self._drop_stale()
         return self._inverses[-1].label if self._inverses else ""
 
     def pop(self) -> UndoStep | None:
-        """The latest step that still applies."""
+        """Remove and return the latest step that still applies, or None if there is none."""
         self._drop_stale()
         return self._inverses.pop() if self._inverses else None
 

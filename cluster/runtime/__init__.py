@@ -1,1 +1,1 @@
-"""The real-world driver: asyncio, UDP, TCP, disk."""
+"""The runtime that connects a node to asyncio, UDP, TCP and the disk."""

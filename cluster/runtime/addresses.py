@@ -1,6 +1,6 @@
-"""Addresses as text (`host:port`), and sockets bound to them.
+"""Parse, resolve and bind `host:port` addresses.
 
-A node has one number for both its UDP and its TCP port, so that one address names it.
+A node uses the same port number for UDP and TCP, so one address identifies both sockets.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _HOST: Final = re.compile(r"[A-Za-z0-9_:.-]{1,253}\Z")
 BIND_TRIES: Final = 20
 BACKLOG: Final = 512
 RECEIVE_BUFFER_BYTES: Final = 1 << 20
-"""Room for a burst of gossip while the node is busy with something else."""
+"""Size of the UDP receive buffer, which must absorb a burst of gossip while the node is busy."""
 
 
 BindErrorKind = Literal[
@@ -29,15 +29,15 @@ BindErrorKind = Literal[
 
 
 class BindError(ClassifiedError[BindErrorKind]):
-    """A port cannot be had. Its text is one sentence that says what to do."""
+    """A socket cannot be bound to the requested address. The message suggests a fix."""
 
 
 @lru_cache(maxsize=4_096)
 def parse_address(address: str) -> tuple[str, int] | None:
-    """Host and port of `127.0.0.1:7400` or `[::1]:7400`; None for anything else.
+    """Parse a numeric address such as `127.0.0.1:7400` or `[::1]:7400` into its host and port.
 
-    Hosts are numeric: whoever takes names from people resolves them first (`resolve`), because a
-    look-up in the middle of the protocol would stop the whole node.
+    Return None for any other input, including a host name. Resolve names beforehand with
+    `resolve_address`, because a DNS lookup during protocol handling would block the whole node.
     """
     host, colon, digits = address.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
@@ -52,8 +52,8 @@ def parse_address(address: str) -> tuple[str, int] | None:
     return (host, port) if port <= PORT_MAX else None
 
 
-_MAPPED: Final = "::ffff:"
-"""How a socket of both families names what came over IPv4 (RFC 4291, 2.5.5.2)."""
+_IPV4_MAPPED_PREFIX: Final = "::ffff:"
+"""Prefix of an IPv4-mapped IPv6 address, as used by dual-stack sockets (RFC 4291, 2.5.5.2)."""
 
 
 @lru_cache(maxsize=4_096)
@@ -63,17 +63,19 @@ def format_address(host: str, port: int) -> Address:
 
 
 def plain_host(host: str) -> str:
-    """A host as others know it, whichever socket it reached."""
-    return host.removeprefix(_MAPPED) if "." in host else host
+    """Convert an IPv4-mapped IPv6 address to plain IPv4, and return any other host unchanged."""
+    return host.removeprefix(_IPV4_MAPPED_PREFIX) if "." in host else host
 
 
 def mapped_host(host: str) -> str:
-    """A host as a socket of both families sends to it."""
-    return host if ":" in host else _MAPPED + host
+    """Convert an IPv4 address to the IPv4-mapped form that a dual-stack socket requires."""
+    return host if ":" in host else _IPV4_MAPPED_PREFIX + host
 
 
 def split_name(address: str) -> tuple[str, int] | None:
-    """Host, be it a name, and port; None if it cannot be that."""
+    """Split an address into its host, which may be a name, and its port. Return None if it is
+    invalid.
+    """
     host, colon, digits = address.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not colon or not _HOST.match(host) or not (digits.isascii() and digits.isdigit()):
@@ -82,62 +84,66 @@ def split_name(address: str) -> tuple[str, int] | None:
 
 
 def resolve_address(address: str, known: str = "") -> Address | None:
-    """The numeric address of `localhost:7400` and the like, or None: `known` if it is still one of several.
-    Blocks: not for the protocol."""
-    found = resolve_all(address)
-    return Address(known) if known in found else next(iter(found), None)
+    """Resolve an address such as `localhost:7400` to a numeric address, or return None on failure.
+
+    Prefer `known` if it is among the results. This call blocks, so don't use it on the event loop.
+    """
+    results = resolve_all(address)
+    return Address(known) if known in results else next(iter(results), None)
 
 
 def resolve_all(address: str) -> tuple[Address, ...]:
-    """All numeric addresses that a name stands for, the system's favourite first; none if nobody knows it.
-    Blocks."""
+    """Return all numeric addresses of `host:port`, in the resolver's order of preference.
+
+    The result is empty if the name cannot be resolved. This call blocks.
+    """
     if parse_address(address) is not None:
         return (Address(address),)
-    place = split_name(address)
-    if place is None:
+    endpoint = split_name(address)
+    if endpoint is None:
         return ()
     try:
-        found = socket.getaddrinfo(*place, type=socket.SOCK_STREAM)
+        results = socket.getaddrinfo(*endpoint, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError, OverflowError):
         return ()
     families = (socket.AF_INET, socket.AF_INET6)
-    places = (format_address(str(p[0]), int(p[1])) for f, *_, p in found if f in families)
-    return tuple(dict.fromkeys(places))
+    addresses = (format_address(str(p[0]), int(p[1])) for f, *_, p in results if f in families)
+    return tuple(dict.fromkeys(addresses))
 
 
 def is_loopback(host: str) -> bool:
-    """Whether only this computer can reach it."""
+    """Return whether `host` is an IPv4 or IPv6 loopback address."""
     return host.startswith("127.") or host == "::1"
 
 
 def is_local(host: str) -> bool:
-    """Whether no other computer can dial it as it is: also an IPv6 address that holds on one cable only."""
+    """Return whether `host` is a loopback address or an IPv6 link-local address."""
     return is_loopback(host) or re.match("fe[89ab]", host) is not None
 
 
 def is_wildcard(host: str) -> bool:
-    """Whether it means every address of this computer, and so cannot be told to others."""
+    """Return whether `host` is a wildcard address, which cannot be advertised to peers."""
     return host in ("0.0.0.0", "::", "")
 
 
 def bind_pair(address: str) -> tuple[socket.socket, socket.socket]:
-    """A UDP socket and a listening TCP socket of the same number."""
+    """Return a UDP socket and a listening TCP socket that are bound to the same port."""
     numeric = resolve_address(address)
-    place = None if numeric is None else parse_address(numeric)
-    if place is None:
+    endpoint = None if numeric is None else parse_address(numeric)
+    if endpoint is None:
         raise BindError(
             f"{address} is not an address; write it as 127.0.0.1:7400.", kind="bad-address"
         )
-    host, wanted = place
+    host, requested_port = endpoint
     for _ in range(BIND_TRIES):
-        datagrams = _bound(host, wanted, socket.SOCK_DGRAM)
+        udp_socket = _bind_socket(host, requested_port, socket.SOCK_DGRAM)
         try:
-            port: int = datagrams.getsockname()[1]
-            return datagrams, _bound(host, port, socket.SOCK_STREAM)
+            port: int = udp_socket.getsockname()[1]
+            return udp_socket, _bind_socket(host, port, socket.SOCK_STREAM)
         except BindError:
-            datagrams.close()
-            # The same number was taken for TCP: another one will do, if any will.
-            if wanted:
+            udp_socket.close()
+            # The port is in use for TCP. Retry with another port unless the caller chose this one.
+            if requested_port:
                 raise
     raise BindError(
         f"No port on {host} is free for both UDP and TCP; try again.", kind="no-free-port"
@@ -146,12 +152,12 @@ def bind_pair(address: str) -> tuple[socket.socket, socket.socket]:
 
 def bind_listener(address: str) -> socket.socket:
     numeric = resolve_address(address)
-    place = None if numeric is None else parse_address(numeric)
-    if place is None:
+    endpoint = None if numeric is None else parse_address(numeric)
+    if endpoint is None:
         raise BindError(
             f"{address} is not an address; write it as 127.0.0.1:7500.", kind="bad-address"
         )
-    return _bound(*place, socket.SOCK_STREAM)
+    return _bind_socket(*endpoint, socket.SOCK_STREAM)
 
 
 def bound_address(bound: socket.socket) -> Address:
@@ -159,24 +165,24 @@ def bound_address(bound: socket.socket) -> Address:
     return format_address(host, port)
 
 
-def _bound(host: str, port: int, kind: socket.SocketKind) -> socket.socket:
-    fresh = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, kind)
+def _bind_socket(host: str, port: int, kind: socket.SocketKind) -> socket.socket:
+    sock = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, kind)
     try:
-        fresh.setblocking(False)
+        sock.setblocking(False)
         if kind == socket.SOCK_STREAM:
-            # A port whose last connections are still in TIME_WAIT may be taken again at once.
-            fresh.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            # Allow the port to be reused while earlier connections are still in TIME_WAIT.
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         else:
-            fresh.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
         if host == "::":
-            fresh.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-        fresh.bind((host, port))
+            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        sock.bind((host, port))
         if kind == socket.SOCK_STREAM:
-            fresh.listen(BACKLOG)
+            sock.listen(BACKLOG)
     except OSError as error:
-        fresh.close()
+        sock.close()
         raise _bind_error(format_address(host, port), error) from None
-    return fresh
+    return sock
 
 
 def _bind_error(address: Address, error: OSError) -> BindError:

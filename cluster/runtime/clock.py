@@ -1,9 +1,9 @@
-"""Microseconds since 1970 that never go backwards in a process. Nothing else reads the time.
+"""The node's clock: monotonic time in microseconds since the Unix epoch.
 
-The wall clock is read once, at the start; from then on only a steady clock counts. A node's deadlines
-therefore do not move when somebody sets the computer's date. It counts the time that a computer sleeps
-too, or a laptop's nodes would be hours behind everybody in the morning. The price is that the clocks of
-long-running nodes drift apart; nothing in the protocol compares them.
+The wall clock is read once at startup, and a monotonic clock advances the time from then on.
+Setting the system time therefore doesn't move a node's deadlines. The clock includes time spent in
+suspend, so the nodes on a laptop don't fall behind overnight. The clocks of long-running nodes can
+drift apart, but the protocol never compares them.
 """
 
 from __future__ import annotations
@@ -11,16 +11,17 @@ from __future__ import annotations
 import time
 from typing import Final
 
-_STEADY: Final[int] = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
-"""Linux stops its monotonic clock while the computer sleeps; macOS does not, and has no other."""
-_ANCHOR_NS: Final = time.time_ns() - time.clock_gettime_ns(_STEADY)
+_CLOCK_ID: Final[int] = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+"""ID of a clock that advances during suspend. `CLOCK_MONOTONIC` does so on macOS, but not on Linux.
+"""
+_ANCHOR_NS: Final = time.time_ns() - time.clock_gettime_ns(_CLOCK_ID)
 
 
 def now() -> int:
-    """Microseconds since 1970."""
-    return (_ANCHOR_NS + time.clock_gettime_ns(_STEADY)) // 1_000
+    """Return the time in microseconds since the Unix epoch. The result never decreases."""
+    return (_ANCHOR_NS + time.clock_gettime_ns(_CLOCK_ID)) // 1_000
 
 
 def wall_ms() -> int:
-    """Milliseconds since 1970 by the computer's own clock, for what must grow from boot to boot."""
+    """Return the system time in milliseconds, for values that must increase across restarts."""
     return time.time_ns() // 1_000_000

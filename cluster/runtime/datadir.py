@@ -1,7 +1,7 @@
-"""The data directory's lock and identity: one process at a time, always the same node.
+"""Locking and identity checks for a node's data directory.
 
-A directory remembers the node, the cluster and the number of partitions it was made for, because
-opening it as anything else would quietly mix data.
+Only one process can use a directory at a time. The directory records its node, cluster and
+partition count, because opening it with different values would silently mix data.
 """
 
 from __future__ import annotations
@@ -26,7 +26,9 @@ LOCK_FILE: Final = "lock"
 PROBE_FILE: Final = "probe"
 IDENTITY_FILE: Final = "node.json"
 OLDER_COPY_FILE: Final = "older-copy"
-"""Made by a node that has heard that its disk is one. Whoever starts it again by itself would have it taken at last."""
+"""Name of the file that marks a data directory as a stale copy. Without the marker, repeated
+automatic restarts would eventually make the cluster accept the directory.
+"""
 
 
 StoreErrorKind = Literal[
@@ -37,21 +39,22 @@ StoreErrorKind = Literal[
 
 
 class StoreError(ClassifiedError[StoreErrorKind]):
-    """The data directory cannot be used. Its text is one sentence that says what to do."""
+    """The data directory cannot be used. The message suggests a fix."""
 
 
 class Identity(Struct, frozen=True):
-    """The node that a data directory was made for, and the last boot that used it."""
+    """The node that owns a data directory, and the epoch of its latest boot."""
 
     name: str
     cluster: str
     partitions: int
     epoch: int = 0
     format: int = 1
-    """How its records lie; directories from before there was a number have the first. They have no checksums,
-    so they are refused: what is damaged in them could not be told from what was written."""
+    """Version of the storage format. Directories without this field have format 1, which is
+    rejected because it has no checksums to detect corruption.
+    """
     last_epoch: int = 0
-    """The boot before that; 0 if there was none."""
+    """Epoch of the previous boot, or 0 if this is the first boot."""
 
 
 def classify_os_error(path: Path, error: OSError) -> StoreError:
@@ -79,31 +82,34 @@ def explain_os_error(path: Path, error: OSError) -> str:
 
 
 def lock_directory(path: Path) -> int:
-    """Lock the directory for this process, creating it if need be. Returns the descriptor to hold."""
+    """Create the directory if necessary, lock it, and return the descriptor that holds the lock."""
     try:
         path.mkdir(parents=True, exist_ok=True)
-        held = os.open(path / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+        descriptor = os.open(path / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
     except OSError as error:
         raise classify_os_error(path, error) from None
     try:
-        fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        os.ftruncate(held, 0)
-        os.pwrite(held, str(os.getpid()).encode(), 0)
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        os.ftruncate(descriptor, 0)
+        os.pwrite(descriptor, str(os.getpid()).encode(), 0)
     except BlockingIOError:
-        owner = os.pread(held, 20, 0).decode(errors="replace") or "unknown"
-        os.close(held)
-        raise StoreError(_in_use(path, owner), kind="directory-in-use") from None
+        owner = os.pread(descriptor, 20, 0).decode(errors="replace") or "unknown"
+        os.close(descriptor)
+        raise StoreError(_in_use_message(path, owner), kind="directory-in-use") from None
     except OSError as error:
-        os.close(held)
+        os.close(descriptor)
         raise classify_os_error(path, error) from None
-    return held
+    return descriptor
 
 
 def may_grow(path: Path, size: int) -> bool:
-    """Whether a file could get so many bytes longer: written at the same place in another one, which is deleted."""
-    other = path.with_name(PROBE_FILE)
+    """Return whether the file could grow by `size` bytes.
+
+    The check writes that many bytes to a temporary file, at the offset where `path` ends.
+    """
+    probe_path = path.with_name(PROBE_FILE)
     try:
-        with open(other, "wb") as file:
+        with open(probe_path, "wb") as file:
             file.seek(path.stat().st_size)
             file.write(bytes(size))
             file.flush()
@@ -112,68 +118,77 @@ def may_grow(path: Path, size: int) -> bool:
         return False
     finally:
         with suppress(OSError):
-            other.unlink()
+            probe_path.unlink()
     return True
 
 
 def in_use(path: Path) -> str:
-    """The reason the directory cannot be taken because somebody has it, as one sentence; "" if nobody has.
+    """Return an error message if another process has locked the directory, or "" otherwise.
 
-    Makes and keeps nothing: for whoever wants to know before anything is started.
+    This check creates no files and keeps no lock, so it is safe to run before a node starts.
     """
     try:
-        held = os.open(path / LOCK_FILE, os.O_RDONLY | os.O_CLOEXEC)
+        descriptor = os.open(path / LOCK_FILE, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:
-        return ""  # it was never used, or taking it will say more
+        return ""  # The directory is unused, or `lock_directory` will report the error.
     try:
-        fcntl.flock(held, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
-        return _in_use(path, os.pread(held, 20, 0).decode(errors="replace") or "unknown")
+        return _in_use_message(
+            path, os.pread(descriptor, 20, 0).decode(errors="replace") or "unknown"
+        )
     finally:
-        os.close(held)
+        os.close(descriptor)
     return ""
 
 
-def _in_use(path: Path, owner: str) -> str:
-    other = "another node needs a name and a --data of its own"
-    return f"{path} is in use by process {owner}; stop that node first; {other}."
+def _in_use_message(path: Path, owner: str) -> str:
+    alternative = "another node needs a name and a --data of its own"
+    return f"{path} is in use by process {owner}; stop that node first; {alternative}."
 
 
 def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
-    """Check that the directory is `wanted`'s, and write down its new boot epoch before it is used.
+    """Verify that the directory belongs to the node `wanted`, and persist a new boot epoch.
 
-    Epochs rise even when the computer's clock was set back, and a node whose disk was lost still
-    starts above its past: the milliseconds since 1970 are later than any epoch it had. (Seconds
-    are too coarse: a node wiped and restarted within one would mint its old dots again.) A node whose
-    disk was lost *and* whose clock was set back behind its last boot hears of its later life, and ends;
-    `begin_after` lets the next one in.
+    The epoch increases even if the system clock was set back. It is at least the Unix time in
+    milliseconds, so it also increases after the disk was lost. Seconds would be too coarse: a node
+    that is wiped and restarted within one second would reuse its old dots.
+
+    If the disk was lost and the clock was also set back, the node learns of its higher epoch from
+    its peers and exits. `raise_epoch` then allows the next boot to succeed.
     """
-    held = _read(path)
+    stored = _read_identity(path)
     if (path / OLDER_COPY_FILE).exists():
         raise StoreError(
             f"{path} is an older copy of what {wanted.name} had; choose an empty --data, the other nodes fill it. Only "
             f"if none of them has its keys any more, delete {path / OLDER_COPY_FILE} and start it again.",
             kind="older-copy",
         )
-    if held is not None:
-        _refuse_strangers(path, wanted, held)
-    last = 0 if held is None else held.epoch
-    new = replace(wanted, epoch=max(wall_ms, last + 1), last_epoch=last)
+    if stored is not None:
+        _check_identity(path, wanted, stored)
+    last_epoch = 0 if stored is None else stored.epoch
+    identity = replace(wanted, epoch=max(wall_ms, last_epoch + 1), last_epoch=last_epoch)
     try:
-        _write(path, new)
+        _write_identity(path, identity)
     except OSError as error:
         raise classify_os_error(path, error) from None
-    return new
+    return identity
 
 
 def begin_after(path: Path, held: Identity, epoch: int) -> None:
-    """The next boot is later than this one. If that cannot be written, it hears of it again."""
+    """Persist `epoch` so that the next boot uses a higher one.
+
+    A write error is ignored, because the node's peers will report the epoch again.
+    """
     with suppress(OSError):
-        _write(path, replace(held, epoch=epoch))
+        _write_identity(path, replace(held, epoch=epoch))
 
 
 def mark_older_copy(path: Path) -> None:
-    """Refuse this directory from now on. If that cannot be written, the others say it again."""
+    """Mark the directory as a stale copy, so that `claim_directory` rejects it.
+
+    A write error is ignored, because the node's peers will detect the stale copy again.
+    """
     with suppress(OSError):
         (path / OLDER_COPY_FILE).touch()
 
@@ -184,7 +199,7 @@ def unmark_older_copy(path: Path) -> None:
         (path / OLDER_COPY_FILE).unlink()
 
 
-def _read(path: Path) -> Identity | None:
+def _read_identity(path: Path) -> Identity | None:
     try:
         data = read_file(path / IDENTITY_FILE, METADATA_FILE_BYTES_MAX)
         return msgspec.json.decode(data, type=Identity)
@@ -202,43 +217,43 @@ def _read(path: Path) -> Identity | None:
         ) from None
 
 
-def _refuse_strangers(path: Path, wanted: Identity, held: Identity) -> None:
-    if held.name != wanted.name:
+def _check_identity(path: Path, expected: Identity, stored: Identity) -> None:
+    if stored.name != expected.name:
         raise StoreError(
-            f"{path} belongs to node {held.name}, not {wanted.name}; choose another --data.",
+            f"{path} belongs to node {stored.name}, not {expected.name}; choose another --data.",
             kind="other-node",
         )
-    if held.cluster != wanted.cluster:
+    if stored.cluster != expected.cluster:
         raise StoreError(
-            f"{path} belongs to cluster {held.cluster}, not {wanted.cluster}; "
+            f"{path} belongs to cluster {stored.cluster}, not {expected.cluster}; "
             "choose another --data or --cluster.",
             kind="other-cluster",
         )
-    if held.format != wanted.format:
+    if stored.format != expected.format:
         raise StoreError(
-            f"{path} lies in format {held.format}, this program reads {wanted.format}; choose an "
+            f"{path} lies in format {stored.format}, this program reads {expected.format}; choose an "
             "empty --data, the other nodes fill it.",
             kind="other-format",
         )
-    if held.partitions != wanted.partitions:
+    if stored.partitions != expected.partitions:
         raise StoreError(
-            f"{path} was made for {held.partitions} partitions, not {wanted.partitions}; "
-            f"start with --partitions {held.partitions} or choose another --data.",
+            f"{path} was made for {stored.partitions} partitions, not {expected.partitions}; "
+            f"start with --partitions {stored.partitions} or choose another --data.",
             kind="other-partitions",
         )
 
 
-def _write(path: Path, identity: Identity) -> None:
-    """Replace the file as a whole: after a crash it is the old one or the new one."""
+def _write_identity(path: Path, identity: Identity) -> None:
+    """Replace the identity file atomically, so that a crash leaves either the old or the new file."""
     target = path / IDENTITY_FILE
-    fresh = target.with_suffix(".new")
-    descriptor = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+    temp_path = target.with_suffix(".new")
+    descriptor = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
     try:
         os.write(descriptor, msgspec.json.encode(identity) + b"\n")
         sync_to_disk(descriptor)
     finally:
         os.close(descriptor)
-    fresh.rename(target)
+    temp_path.rename(target)
     directory = os.open(path, os.O_RDONLY)
     try:
         sync_to_disk(directory)

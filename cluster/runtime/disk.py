@@ -1,15 +1,17 @@
-"""One node's records, hints and blobs on disk (LMDB), readable at once and durable a little later.
+"""LMDB storage for a node's records, hints and metadata, with group commit.
 
-A write is visible to reads as soon as it is queued; its token is reported when it is on disk. One thread commits: it
-takes everything that was queued while the last commit ran, so the group grows with the load. Only where many write at
-once does a commit wait for more (`GATHERING`).
+A write is visible to reads as soon as it is queued, and its token is reported once it is durable. A
+single thread commits everything that was queued during the previous commit, so batches grow with
+the load. A commit is delayed to collect more writes only under high concurrency (see
+`COMMIT_DELAY_FACTOR`).
 
-When a commit fails, everything queued meanwhile is refused with it: what was written after may be
-built on what is now gone. Reads then show the disk again.
+When a commit fails, all writes that were queued in the meantime are rejected too, because they may
+depend on the lost writes. Reads then return what is on disk.
 
-`sync=True`, because it is the one mode in which a power cut can neither lose nor damage a commit;
-measured here it gives 20 to 30 % fewer commits per second than `sync=False` with `env.sync()`. A
-journal of our own in front of LMDB was measured too: at most 1.2 times the puts, not worth its code.
+The store uses `sync=True`, the only mode in which a power failure can neither lose nor corrupt a
+commit. In measurements, it gave 20 to 30% fewer commits per second than `sync=False` with
+`env.sync()`. A separate journal in front of LMDB gave at most 1.2 times the write throughput, which
+doesn't justify the extra code.
 """
 
 from __future__ import annotations
@@ -76,7 +78,7 @@ DISK_FULL: Final = "the disk is full"  # verbatim
 """The start of `Store.trouble` on a full disk. The `status` command of earlier releases matches it."""
 
 
-def _damaged(path: Path) -> str:
+def _corruption_message(path: Path) -> str:
     return (
         f"{path / 'data.mdb'} is damaged; move it away and start the node again: "
         "the others will give it everything anew."
@@ -87,7 +89,7 @@ def _classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
     """Convert LMDB's error into the error to report. LMDB passes on an errno only as text."""
     text = str(error)
     if isinstance(error, lmdb.CorruptedError | lmdb.PageNotFoundError | lmdb.InvalidError):
-        return StoreError(_damaged(path), kind="store-damaged")
+        return StoreError(_corruption_message(path), kind="store-damaged")
     for number in (errno.ENOSPC, errno.EACCES, errno.EROFS):
         if os.strerror(number) in text:
             return classify_os_error(path, OSError(number, text))
@@ -100,17 +102,18 @@ def explain_lmdb_error(path: Path, error: lmdb.Error) -> str:
     return str(_classify_lmdb_error(path, error))
 
 
-# The layout in LMDB.
+# Storage layout.
 #
-# LMDB keys may have 511 bytes at most, ours 1,024, so every record is stored under its partition and
-# a hash of its key, with the whole key inside the value. A scan therefore goes in hash order: any
-# order will do, as long as the last key of a page says where the next one begins.
+# LMDB limits keys to 511 bytes, but a masterless key can have 1,024. Each record is therefore
+# stored under its partition and the hash of its key, and the value contains the full key. Scans run
+# in hash order, which is sufficient because the last key of a page determines where the next page
+# starts.
 #
-# Every value has a checksum in front, because LMDB has none: what a disk gives back changed is
-# damaged, and reads as absent instead of as something nobody wrote.
+# LMDB has no checksums, so every value is prefixed with one. A value with a wrong checksum is
+# treated as absent.
 
 Table = dict[bytes, bytes | None]
-"""Writes of one table by database key; None deletes. The last write of a key wins."""
+"""Pending writes to one table, by database key. A value of None deletes the key."""
 
 
 class StoredRecord(Struct, frozen=True, array_like=True, gc=False):
@@ -126,15 +129,15 @@ class StoredHint(Struct, frozen=True, array_like=True):
 
 
 KEPT_MAX: Final = 16_384
-"""Records kept in memory as they were last read or written; past it all are forgotten."""
+"""Maximum number of records in the cache. The cache is cleared when it is full."""
 KEPT_BYTES_MAX: Final = 1_024
-"""The longest value among them."""
+"""Maximum size of a cached value, in bytes."""
 
 NOT_QUEUED: Final = StoredRecord(b"", Record(EMPTY))
-"""Told apart by identity: nothing is queued for this key."""
+"""Sentinel that means that no write is queued for a key. Compare it by identity."""
 
 FORMAT: Final = 2
-"""Of a data directory. 1 had no checksums."""
+"""Current version of the storage format. Format 1 had no checksums."""
 CHECKSUM_BYTES: Final = 4
 
 encode = msgspec.msgpack.Encoder().encode
@@ -147,13 +150,13 @@ def add_checksum(blob: bytes) -> bytes:
 
 
 def strip_checksum(stored: bytes) -> bytes | None:
-    """The blob, or None if its checksum is wrong."""
+    """Verify and remove the checksum of a stored value. Return None if the checksum is wrong."""
     blob = stored[CHECKSUM_BYTES:]
     return blob if stored[:CHECKSUM_BYTES] == crc32(blob).to_bytes(CHECKSUM_BYTES, "big") else None
 
 
 def read_record(stored: bytes) -> StoredRecord | None:
-    """None if it is damaged."""
+    """Decode a stored record, or return None if it is corrupt."""
     blob = strip_checksum(stored)
     try:
         return None if blob is None else decode_row(blob)
@@ -162,7 +165,7 @@ def read_record(stored: bytes) -> StoredRecord | None:
 
 
 def read_hint(stored: bytes) -> StoredHint | None:
-    """None if it is damaged."""
+    """Decode a stored hint, or return None if it is corrupt."""
     blob = strip_checksum(stored)
     try:
         return None if blob is None else decode_hint(blob)
@@ -171,7 +174,7 @@ def read_hint(stored: bytes) -> StoredHint | None:
 
 
 class Batch:
-    """The writes that one commit brings to disk."""
+    """A group of writes that are committed in one transaction."""
 
     __slots__ = ("gained", "hints", "meta", "records", "tokens", "took_s", "written")
 
@@ -181,11 +184,11 @@ class Batch:
         self.hints: Table = {}
         self.meta: Table = {}
         self.gained: dict[int, int] = {}
-        """Per partition: how many keys this batch adds."""
+        """Net change in the number of keys, by partition."""
         self.written = 0
-        """Bytes of keys and values, once a commit of them was tried."""
+        """Total size of the keys and values in bytes. It is set when the commit is attempted."""
         self.took_s = 0.0
-        """Processor time of the commit."""
+        """CPU time that the commit used, in seconds."""
 
 
 def record_key(partition: int, key: bytes) -> bytes:
@@ -194,8 +197,8 @@ def record_key(partition: int, key: bytes) -> bytes:
 
 def hint_key(target: str, partition: int, key: bytes) -> bytes:
     owner = target.encode()
-    whole = len(owner).to_bytes(2, "big") + owner + partition.to_bytes(2, "big") + key
-    return blake2b(whole, digest_size=POSITION_BYTES).digest()
+    encoded = len(owner).to_bytes(2, "big") + owner + partition.to_bytes(2, "big") + key
+    return blake2b(encoded, digest_size=POSITION_BYTES).digest()
 
 
 def meta_key(name: str) -> bytes:
@@ -203,37 +206,45 @@ def meta_key(name: str) -> bytes:
 
 
 MAP_BYTES: Final = 1 << 30
-"""The first size of the memory map: address space, not disk. It doubles when it is full."""
+"""Initial size of the memory map, which uses address space but no disk space. It doubles when full.
+"""
 FULL_BYTES: Final = 1 << 20
-"""A commit that fails with less than this free failed for want of space."""
+"""Threshold of free space in bytes, below which a failed commit is attributed to a full disk."""
 MAP_BYTES_MAX: Final = 1 << 40
 QUIET_US: Final = 180_000_000
-"""A write smaller than the refused one ends a refusal only after this long; repair tries again sooner."""
+"""Time after a rejected write until a smaller successful write may clear the error. Anti-entropy
+retries the rejected write sooner than this.
+"""
 
 LOOK_US: Final = 1_000_000
-"""As often a store looks whether its file is still where it belongs, though nobody writes."""
+"""Interval between checks that the data file still exists, even if there are no writes."""
 PROBE_US: Final = 10_000_000
-"""So long after it refused a write, and as often, the disk itself is asked whether it would take it now."""
+"""Interval between probes that test whether the disk would now accept a rejected write."""
 
 ROTTEN_MAX: Final = 65_536
-"""Damaged places remembered as told; past it more of them are not told one by one."""
+"""Maximum number of corrupt database keys to track. Further corrupt keys are not reported."""
 OnDamage = Callable[[CorruptionKind, int, int], None]
-"""Hears what kind of thing is damaged, of which partition (-1: unknown), and how many."""
+"""Callback that receives the kind of corrupt data, its partition (-1 if unknown) and a count."""
 Wake = Callable[[Callable[[], None]], object]
-"""Runs a function in the thread that owns the store (`loop.call_soon_threadsafe`)."""
+"""Schedules a function in the thread that owns the store, like `loop.call_soon_threadsafe`."""
 Later = Callable[[float, Callable[[], None]], object]
-"""Runs a function after so many seconds (`loop.call_later`)."""
+"""Schedules a function after a delay in seconds, like `loop.call_later`."""
 
 CROWD: Final = 4
-"""With so many writes in a commit, the next one waits for more, as PostgreSQL's `commit_delay` has it."""
+"""Minimum number of writes in a commit that delays the next one, like PostgreSQL's
+`commit_siblings`.
+"""
 GATHERING: Final = 5
-"""It waits so many times as long as the last one computed. A commit of twenty records writes few more pages than one
-of ten."""
+"""Commit delay as a multiple of the previous commit's CPU time. Waiting pays off because a commit
+of twenty records writes few more pages than a commit of ten.
+"""
 GATHERING_MAX_S: Final = 0.005
 
 
 class Store:
-    """The disk of one node. Everything but the commits runs in the thread that opened it."""
+    """A node's persistent storage. Commits run in a background thread, and all other operations run
+    in the thread that opened the store.
+    """
 
     def __init__(self, path: Path, name: str, cluster: str, partitions: int) -> None:
         self._path = path
@@ -243,44 +254,51 @@ class Store:
                 path, Identity(name, cluster, partitions, format=FORMAT), clock.wall_ms()
             )
             self._env = self._open()
-            self._counts = self._count(partitions)
+            self._counts = self._count_keys(partitions)
         except BaseException:
-            # However opening failed, the directory's lock must not stay held by nobody.
+            # Release the directory lock, regardless of why opening failed.
             os.close(self._lock)
             raise
         self.epoch = self.identity.epoch
         self._file = str(path / "data.mdb")
         self._opened = os.stat(self._file)
-        self._gone, self._looked_at = "", 0
-        """Why nobody will find again what is written here, and when that was last looked at."""
+        self._missing_file_error, self._file_checked_at = "", 0
+        """Error message if the data file is missing, and the time of the latest check."""
         self._commits = 0
         self.synced_commits = 0
         """The value of `commits` after the latest durable commit, or 0 before the first. The commit thread sets it."""
         self._queued = Batch()
         self._committing: Batch | None = None
-        self._kept: dict[tuple[int, bytes], Record] = {}
-        """What reads show of some keys: to read and check a row took a tenth of what a quorum read costs."""
-        self._seen: tuple[int, bytes, bytes, bool] = _UNSEEN
-        """The last read: partition, key, place, whether there was anything. A node reads a key
-        before it writes it, so mostly the next write can use it."""
+        self._cache: dict[tuple[int, bytes], Record] = {}
+        """Cache of recently used records. Reading and verifying a row is a tenth of a quorum read's
+        cost.
+        """
+        self._last_lookup: tuple[int, bytes, bytes, bool] = _NO_LOOKUP
+        """The latest lookup, as (partition, key, database key, exists). A node reads a key before
+        it writes it, so the next write can usually reuse the result.
+        """
         self._reader: lmdb.Transaction | None = None
-        """Shared by the reads between two commits: to begin one for each took a third of what a read costs."""
+        """Read transaction that is shared between commits. Starting one is a third of a read's
+        cost.
+        """
         self._wake: Wake | None = None
         self._soon: Wake | None = None
         self._later: Later | None = None
-        self._due = False
-        """A commit begins at the end of this turn of the loop, with all that the turn queues."""
+        self._commit_scheduled = False
+        """Whether a commit is already scheduled on the event loop."""
         self._persisted: Callable[[int], None] = lambda _token: None
-        self._refused: Callable[[int, str], None] = lambda _token, _reason: None
-        self._full = ""
-        self._refusal, self._refused_bytes, self._refused_at = "", 0, 0
-        """Why it refused a write though there is space (a quota, a limit), the largest one, and when the last."""
+        self._refused: Callable[[int, str], None] = lambda _token, _describe_commit_error: None
+        self._disk_full_error = ""
+        self._write_error, self._refused_bytes, self._refused_at = "", 0, 0
+        """Reason, largest size and latest time of the writes that were rejected although the disk
+        has free space, for example because of a quota.
+        """
         self._probed_at = 0
-        self._rotted: OnDamage = lambda _kind, _partition, _count: None
+        self._on_corruption: OnDamage = lambda _kind, _partition, _count_keys: None
         self.bytes_written = 0
-        """Keys and values of rows on disk, since whoever counts last set it to 0."""
-        self._rotten: set[bytes] = set()
-        """Places whose row is damaged: told once, until they are written again."""
+        """Bytes of keys and values that were committed since the caller last reset this counter."""
+        self._corrupt_keys: set[bytes] = set()
+        """Database keys of corrupt rows. Each is reported only once until it is rewritten."""
         self._work: SimpleQueue[Batch | None] = SimpleQueue()
         self._thread = threading.Thread(target=self._commit_forever, name="commit", daemon=True)
 
@@ -293,12 +311,13 @@ class Store:
         rotted: OnDamage | None = None,
         later: Later | None = None,
     ) -> None:
-        """Begin to commit. `persisted` gets the highest token on disk, `refused` each one lost.
+        """Start the commit thread.
 
-        `rotted` hears of what was read and is damaged, each place once.
+        `persisted` is called with the highest durable token, and `refused` with the token of each
+        failed write. `rotted` is called once for each corrupt row that is read.
 
-        `soon` runs a function at the end of the loop's turn, `wake` does it from any thread. Without `later` a
-        commit never waits for more writes.
+        `soon` schedules a function on the event loop, and `wake` does the same from any thread. If
+        `later` is None, commits are never delayed to collect more writes.
         """
         self._soon = soon
         self._later = later
@@ -306,47 +325,47 @@ class Store:
         self._persisted = persisted
         self._refused = refused
         if rotted is not None:
-            self._rotted = rotted
+            self._on_corruption = rotted
         self._thread.start()
         if self._queued.tokens:
-            self._due = True
+            self._commit_scheduled = True
             soon(self._commit)
 
     def begin_after(self, epoch: int) -> None:
-        """This node has had a later life than this one: the next is to be later still."""
+        """Persist `epoch`, which an earlier boot used, so that the next boot uses a higher one."""
         begin_after(self._path, self.identity, epoch)
 
     def retire(self) -> None:
-        """This is an older copy of what the directory was."""
+        """Mark the data directory as a stale copy, so that the node refuses to start from it."""
         mark_older_copy(self._path)
 
     @property
     def commits(self) -> int:
-        """The number of times that the file has been written, in all its lives: an older copy of it says less."""
+        """Number of commits to the data file across all boots. A stale copy has a lower count."""
         written = self._env.info()["last_txnid"]
-        # The commit under way may be counted already, and is not yet synced.
+        # The count may already include the commit in progress, which is not durable yet.
         self._commits = max(self._commits, written - (self._committing is not None))
         return self._commits
 
     def close(self) -> None:
-        """Bring what is queued to disk and let go of the directory."""
+        """Commit the queued writes, close the database and unlock the data directory."""
         if self._thread.is_alive():
             batch, self._queued = self._queued, Batch()
             self._work.put(batch)
             self._work.put(None)
             self._thread.join()
-        self._end_reading()
+        self._close_reader()
         self._env.close()
         os.close(self._lock)
 
     # --- writing -------------------------------------------------------------------------------
 
     def persist(self, token: int, writes: tuple[DiskWrite, ...]) -> None:
-        """Queue writes. Reads see them now."""
+        """Queue writes for the next commit. They are visible to reads immediately."""
         batch = self._queued
         batch.tokens.append(token)
         for write in writes:
-            if type(write) is PutRecord:  # nearly always, and a pattern costs as much as the rest
+            if type(write) is PutRecord:  # Fast path, because pattern matching is slow.
                 key = write.key
                 self._put(batch, write.partition, key, StoredRecord(key, write.record))
                 continue
@@ -362,208 +381,223 @@ class Store:
                     batch.meta[meta_key(name)] = blob
                 case DropAll():
                     self._drop_all(batch)
-        if self._committing is None and not self._due and self._soon is not None:
-            self._due = True
+        if self._committing is None and not self._commit_scheduled and self._soon is not None:
+            self._commit_scheduled = True
             self._soon(self._commit)
 
     def _drop_all(self, batch: Batch) -> None:
-        """At once, and not in the committing thread: nothing but blobs is queued at boot."""
+        """Delete all records and hints synchronously. This happens at boot, when only metadata is
+        queued.
+        """
         batch.records.clear()
         batch.hints.clear()
         batch.gained.clear()
-        self._kept.clear()
-        self._seen = _UNSEEN
-        self._end_reading()
+        self._cache.clear()
+        self._last_lookup = _NO_LOOKUP
+        self._close_reader()
         with self._env.begin(write=True) as txn:
             txn.drop(self._records, delete=False)
             txn.drop(self._hints, delete=False)
         self._counts = dict.fromkeys(self._counts, 0)
 
     def _put(self, batch: Batch, partition: int, key: bytes, row: StoredRecord | None) -> None:
-        seen_partition, seen_key, place, held = self._seen
+        seen_partition, seen_key, db_key, exists = self._last_lookup
         if seen_key != key or seen_partition != partition:
-            place = record_key(partition, key)
-            held = (partition, key) in self._kept or self._has(place)
+            db_key = record_key(partition, key)
+            exists = (partition, key) in self._cache or self._row_exists(db_key)
         if row is None:
-            self._kept.pop((partition, key), None)
+            self._cache.pop((partition, key), None)
         else:
-            self._keep((partition, key), row.record)
-        change = (row is not None) - held
+            self._cache_record((partition, key), row.record)
+        change = (row is not None) - exists
         if change:
             self._counts[partition] = self._counts.get(partition, 0) + change
             batch.gained[partition] = batch.gained.get(partition, 0) + change
-        batch.records[place] = row
-        if self._rotten:
-            self._rotten.discard(place)
-        self._seen = (partition, key, place, row is not None)
+        batch.records[db_key] = row
+        if self._corrupt_keys:
+            self._corrupt_keys.discard(db_key)
+        self._last_lookup = (partition, key, db_key, row is not None)
 
-    def _keep(self, key: tuple[int, bytes], record: Record) -> None:
-        kept, siblings = self._kept, record.versions.siblings
+    def _cache_record(self, key: tuple[int, bytes], record: Record) -> None:
+        cache, siblings = self._cache, record.versions.siblings
         if len(siblings) != 1 or len(siblings[0].value or b"") > KEPT_BYTES_MAX:
-            kept.pop(key, None)
+            cache.pop(key, None)
             return
-        if len(kept) >= KEPT_MAX:
-            kept.clear()
-        kept[key] = record
+        if len(cache) >= KEPT_MAX:
+            cache.clear()
+        cache[key] = record
 
-    def _has(self, place: bytes) -> bool:
-        row = self._unwritten(place)
-        return (self._get(place) if row is NOT_QUEUED else row) is not None
+    def _row_exists(self, db_key: bytes) -> bool:
+        row = self._pending_row(db_key)
+        return (self._get(db_key) if row is NOT_QUEUED else row) is not None
 
-    def _unwritten(self, place: bytes) -> StoredRecord | None:
-        """The record that was written there and is not on disk yet, or `NOT_QUEUED`."""
-        row = self._queued.records.get(place, NOT_QUEUED)
+    def _pending_row(self, db_key: bytes) -> StoredRecord | None:
+        """Return the uncommitted write for a database key, or `NOT_QUEUED` if there is none."""
+        row = self._queued.records.get(db_key, NOT_QUEUED)
         if row is NOT_QUEUED and self._committing is not None:
-            row = self._committing.records.get(place, NOT_QUEUED)
+            row = self._committing.records.get(db_key, NOT_QUEUED)
         return row
 
     def _commit(self) -> None:
-        self._due = False
+        self._commit_scheduled = False
         if not self._queued.tokens:
             return
         self._committing, self._queued = self._queued, Batch()
         self._work.put(self._committing)
 
-    def _committed(self, batch: Batch) -> None:
-        self._end_reading()
+    def _on_committed(self, batch: Batch) -> None:
+        self._close_reader()
         self._committing = None
         self.bytes_written += batch.written
-        if self._refusal and (
+        if self._write_error and (
             batch.written >= self._refused_bytes or clock.now() - self._refused_at > QUIET_US
         ):
-            self._refusal, self._refused_bytes = "", 0
+            self._write_error, self._refused_bytes = "", 0
         if self._later is not None and len(batch.tokens) >= CROWD:
-            self._due = True
+            self._commit_scheduled = True
             self._later(min(GATHERING * batch.took_s, GATHERING_MAX_S), self._commit)
         else:
             self._commit()
         if batch.tokens:
             self._persisted(batch.tokens[-1])
 
-    def _failed(self, batch: Batch, reason: str) -> None:
-        if reason not in (self._full, self._gone):
-            self._refusal, self._refused_at = reason, clock.now()
+    def _on_commit_failed(self, batch: Batch, reason: str) -> None:
+        if reason not in (self._disk_full_error, self._missing_file_error):
+            self._write_error, self._refused_at = reason, clock.now()
             self._refused_bytes = max(self._refused_bytes, batch.written, 1)
-        lost = (batch, self._queued)
+        failed_batches = (batch, self._queued)
         self._queued = Batch()
         self._committing = None
-        self._kept.clear()
-        self._seen = _UNSEEN
-        for each in lost:
-            for partition, gained in each.gained.items():
+        self._cache.clear()
+        self._last_lookup = _NO_LOOKUP
+        for failed_batch in failed_batches:
+            for partition, gained in failed_batch.gained.items():
                 self._counts[partition] -= gained
-        for each in lost:
-            for token in each.tokens:
+        for failed_batch in failed_batches:
+            for token in failed_batch.tokens:
                 self._refused(token, reason)
 
-    def _grow(self, batch: Batch) -> None:
-        # Here and not in the committing thread: no transaction of ours may be open meanwhile.
-        self._end_reading()
+    def _grow_map(self, batch: Batch) -> None:
+        # Resize in this thread, not in the commit thread, because no transaction may be open.
+        self._close_reader()
         try:
             self._env.set_mapsize(self._env.info()["map_size"] * 2)
         except (lmdb.Error, OverflowError) as error:
-            self._failed(batch, f"the map cannot grow: {error}")
+            self._on_commit_failed(batch, f"the map cannot grow: {error}")
             return
         self._work.put(batch)
 
-    # --- the committing thread -----------------------------------------------------------------
+    # --- commit thread -------------------------------------------------------------------------
 
     def _commit_forever(self) -> None:
         while (batch := self._work.get()) is not None:
-            began = time.thread_time()
+            started = time.thread_time()
             try:
                 self._write(batch)
             except lmdb.MapFullError as error:
                 if self._env.info()["map_size"] < MAP_BYTES_MAX:
-                    self._tell(self._grow, batch)
+                    self._call_in_loop(self._grow_map, batch)
                 else:
-                    self._tell(self._failed, batch, str(error))
+                    self._call_in_loop(self._on_commit_failed, batch, str(error))
             except (lmdb.Error, OSError) as error:
-                self._tell(self._failed, batch, self._reason(error))
+                self._call_in_loop(
+                    self._on_commit_failed, batch, self._describe_commit_error(error)
+                )
             else:
-                batch.took_s = time.thread_time() - began
-                self._tell(self._committed, batch)
+                batch.took_s = time.thread_time() - started
+                self._call_in_loop(self._on_committed, batch)
 
-    def _reason(self, error: Exception) -> str:
-        """LMDB calls a full disk an input/output error; people should read what it is."""
-        if self._gone or self._has_space():
+    def _describe_commit_error(self, error: Exception) -> str:
+        """Return the message for a failed commit. LMDB reports a full disk as a generic I/O error."""
+        if self._missing_file_error or self._has_space():
             return str(error)
-        self._full = f"{DISK_FULL}: free some space where {self._path.name} keeps its data"
-        return self._full
+        self._disk_full_error = (
+            f"{DISK_FULL}: free some space where {self._path.name} keeps its data"
+        )
+        return self._disk_full_error
 
     def _has_space(self) -> bool:
         try:
             disk = os.statvfs(self._path)
         except FileNotFoundError:
-            return True  # it is gone, which is told as such
+            return True  # A missing directory is reported separately.
         return disk.f_bavail * disk.f_frsize >= FULL_BYTES
 
-    def _look(self) -> str:
-        """Whether the file that is written is still the one that a restart would open: deleted, or with its disk
-        unmounted, it takes writes as before, and they end with this process."""
-        self._looked_at = clock.now()
+    def _check_data_file(self) -> str:
+        """Return an error message if a restart would no longer find the open data file, or ""
+        otherwise.
+
+        A deleted or unmounted file still accepts writes, but they are lost when the process exits.
+        """
+        self._file_checked_at = clock.now()
         try:
-            there = os.path.samestat(self._opened, os.stat(self._file))
+            exists = os.path.samestat(self._opened, os.stat(self._file))
         except (FileNotFoundError, NotADirectoryError):
-            there = False
+            exists = False
         except OSError:
-            there = True  # nobody knows; what is wrong with the disk, a write will tell
-        self._gone = "" if there else (
+            exists = True  # The state is unknown. The next write reports any disk error.
+        self._missing_file_error = "" if exists else (
             f"the data directory is gone: {self._path} was deleted, moved or unmounted while the node ran. Put it back; "
             "or start the node again while the others run, which give it everything anew (one node at a time)"
         )  # fmt: skip
-        return self._gone
+        return self._missing_file_error
 
     @property
     def trouble(self) -> str:
-        """The reason it may refuse the next write, though small ones fit: its file is gone; it is full, until there is
-        space again; or it refused one, and has not taken as much since."""
-        if clock.now() - self._looked_at > LOOK_US:
-            self._look()
-        if self._gone:
-            return self._gone
-        if self._full and self._has_space():
-            self._full = ""
+        """The current storage error, or "" if there is none.
+
+        An error is reported while the data file is missing, while the disk is full, and after a
+        rejected write until an equally large write succeeds. Small writes may succeed meanwhile.
+        """
+        if clock.now() - self._file_checked_at > LOOK_US:
+            self._check_data_file()
+        if self._missing_file_error:
+            return self._missing_file_error
+        if self._disk_full_error and self._has_space():
+            self._disk_full_error = ""
         quiet_since = max(self._refused_at, self._probed_at)
-        if self._refusal and clock.now() - quiet_since > PROBE_US:
+        if self._write_error and clock.now() - quiet_since > PROBE_US:
             self._probed_at = clock.now()
             threading.Thread(target=self._probe, name="probe", daemon=True).start()
-        return self._full or self._refusal
+        return self._disk_full_error or self._write_error
 
     @property
     def is_full(self) -> bool:
         """Whether the latest `trouble` or rejected write was caused by a full disk."""
-        return bool(self._full) and not self._gone
+        return bool(self._disk_full_error) and not self._missing_file_error
 
     def _probe(self) -> None:
-        """In a thread of its own: whether the disk takes what it refused, which nobody may write again."""
+        """Test whether the disk now accepts a write as large as the rejected one.
+
+        This method runs in its own thread. It is needed because the write may never be retried.
+        """
         refused_at = self._refused_at
 
-        def well() -> None:
+        def clear_error() -> None:
             if self._refused_at == refused_at:
-                self._refusal, self._refused_bytes = "", 0
+                self._write_error, self._refused_bytes = "", 0
 
         if may_grow(self._path / "data.mdb", self._refused_bytes):
-            self._tell(well)
+            self._call_in_loop(clear_error)
 
-    def _tell(self, what: Callable[..., None], *args: object) -> None:
+    def _call_in_loop(self, callback: Callable[..., None], *args: object) -> None:
         if self._wake is None:
             return
         try:
-            self._wake(lambda: what(*args))
+            self._wake(lambda: callback(*args))
         except RuntimeError:
-            # The loop is closed: the process is ending, and nobody waits for the answer.
+            # The event loop is closed, so the process is exiting and the result is not needed.
             self._wake = None
 
     def _write(self, batch: Batch) -> None:
         records: Table = {
-            place: None if row is None else add_checksum(encode(row))
-            for place, row in batch.records.items()
+            db_key: None if row is None else add_checksum(encode(row))
+            for db_key, row in batch.records.items()
         }
         meta: Table = {key: None if v is None else add_checksum(v) for key, v in batch.meta.items()}
         tables = ((self._records, records), (self._hints, batch.hints), (self._meta, meta))
-        if gone := self._look():
-            raise OSError(gone)
+        if error_message := self._check_data_file():
+            raise OSError(error_message)
         if not any(table for _, table in tables):
             return
         batch.written = 0
@@ -574,7 +608,7 @@ class Store:
                 puts = [(k, v) for k, v in table.items() if v is not None]
                 if puts:
                     batch.written += sum(len(key) + len(value) for key, value in puts)
-                    # Sorted, neighbours share a page while it is still in the processor's cache.
+                    # Sorting lets adjacent keys reuse a page while it is still in the CPU cache.
                     puts.sort()
                     txn.cursor(database).putmulti(puts)
                 if len(puts) < len(table):
@@ -586,123 +620,133 @@ class Store:
     # --- reading (`cluster.effects.Records`) ---------------------------------------------------
 
     def load(self, partition: int, key: bytes) -> Record | None:
-        kept = self._kept.get((partition, key))
-        if kept is not None:
-            return kept
-        place = record_key(partition, key)
-        row = self._unwritten(place)
+        cached = self._cache.get((partition, key))
+        if cached is not None:
+            return cached
+        db_key = record_key(partition, key)
+        row = self._pending_row(db_key)
         if row is NOT_QUEUED:
-            blob = self._get(place)
+            blob = self._get(db_key)
             row = None if blob is None else read_record(blob)
             if blob is not None and row is None:
-                self._found_rot(partition, [place])
-            self._seen = (partition, key, place, blob is not None)
+                self._report_corruption(partition, [db_key])
+            self._last_lookup = (partition, key, db_key, blob is not None)
         else:
-            self._seen = (partition, key, place, row is not None)
+            self._last_lookup = (partition, key, db_key, row is not None)
         if row is None:
             return None
-        self._keep((partition, key), row.record)
+        self._cache_record((partition, key), row.record)
         return row.record
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
-        """Records of a partition that follow `after` in hash order, about `bytes_max` of them."""
+        """Return about `bytes_max` bytes of a partition's records that follow `after` in hash
+        order.
+        """
         return self.leaf(partition, 0, 1, after, bytes_max)
 
     def leaf(
         self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int
     ) -> list[tuple[bytes, Record]]:
-        """The same for the keys of one leaf of a hash tree: one range of hashes."""
+        """Return about `bytes_max` bytes of the records of one Merkle tree leaf that follow
+        `after`.
+        """
         prefix = partition.to_bytes(2, "big")
         first, end = leaf_range(leaf, leaves)
         try:
-            return self._page(prefix + first, prefix + end, partition, after, bytes_max)
+            return self._read_page(prefix + first, prefix + end, partition, after, bytes_max)
         except lmdb.Error:
-            # A damaged page ends the scan: what lies beyond is not there, until it is written again.
-            self._found_rot(partition, [prefix + first])
+            # A corrupt page ends the scan. Later records count as absent until they are rewritten.
+            self._report_corruption(partition, [prefix + first])
             return []
 
-    def _page(
+    def _read_page(
         self, first: bytes, end: bytes, partition: int, after: bytes, bytes_max: int
     ) -> list[tuple[bytes, Record]]:
         begin = max(first, record_key(partition, after)) if after else first
         unwritten = self._queued.records
         if self._committing is not None:
             unwritten = {**self._committing.records, **unwritten}
-        found: list[tuple[bytes, Record]] = []
-        rotten: list[bytes] = []
+        records: list[tuple[bytes, Record]] = []
+        corrupt_keys: list[bytes] = []
         size = 0
-        queued = iter(sorted(place for place in unwritten if begin < place < end))
-        ahead = next(queued, None)
+        queued = iter(sorted(db_key for db_key in unwritten if begin < db_key < end))
+        next_queued = next(queued, None)
         with self._env.begin() as txn, txn.cursor(self._records) as cursor:
             more = cursor.set_range(begin)
             if more and cursor.key() == begin:
                 more = cursor.next()
             while size < bytes_max:
-                place = cursor.key() if more else b""
-                stored = b"" < place < end
-                if ahead is not None and (not stored or ahead <= place):
-                    row = unwritten[ahead]
+                db_key = cursor.key() if more else b""
+                stored = b"" < db_key < end
+                if next_queued is not None and (not stored or next_queued <= db_key):
+                    row = unwritten[next_queued]
                     cost = 0 if row is None else len(encode(row))
-                    more = cursor.next() if stored and ahead == place else more
-                    ahead = next(queued, None)
+                    more = cursor.next() if stored and next_queued == db_key else more
+                    next_queued = next(queued, None)
                 elif stored:
                     blob = cursor.value()
                     row, cost = read_record(blob), len(blob)
                     if row is None:
-                        rotten.append(place)
+                        corrupt_keys.append(db_key)
                     more = cursor.next()
                 else:
                     break
                 if (
                     row is not None and row.key
-                ):  # an empty key would begin the next page at the first
-                    found.append((row.key, row.record))
+                ):  # An empty key would restart the next page from the beginning.
+                    records.append((row.key, row.record))
                     size += cost
-        if rotten:
-            self._found_rot(partition, rotten)
-        return found
+        if corrupt_keys:
+            self._report_corruption(partition, corrupt_keys)
+        return records
 
-    def _get(self, place: bytes) -> bytes | None:
+    def _get(self, db_key: bytes) -> bytes | None:
         try:
             if self._reader is None:
                 self._reader = self._env.begin(self._records)
-            row: Any = self._reader.get(place)  # no memoryview, because none was asked for
+            row: Any = self._reader.get(
+                db_key
+            )  # The result is bytes, because buffers are disabled.
             return row
         except lmdb.Error:
-            self._end_reading()  # it reads nothing more after an error
-            return b""  # the page it lies on is damaged: so is the row
+            self._close_reader()  # A transaction is unusable after an error.
+            return b""  # The page is corrupt, so treat the row as corrupt.
 
-    def _end_reading(self) -> None:
-        """The next read sees what is on disk by then."""
+    def _close_reader(self) -> None:
+        """Close the shared read transaction, so that the next read sees the latest commit."""
         if self._reader is not None:
             self._reader.abort()
             self._reader = None
 
-    def _found_rot(self, partition: int, places: list[bytes]) -> None:
-        self._kept.clear()  # or what others send to replace it would seem to be here
-        fresh = [place for place in places if place not in self._rotten]
-        if fresh and len(self._rotten) < ROTTEN_MAX:
-            self._rotten.update(fresh)
-            self._rotted("record", partition, len(fresh))
+    def _report_corruption(self, partition: int, db_keys: list[bytes]) -> None:
+        self._cache.clear()  # Cached records would make a repair look unnecessary.
+        new_keys = [db_key for db_key in db_keys if db_key not in self._corrupt_keys]
+        if new_keys and len(self._corrupt_keys) < ROTTEN_MAX:
+            self._corrupt_keys.update(new_keys)
+            self._on_corruption("record", partition, len(new_keys))
 
     def keys(self, partition: int) -> int:
         return self._counts.get(partition, 0)
 
     def hints(self) -> Iterator[tuple[NodeId, int, bytes, int]]:
-        """All hints on disk as (target, partition, key, at), read once at boot."""
+        """Yield every stored hint as (target, partition, key, creation time). Called once at boot."""
         try:
             with self._env.begin() as txn, txn.cursor(self._hints) as cursor:
                 for blob in cursor.iternext(keys=False):
                     hint = read_hint(blob)
                     if hint is None:
-                        self._rotted("hint", -1, 1)
+                        self._on_corruption("hint", -1, 1)
                         continue
                     yield hint.target, hint.partition, hint.key, hint.at
         except lmdb.Error:
-            self._rotted("hint", -1, 1)  # a damaged page, and nobody knows what lies beyond
+            self._on_corruption(
+                "hint", -1, 1
+            )  # A page is corrupt, so the remaining hints are unreadable.
 
     def meta(self, name: str) -> bytes | None:
-        """A blob stored with `PutMeta`, empty if it is damaged, or None."""
+        """Return a value stored with `PutMeta`. Return None if it is missing, or b"" if it is
+        corrupt.
+        """
         key = meta_key(name)
         for batch in (self._queued, self._committing):
             if batch is not None and key in batch.meta:
@@ -737,16 +781,16 @@ class Store:
             raise _classify_lmdb_error(self._path, error) from None
         return env
 
-    def _count(self, partitions: int) -> dict[int, int]:
+    def _count_keys(self, partitions: int) -> dict[int, int]:
         counts = dict.fromkeys(range(partitions), 0)
         try:
             with self._env.begin() as txn, txn.cursor(self._records) as cursor:
-                for place in cursor.iternext(values=False):
-                    partition = int.from_bytes(place[:2], "big")
+                for db_key in cursor.iternext(values=False):
+                    partition = int.from_bytes(db_key[:2], "big")
                     counts[partition] = counts.get(partition, 0) + 1
         except lmdb.Error as error:
             raise _classify_lmdb_error(self._path, error) from None
         return counts
 
 
-_UNSEEN: Final = (-1, b"", b"", False)
+_NO_LOOKUP: Final = (-1, b"", b"", False)

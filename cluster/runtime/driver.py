@@ -1,9 +1,8 @@
-"""Runs one `Node` on real sockets, a real disk and a real clock: performs the effects it asks for.
+"""The driver that runs a `Node` with real sockets, storage and time, and performs its effects.
 
-Inputs are handled one at a time and to the end; an input that arises while another's effects are
-performed waits its turn. An exception in here is a bug: it is reported in one place and the process
-ends, because a machine that was stopped halfway through a change cannot be trusted with the next
-input.
+Inputs are handled one at a time. An input that arrives while effects are being performed is queued.
+Any exception is treated as a bug: it is logged and the process exits, because a state machine that
+was interrupted during a transition cannot safely handle another input.
 """
 
 from __future__ import annotations
@@ -94,10 +93,11 @@ from cluster.runtime.transport_faults import Direction, TransportFault, Transpor
 if TYPE_CHECKING:
     from cluster.sealing import Keyring
 
-# A node's timers on one heap, with one wake-up of the event loop for the earliest.
+# All timers of a node share one heap, and the event loop wakes up only for the earliest.
 #
-# Timers are set and cancelled thousands of times a second and rarely fire, so cancelling only
-# forgets the name; the heap drops what is stale when it surfaces, or when most of it is.
+# Timers are set and cancelled thousands of times per second but rarely fire, so cancellation only
+# removes the key. A stale heap entry is dropped when it reaches the top, or when most entries are
+# stale.
 
 STALE_SLACK: Final = 256
 
@@ -120,7 +120,7 @@ class Timers:
         self._due[timer] = due
         heappush(self._heap, (due, timer))
         if self._wake is None or due < self._wake_at:
-            self._arm(due)
+            self._schedule_wakeup(due)
         if len(self._heap) > 2 * len(self._due) + STALE_SLACK:
             self._heap = [(at, name) for name, at in self._due.items()]
             heapify(self._heap)
@@ -135,13 +135,13 @@ class Timers:
             self._wake.cancel()
             self._wake = None
 
-    def _arm(self, due: int) -> None:
+    def _schedule_wakeup(self, due: int) -> None:
         if self._wake is not None:
             self._wake.cancel()
         self._wake_at = due
-        self._wake = self._loop.call_later(max(0, due - clock.now()) / 1e6, self._woken)
+        self._wake = self._loop.call_later(max(0, due - clock.now()) / 1e6, self._on_wakeup)
 
-    def _woken(self) -> None:
+    def _on_wakeup(self) -> None:
         self._wake = None
         now = clock.now()
         while self._heap and self._heap[0][0] <= now:
@@ -151,10 +151,10 @@ class Timers:
                 self._fire(timer, due)
         while self._heap and self._due.get(self._heap[0][1]) != self._heap[0][0]:
             heappop(self._heap)
-        # A timer set while firing may have armed the loop already. uvloop counts milliseconds,
-        # so a wake-up may also come a little early: then nothing was due and it is armed again.
+        # A timer that was set by a callback may have scheduled a wake-up already. uvloop has
+        # millisecond resolution, so a wake-up can also come early and must then be rescheduled.
         if self._heap and (self._wake is None or self._heap[0][0] < self._wake_at):
-            self._arm(self._heap[0][0])
+            self._schedule_wakeup(self._heap[0][0])
 
 
 PULSE: Final[TimerKey] = ("pulse",)
@@ -164,9 +164,12 @@ COMPLAINTS_MAX: Final = 32
 _STOPPED: Final = Refusal(503, "stopped", "This node is ending; ask another.")
 
 
-def _interrupted(request: Request) -> Response:
-    """The answer to a request that the node had begun when it ended. What may have been done is not refused:
-    whoever is refused asks another node, and a counter would count twice."""
+def _interrupted_response(request: Request) -> Response:
+    """Return the response to a request that was in progress when the node stopped.
+
+    A request that might have been applied gets an unknown outcome instead of a rejection. A client
+    retries a rejected request on another node, which could increment a counter twice.
+    """
     match request:
         case PutRequest() | DeleteRequest() | UpdateRequest():
             return WriteResponse("maybe written", (), 0, {}, 0, "the node ended meanwhile")
@@ -177,13 +180,13 @@ def _interrupted(request: Request) -> Response:
 
 
 class Machine(Protocol):
-    """The machine that is driven: `cluster.node.Node`."""
+    """The state machine interface that the driver runs. `cluster.node.Node` implements it."""
 
     def handle(self, event: Input, now: int) -> list[Effect]: ...
 
 
-class _Question:
-    """A request from inside this process, and its answer."""
+class _LocalRequest:
+    """A pending request that originates in this process."""
 
     __slots__ = ("_log", "done", "position")
 
@@ -191,7 +194,7 @@ class _Question:
         self._log = log
         self.done: asyncio.Future[Response] = asyncio.get_running_loop().create_future()
         self.position = 0
-        """Where the log stood at the very moment of the answer."""
+        """End position of the fact log at the time of the response."""
 
     def answer(self, _request_id: RequestId, response: Response) -> None:
         self.position = self._log.end
@@ -214,26 +217,26 @@ class Driver:
         self.epoch = store.epoch
         self.config = config
         self.log = FactLog(config.observe.log_facts_max)
-        self._record = IncidentFacts(config.observe.record_facts_max)
+        self._incident_facts = IncidentFacts(config.observe.record_facts_max)
         self.totals = NodeTotals()
         self.halted: asyncio.Future[Halt] = asyncio.get_running_loop().create_future()
         self._store = store
         self._faults = TransportFaults(rng)
         self._machine: Machine | None = None
         self._links: PeerLinks | None = None
-        self._ring = ring
+        self._keyring = ring
         self._reachability = Reachability()
         self._datagrams = Datagrams(self, self._faults, ring, self._reachability)
         self._server: asyncio.Server | None = None
-        self._timers = Timers(self._timer_fired)
-        self._listeners = TopicListeners(config.spread, self._fewer_listen)
+        self._timers = Timers(self._on_timer)
+        self._listeners = TopicListeners(config.spread, self._on_listener_closed)
         self._inbox: deque[Input] = deque()
         self._busy = False
-        self._askers: dict[RequestId, tuple[AnswerReceiver, Request]] = {}
+        self._pending_requests: dict[RequestId, tuple[AnswerReceiver, Request]] = {}
         self._ids = count(1)
         self._clients = 0
         self._lag_us = 0
-        self._complaints: set[str] = set()
+        self._logged_warnings: set[str] = set()
 
     async def start(
         self,
@@ -243,7 +246,7 @@ class Driver:
         gossip: Address,
         http_address: str = "",
     ) -> None:
-        """Take the machine and its bound sockets. Inputs come from now on."""
+        """Attach the state machine and its bound sockets, and start delivering inputs."""
         loop = asyncio.get_running_loop()
         self._machine = machine
         hello = Packet(
@@ -255,31 +258,38 @@ class Driver:
             traced=False,
             body=Hello(gossip, answers=True, compound=True),
         )
-        links = PeerLinks(gossip, hello, self, self._faults, self._ring, self._reachability)
+        links = PeerLinks(gossip, hello, self, self._faults, self._keyring, self._reachability)
         links.http_address = http_address
         self._links = links
         wake = loop.call_soon_threadsafe
         self._store.start(
-            loop.call_soon, wake, self._persisted, self._refused, self._rotted, loop.call_later
+            loop.call_soon,
+            wake,
+            self._on_persisted,
+            self._on_persist_refused,
+            self._on_corruption,
+            loop.call_later,
         )
         await loop.create_datagram_endpoint(lambda: self._datagrams, sock=udp)
         self._server = await loop.create_server(links.accept, sock=tcp)
 
     def names_changed(self, event: NamesChanged) -> None:
-        """Names stand for other addresses now, this node's own perhaps among them."""
+        """Apply changed DNS results, which may include this node's own addresses."""
         if self._links is not None:
             self._links.readdress(event.gossip)
             self._links.http_address = event.window
         self.feed(event)
 
     async def farewell(self, seconds: float) -> None:
-        """Let observers, listeners and peers read what was said last."""
+        """Close all feeds, and wait `seconds` so that subscribers and peers can read the last
+        messages.
+        """
         self.log.close()
         self._listeners.end()
         await asyncio.sleep(seconds)
 
     async def stop(self) -> None:
-        """Bring to disk what was queued, and let go of everything."""
+        """Commit the queued writes, and close all sockets and the store."""
         self._timers.clear()
         self.log.close()
         self._listeners.end()
@@ -290,10 +300,10 @@ class Driver:
         self._datagrams.close()
         self._store.close()
 
-    # --- one input -----------------------------------------------------------------------------
+    # --- input handling ------------------------------------------------------------------------
 
     def feed(self, *events: Input) -> None:
-        """Handle inputs now, one by one, or after the one whose effects are being performed."""
+        """Handle the inputs in order, or queue them if another input is being handled."""
         if self._busy:
             self._inbox.extend(events)
             return
@@ -303,7 +313,7 @@ class Driver:
         self._busy = True
         inbox, halted = self._inbox, self.halted.done
         try:
-            now = clock.now()  # once for all that came together
+            now = clock.now()  # Inputs that arrive together share one timestamp.
             for event in events:
                 if halted():
                     break
@@ -317,7 +327,7 @@ class Driver:
             self._busy = False
 
     def _perform(self, effects: list[Effect]) -> None:
-        # The busiest first, and by type: a pattern that does not match costs as much as three calls.
+        # Test the most frequent types first. A failed `match` case costs as much as three calls.
         for effect in effects:
             if type(effect) is Send:
                 if effect.channel != "stream":
@@ -327,11 +337,11 @@ class Driver:
             elif type(effect) is Persist:
                 self._store.persist(effect.token, effect.writes)
             elif type(effect) is Reply:
-                asked = self._askers.pop(effect.id, None)
-                if asked is not None:
-                    asked[0].answer(effect.id, effect.response)
+                pending = self._pending_requests.pop(effect.id, None)
+                if pending is not None:
+                    pending[0].answer(effect.id, effect.response)
             elif type(effect) is Emit:
-                self._tell(effect.fact)
+                self._record_fact(effect.fact)
             elif type(effect) is SetTimer:
                 self._timers.set(effect.timer, effect.due)
             else:
@@ -346,12 +356,12 @@ class Driver:
             case Halt():
                 self._halt(effect)
 
-    def _tell(self, fact: Fact) -> None:
+    def _record_fact(self, fact: Fact) -> None:
         self.log.append(fact)
-        self._record.append(fact)
+        self._incident_facts.append(fact)
         self.totals.take(fact)
         if type(fact.payload) is MessageDropped and fact.payload.reason == "foreign":
-            self._complain(fact.payload.detail)
+            self._warn_once(fact.payload.detail)
 
     def _halt(self, halt: Halt) -> None:
         if self.halted.done():
@@ -362,35 +372,35 @@ class Driver:
         if halt.older_copy:
             self._store.retire()
         self._timers.clear()
-        askers, self._askers = self._askers, {}
-        for request_id, (asker, request) in askers.items():
-            asker.answer(request_id, _interrupted(request))
+        pending_requests, self._pending_requests = self._pending_requests, {}
+        for request_id, (asker, request) in pending_requests.items():
+            asker.answer(request_id, _interrupted_response(request))
 
     def defect(self, error: BaseException) -> None:
-        """Report an exception nobody foresaw, and end: nothing here may be trusted any more."""
+        """Log an unexpected exception and halt the node, because its state may be inconsistent."""
         LOG.error("stops because of a defect:", exc_info=error)
         self._halt(Halt("a defect", failed=True))
 
-    # --- inputs from the machinery around --------------------------------------------------------
+    # --- callbacks from timers, storage and transport --------------------------------------------
 
-    def _timer_fired(self, timer: TimerKey, due: int) -> None:
+    def _on_timer(self, timer: TimerKey, due: int) -> None:
         self._lag_us = max(self._lag_us, clock.now() - due)
         if timer == PULSE:
-            self._measure()
+            self._report_measurements()
         self.feed(TimerFired(timer, due))
 
-    def _measure(self) -> None:
+    def _report_measurements(self) -> None:
         sent, self._datagrams.bytes_out = self._datagrams.bytes_out, 0
         by_kind = self._datagrams.sent_bytes.take()
         if self._links is not None:
             for kind, size in self._links.sent_bytes.take().items():
                 by_kind[kind] = by_kind.get(kind, 0) + size
                 sent += size
-        if self._ring is not None:
-            self._refresh(self._ring)
+        if self._keyring is not None:
+            self._reload_secrets(self._keyring)
         written, self._store.bytes_written = self._store.bytes_written, 0
         missed = self._listeners.take_missed()
-        trouble, memory = self._store.trouble, resident_bytes()
+        disk_error, memory = self._store.trouble, resident_bytes()
         commits, paths = self._store.commits, self._reachability.problems(clock.now())
         self.feed(
             ProcessMeasured(
@@ -400,7 +410,7 @@ class Driver:
                 missed,
                 by_kind,
                 written,
-                trouble,
+                disk_error,
                 commits,
                 path_problems=paths,
                 disk_full=self._store.is_full,
@@ -408,31 +418,33 @@ class Driver:
         )
         self._lag_us = 0
 
-    def _refresh(self, ring: Keyring) -> None:
-        """Take other secrets into force when their file has changed."""
+    def _reload_secrets(self, ring: Keyring) -> None:
+        """Reload the secrets if their file has changed, and close connections that use a revoked
+        one.
+        """
         try:
             changed = ring.refresh()
         except ValueError as error:
-            self._complain(str(error))
+            self._warn_once(str(error))
             return
         self._datagrams.refresh(changed=changed)
         if changed and self._links is not None:
             self._links.hang_up_revoked()
 
-    def _complain(self, sentence: str) -> None:
-        """Tell whoever started this node what only an operator can mend; the same thing once."""
-        if sentence not in self._complaints and len(self._complaints) < COMPLAINTS_MAX:
-            self._complaints.add(sentence)
-            LOG.warning(sentence)
+    def _warn_once(self, message: str) -> None:
+        """Log a warning about a problem that needs an operator. Each message is logged only once."""
+        if message not in self._logged_warnings and len(self._logged_warnings) < COMPLAINTS_MAX:
+            self._logged_warnings.add(message)
+            LOG.warning(message)
 
-    def _persisted(self, token: int) -> None:
+    def _on_persisted(self, token: int) -> None:
         store = self._store
         self.feed(Persisted(token, store.trouble, store.synced_commits, store.is_full))
 
-    def _refused(self, token: int, reason: str) -> None:
+    def _on_persist_refused(self, token: int, reason: str) -> None:
         self.feed(PersistRefused(token, reason, self._store.is_full))
 
-    def _rotted(self, kind: CorruptionKind, partition: int, count: int) -> None:
+    def _on_corruption(self, kind: CorruptionKind, partition: int, count: int) -> None:
         self.feed(CorruptionFound(kind, partition, count))
 
     def arrived(self, packets: list[Received]) -> None:
@@ -444,9 +456,9 @@ class Driver:
 
     def rejected(self, reason: DropReason, peer: str, detail: str) -> None:
         if reason == "secret":
-            self._complain(f"{peer.rpartition(':')[0]} {detail}")
+            self._warn_once(f"{peer.rpartition(':')[0]} {detail}")
         elif reason == "family":
-            self._complain(f"{peer} {detail}; let every node listen at [::]")
+            self._warn_once(f"{peer} {detail}; let every node listen at [::]")
         if isinstance(detail, CodedDetail):
             self.feed(Rejected(reason, peer, detail.message, detail.code))
         else:
@@ -458,7 +470,9 @@ class Driver:
     # --- requests --------------------------------------------------------------------------------
 
     def client(self, stream: FramedStream) -> FrameReader | None:
-        """The reader of a client connection's frames; None when there are too many."""
+        """Return a frame reader for a new client connection, or None if the client limit is
+        reached.
+        """
         if self._clients >= CLIENTS_MAX:
             return None
         self._clients += 1
@@ -471,48 +485,48 @@ class Driver:
         return RequestId(next(self._ids))
 
     def ask(self, requests: list[Requested], asker: AnswerReceiver) -> None:
-        """Answers may come before this returns."""
+        """Submit requests to the node. `asker` may receive responses before this method returns."""
         if self.halted.done():
-            for each in requests:
-                asker.answer(each.id, _STOPPED)
+            for requested in requests:
+                asker.answer(requested.id, _STOPPED)
             return
-        for each in requests:
-            self._askers[each.id] = asker, each.request
+        for requested in requests:
+            self._pending_requests[requested.id] = asker, requested.request
         self.feed(*requests)
 
     def abandon(self, request_id: RequestId) -> None:
-        if self._askers.pop(request_id, None) is not None:
+        if self._pending_requests.pop(request_id, None) is not None:
             self.feed(RequestAbandoned(request_id))
 
     async def request(self, request: Request, /) -> Response:
-        """Ask the node something and wait for its answer."""
-        return (await self._question(request)).done.result()
+        """Send a request to the node and wait for the response."""
+        return (await self._submit_and_wait(request)).done.result()
 
     async def snapshot(self) -> tuple[Fact, int]:
-        """The node's whole state, and the position in the log that follows it."""
-        question = await self._question(SnapshotQuery())
-        response = question.done.result()
+        """Return a snapshot of the node's state, and the log position of the next fact."""
+        pending = await self._submit_and_wait(SnapshotQuery())
+        response = pending.done.result()
         if not isinstance(response, Fact):
             raise StoppedError
-        return response, question.position
+        return response, pending.position
 
-    async def _question(self, request: Request) -> _Question:
-        question = _Question(self.log)
+    async def _submit_and_wait(self, request: Request) -> _LocalRequest:
+        pending = _LocalRequest(self.log)
         request_id = self.next_request()
-        self.ask([Requested(request_id, request)], question)
+        self.ask([Requested(request_id, request)], pending)
         try:
-            await asyncio.wait((question.done,))
+            await asyncio.wait((pending.done,))
         except asyncio.CancelledError:
             self.abandon(request_id)
             raise
-        return question
+        return pending
 
     def observe(self, since: tuple[int, int] | None, /) -> Observer:
-        """Observe from now on, or after fact `since` (epoch, seq)."""
+        """Return an observer that starts with a snapshot, or resumes after `since` (epoch, seq)."""
         return Observer(self, since)
 
     async def listen(self, topic: str, /) -> TopicListener | Refusal:
-        """Be handed every message of a topic from now on, until the listener is closed."""
+        """Subscribe to a topic. The listener receives every new message until it is closed."""
         listener, count = self._listeners.open(topic)
         try:
             response = await self.request(ListenCommand(topic, count))
@@ -524,14 +538,14 @@ class Driver:
             return response
         return listener
 
-    def _fewer_listen(self, topic: str, count: int) -> None:
+    def _on_listener_closed(self, topic: str, count: int) -> None:
         if not self.halted.done():
             listen = Requested(self.next_request(), ListenCommand(topic, count))
-            self.ask([listen], _Question(self.log))
+            self.ask([listen], _LocalRequest(self.log))
 
     def record(self) -> list[Fact]:
-        """The facts that are kept for the incident record, oldest first."""
-        return self._record.read()
+        """Return the facts that are retained for incident analysis, oldest first."""
+        return self._incident_facts.read()
 
     def fault(
         self,
@@ -541,26 +555,30 @@ class Driver:
         fraction: float,
         delay_ms: int,
     ) -> tuple[str, ...]:
-        """Apply or heal a fault of the transport; returns what is in force now."""
+        """Inject or heal a network fault, and return descriptions of the active faults."""
         changed = self._faults.apply(TransportFault(kind, peers, direction, fraction, delay_ms))
         if self._links is not None:
             self._links.faults_changed()
         in_force = self._faults.in_force()
-        for each, whom in changed:
-            detail, amounts = "; ".join(in_force), self._faults.amounts(each)
-            self.feed(FaultChanged(each, whom, detail, kind == "heal", in_force, amounts))
+        for changed_kind, affected_peers in changed:
+            detail, amounts = "; ".join(in_force), self._faults.amounts(changed_kind)
+            self.feed(
+                FaultChanged(
+                    changed_kind, affected_peers, detail, kind == "heal", in_force, amounts
+                )
+            )
         return in_force
 
 
-def _resident_opener() -> Callable[[], int]:
-    """The function by which this system tells a process its resident size; Linux tells the present one, cheaply."""
+def _make_memory_reader() -> Callable[[], int]:
+    """Return a platform-specific function that reports the process's resident memory in bytes."""
     try:
         statm = os.open("/proc/self/statm", os.O_RDONLY | os.O_CLOEXEC)
     except OSError:
-        # macOS only tells the largest so far, in bytes.
+        # macOS reports only the peak value, in bytes.
         return lambda: resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     page = os.sysconf("SC_PAGE_SIZE")
     return lambda: int(os.pread(statm, 128, 0).split()[1]) * page
 
 
-resident_bytes: Final = _resident_opener()
+resident_bytes: Final = _make_memory_reader()

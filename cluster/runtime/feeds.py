@@ -1,7 +1,7 @@
-"""Readers of one node inside its process: observers of its facts, and subscribers of topics.
+"""In-process consumers of a node's facts and topic messages.
 
-Each reads at its own pace from something bounded, so that nobody slow slows the node. A topic
-listener that stays behind loses the oldest messages and is told how many.
+Each consumer reads from a bounded buffer, so a slow consumer never blocks the node. A topic
+listener that falls behind loses the oldest messages and receives a count of them.
 """
 
 from __future__ import annotations
@@ -21,19 +21,18 @@ from cluster.messages import BroadcastItem
 
 
 class FactLog:
-    """One bounded log of a node's latest facts, for any number of observers who each read at their own
-    pace.
+    """A ring buffer of a node's latest facts, shared by any number of observers.
 
-    There is no queue per observer: an observer is a position in the log. One that is too slow finds
-    its position gone, learns how much it missed, and costs the node nothing. Positions count what was
-    added; they are the log's own, so that a reader needs no arithmetic on the facts' numbers.
+    Each observer has only a position in the log, not its own queue. A slow observer finds that its
+    position was overwritten and learns how many facts it missed, at no cost to the node. Positions
+    count appended facts and are independent of the facts' sequence numbers.
     """
 
     def __init__(self, facts_max: int) -> None:
         self._facts_max = facts_max
         self._ring: list[Fact] = []
         self._end = 0
-        self._waiting: list[asyncio.Future[None]] = []
+        self._waiters: list[asyncio.Future[None]] = []
         self.closed = False
 
     @property
@@ -43,7 +42,7 @@ class FactLog:
 
     @property
     def begin(self) -> int:
-        """The position of the oldest fact kept."""
+        """The position of the oldest fact in the log."""
         return self._end - len(self._ring)
 
     def append(self, fact: Fact) -> None:
@@ -52,11 +51,11 @@ class FactLog:
         else:
             self._ring[self._end % self._facts_max] = fact
         self._end += 1
-        if self._waiting:
+        if self._waiters:
             self._wake()
 
     def read(self, position: int, facts_max: int) -> list[Fact]:
-        """Up to `facts_max` facts from a position that is still kept."""
+        """Return up to `facts_max` facts starting at `position`, which must still be in the log."""
         stop = min(self._end, position + facts_max)
         count = stop - position
         if count <= 0:
@@ -66,7 +65,9 @@ class FactLog:
         return facts + self._ring[: count - len(facts)]
 
     def position_after(self, seq: int) -> int | None:
-        """The position that follows fact `seq`, or None when something since is no longer kept."""
+        """Return the position after the fact numbered `seq`, or None if the log cannot resume
+        there.
+        """
         if not self._ring:
             return self._end if seq == 0 else None
         low, high = self.begin, self._end
@@ -82,23 +83,23 @@ class FactLog:
         return low if seq <= newest else None
 
     async def wait_past(self, position: int) -> None:
-        """Return when there is something at `position`, or when the log has closed."""
+        """Wait until a fact is available at `position` or the log is closed."""
         while self._end <= position and not self.closed:
             waiter = asyncio.get_running_loop().create_future()
-            self._waiting.append(waiter)
+            self._waiters.append(waiter)
             try:
                 await waiter
             finally:
-                if waiter in self._waiting:
-                    self._waiting.remove(waiter)
+                if waiter in self._waiters:
+                    self._waiters.remove(waiter)
 
     def close(self) -> None:
         self.closed = True
         self._wake()
 
     def _wake(self) -> None:
-        waiting, self._waiting = self._waiting, []
-        for waiter in waiting:
+        waiters, self._waiters = self._waiters, []
+        for waiter in waiters:
             if not waiter.done():
                 waiter.set_result(None)
 
@@ -111,66 +112,69 @@ class FactLogOwner(Protocol):
     log: FactLog
 
     async def snapshot(self) -> tuple[Fact, int]:
-        """The node's whole state, and the position in the log that follows it."""
+        """Return a snapshot of the node's state, and the log position of the next fact."""
         ...
 
 
 class StoppedError(Exception):
-    """The node has ended."""
+    """The node has stopped."""
 
 
 class Observer:
-    """Reads a node's facts at its own pace.
+    """A reader of a node's fact log.
 
-    Starts with a snapshot, or resumes after the last fact it knows. If the facts it wants next are no
-    longer kept, it is told how many it lost and starts again from a new snapshot.
+    It starts with a snapshot, or resumes after the last fact that it received. If the next facts
+    were overwritten, it returns `FactsLost` followed by a new snapshot.
     """
 
     def __init__(self, node: FactLogOwner, since: tuple[int, int] | None) -> None:
         self._node = node
         self._position: int | None = None
-        """None: only a snapshot can help."""
-        self._known: int | None = None
-        """The number of the last fact the observer has; None when it has none of this boot."""
+        """Position of the next fact to read, or None if a snapshot is needed."""
+        self._last_seq: int | None = None
+        """Sequence number of the last fact received, or None if none was received from this boot.
+        """
         self._gap = since is not None
-        """Whether it must be told that it missed something."""
+        """Whether the next snapshot must be preceded by `FactsLost`."""
         if since is not None and since[0] == node.epoch:
-            self._known = since[1]
+            self._last_seq = since[1]
             self._position = node.log.position_after(since[1])
 
     async def read(self, facts_max: int) -> list[Fact]:
-        """The next facts, at least one; none when the node has ended and all has been read."""
+        """Wait for facts and return up to `facts_max`. Return an empty list after the node has
+        stopped.
+        """
         log = self._node.log
         if self._position is not None:
             await log.wait_past(self._position)
         if self._position is None or self._position < log.begin:
-            return await self._start_again()
+            return await self._resync()
         facts = log.read(self._position, facts_max)
         self._position += len(facts)
         if facts:
-            self._known = facts[-1].seq
+            self._last_seq = facts[-1].seq
         return facts
 
-    async def _start_again(self) -> list[Fact]:
+    async def _resync(self) -> list[Fact]:
         missed = self._gap or self._position is not None
         try:
             snapshot, self._position = await self._node.snapshot()
         except StoppedError:
             return []
-        known, self._known, self._gap = self._known, snapshot.seq, False
+        last_seq, self._last_seq, self._gap = self._last_seq, snapshot.seq, False
         if not missed:
             return [snapshot]
-        # Nobody can say how many facts of another boot there were.
-        count = 0 if known is None else max(0, snapshot.seq - known)
+        # The number of facts that were missed from an earlier boot is unknown.
+        count = 0 if last_seq is None else max(0, snapshot.seq - last_seq)
         node = self._node
         lost = FactsLost(count)
-        # Like a snapshot it carries the number of the last fact that it speaks of.
+        # Like a snapshot, the notice has the sequence number of the last fact that it covers.
         envelope = Fact(node.name, node.epoch, snapshot.seq, snapshot.at, snapshot.hlc, lost)
         return [envelope, snapshot]
 
 
 READ_MAX: Final = 64
-"""Messages given at once; what is given no longer counts as waiting."""
+"""Maximum number of messages that one read removes from a listener's queue."""
 
 
 class TopicListener:
@@ -180,45 +184,48 @@ class TopicListener:
         self.topic = topic
         self.closed = False
         self.dropped = 0
-        """Messages it was too slow for, and has not been told of."""
+        """Number of dropped messages that have not been reported to the subscriber yet."""
         self._config = config
         self._on_close = on_close
         self._queue: deque[BroadcastItem] = deque()
         self._bytes = 0
         self._full_since = 0.0
-        """When more began to wait than it may be behind, by the event loop's clock; 0: it is not."""
+        """Event loop time at which the queue exceeded its limit, or 0 if it is within the limit."""
         self._reader: asyncio.Future[None] | None = None
 
     def hand(self, item: BroadcastItem) -> int:
-        """Returns how many older messages were dropped to make room."""
+        """Queue a message, and return the number of older messages that were dropped to make space."""
         self._queue.append(item)
         self._bytes += len(item.payload)
-        config, gone = self._config, 0
-        if self._over(config.listener_queue_max, config.listener_bytes_max):
+        config, drop_count = self._config, 0
+        if self._exceeds(config.listener_queue_max, config.listener_bytes_max):
             now = asyncio.get_running_loop().time()
             self._full_since = self._full_since or now
             if now - self._full_since >= config.listener_patience_us / SECOND:
-                gone = self._drop(config.listener_queue_max, config.listener_bytes_max)
+                drop_count = self._drop(config.listener_queue_max, config.listener_bytes_max)
             else:
-                gone = self._drop(config.kept_max, config.kept_bytes_max)
-        self.dropped += gone
+                drop_count = self._drop(config.kept_max, config.kept_bytes_max)
+        self.dropped += drop_count
         self._wake()
-        return gone
+        return drop_count
 
-    def _over(self, items_max: int, bytes_max: int) -> bool:
-        """Whether more waits; one message may be of any size."""
+    def _exceeds(self, items_max: int, bytes_max: int) -> bool:
+        """Return whether the queue exceeds either limit. A single message may have any size."""
         return len(self._queue) > 1 and (len(self._queue) > items_max or self._bytes > bytes_max)
 
     def _drop(self, items_max: int, bytes_max: int) -> int:
-        """Drop the oldest until no more waits than that; returns how many."""
-        gone = 0
-        while self._over(items_max, bytes_max):
+        """Drop the oldest messages until the queue is within the limits, and return their number."""
+        drop_count = 0
+        while self._exceeds(items_max, bytes_max):
             self._bytes -= len(self._queue.popleft().payload)
-            gone += 1
-        return gone
+            drop_count += 1
+        return drop_count
 
     async def read(self) -> tuple[int, list[BroadcastItem]]:
-        """The next messages, and how many were dropped before them. None: the node has ended."""
+        """Wait for messages, and return the number dropped since the last read and the next batch.
+
+        The batch is empty once the listener is closed and its queue is drained.
+        """
         while not self._queue and not self.closed:
             self._reader = asyncio.get_running_loop().create_future()
             try:
@@ -227,13 +234,13 @@ class TopicListener:
                 self._reader = None
         items = [self._queue.popleft() for _ in range(min(READ_MAX, len(self._queue)))]
         self._bytes -= sum(len(item.payload) for item in items)
-        if not self._over(self._config.listener_queue_max, self._config.listener_bytes_max):
+        if not self._exceeds(self._config.listener_queue_max, self._config.listener_bytes_max):
             self._full_since = 0.0
         dropped, self.dropped = self.dropped, 0
         return dropped, items
 
     def close(self) -> None:
-        """Ends the feed. What waits can still be read."""
+        """Close the listener. Messages that are already queued can still be read."""
         if not self.closed:
             self.closed = True
             self._on_close(self)
@@ -247,34 +254,36 @@ class TopicListener:
 class TopicListeners:
     def __init__(self, config: SpreadConfig, fewer: Callable[[str, int], None]) -> None:
         self._config = config
-        self._fewer = fewer
+        self._on_listener_closed = fewer
         self._topics: dict[str, list[TopicListener]] = {}
         self._missed = 0
 
     def open(self, topic: str) -> tuple[TopicListener, int]:
-        """Returns the listener, and how many its topic has now."""
-        listener = TopicListener(topic, self._config, self._closed)
+        """Add a listener, and return it with the topic's new number of listeners."""
+        listener = TopicListener(topic, self._config, self._remove_listener)
         listeners = self._topics.setdefault(topic, [])
         listeners.append(listener)
         return listener, len(listeners)
 
-    def _closed(self, listener: TopicListener) -> None:
+    def _remove_listener(self, listener: TopicListener) -> None:
         listeners = self._topics.get(listener.topic)
         if listeners is None:
             return
         listeners.remove(listener)
         if not listeners:
             del self._topics[listener.topic]
-        self._fewer(listener.topic, len(listeners))
+        self._on_listener_closed(listener.topic, len(listeners))
 
     def hand(self, item: BroadcastItem, number: int) -> None:
-        """Give a message to all listeners of its topic, or to the one of that number."""
+        """Deliver a message to the listener `number` of its topic (from 1), or to all if `number`
+        is 0.
+        """
         listeners = self._topics.get(item.topic, [])
         for listener in listeners[number - 1 : number] if number else listeners:
             self._missed += listener.hand(item)
 
     def take_missed(self) -> int:
-        """Messages dropped before slow listeners since the last call."""
+        """Return the number of messages that slow listeners have lost since the last call."""
         missed, self._missed = self._missed, 0
         return missed
 
@@ -289,30 +298,30 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 class IncidentFacts:
-    """The latest facts from which incidents are derived (`cluster.analysis.beliefs.OBSERVED_KINDS`).
+    """The latest facts that incident analysis needs (`cluster.analysis.beliefs.OBSERVED_KINDS`).
 
-    A busy node's log of everything reaches back a minute or two; an operator asks about the failure of
-    half an hour ago, and one log long enough for both would cost tens of megabytes. These are kept
-    encoded, because thousands of small values cost ten times their bytes.
+    The full log of a busy node covers only a minute or two, and extending it to half an hour would
+    take tens of megabytes. These facts are stored encoded, because small Python objects take ten
+    times as much memory.
     """
 
     def __init__(self, facts_max: int) -> None:
         self._facts_max = facts_max
-        self._kept: deque[bytes] = deque()
+        self._encoded_facts: deque[bytes] = deque()
         self._lost = 0
         self._last_lost: bytes | None = None
 
     def append(self, fact: Fact) -> None:
         if type(fact.payload) not in OBSERVED_KINDS:
             return
-        if len(self._kept) >= self._facts_max:
-            self._last_lost = self._kept.popleft()
+        if len(self._encoded_facts) >= self._facts_max:
+            self._last_lost = self._encoded_facts.popleft()
             self._lost += 1
-        self._kept.append(_encode(fact))
+        self._encoded_facts.append(_encode(fact))
 
     def read(self) -> list[Fact]:
-        """All that is kept, oldest first, after a `FactsLost` if some were forgotten."""
-        facts = [read_fact(each) for each in self._kept]
+        """Return the retained facts, oldest first, preceded by `FactsLost` if any were evicted."""
+        facts = [read_fact(encoded) for encoded in self._encoded_facts]
         if self._last_lost is not None:
             last = read_fact(self._last_lost)
             lost = FactsLost(self._lost)

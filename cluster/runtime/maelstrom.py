@@ -1,12 +1,12 @@
-"""Maelstrom adapter: its workloads (echo, unique ids, broadcast, sets, counters) on our nodes.
+"""An adapter that runs Maelstrom's workloads on masterless nodes.
 
-`init` makes the node and is answered when it has met the others (or soon after, if some are
-missing: they may be cut off). Echoes and unique numbers need no other node. Broadcasts are topic
-messages; sets and counters are typed values in the replicated store. Between nodes our own packets
-travel in bodies of their own type.
+The `init` message creates the node. The adapter replies once the node has found all its peers, or
+after a timeout, because some peers may be partitioned. The echo and unique ID workloads need no
+peers. Broadcasts are topic messages, and sets and counters are typed values in the replicated
+store. Packets between nodes are wrapped in a dedicated message type.
 
-Pure but for what it is given: lines and the time come in, lines go out. So the same adapter runs in a
-process (`serve`) and, in the tests, on virtual time.
+The adapter does no I/O: it takes lines and the current time, and returns lines. The same code
+therefore runs as a process (`serve`) and on virtual time in tests.
 """
 
 from __future__ import annotations
@@ -81,22 +81,22 @@ from cluster.wire import decode as decode_packet
 from cluster.wire import encode as encode_packet
 
 PARTITIONS = 1
-"""There is one key in each workload."""
+"""Number of partitions. One is enough, because each workload uses a single key."""
 
 
 def config_for(copies: int, flush_ms: int) -> Config:
-    """The config of each node; `copies` of each key, a batch on a link at most every `flush_ms`.
+    """Return a node configuration with `copies` replicas and a broadcast flush period of
+    `flush_ms`.
 
-    Where a workload stores anything, every node is an owner of every key and W = R = 1: a write is
-    acknowledged where it arrives and a read is answered from there, so that both sides of a partition stay
-    wholly available; what the others lack, hints and repair bring when they can be reached. That gives
-    eventual values, which is all that g-set and the counters promise. It is no linearizable store: lin-kv
-    would fail, rightly.
+    In workloads that store data, every node owns every key and W = R = 1. Each node handles reads
+    and writes locally, so both sides of a network partition stay available. Hinted handoff and
+    anti-entropy update the other nodes later. This provides eventual consistency, which is all that
+    the set and counter workloads require. The store is not linearizable, so lin-kv would fail.
     """
     return replace(
         LAN,
-        # A round trip takes 200 ms in Maelstrom's usual network, so probing is that of a LAN;
-        # a partition lasts about ten seconds there, and is looked for at once when it ends.
+        # Maelstrom's usual round trip is 200 ms, so the LAN probe settings apply. Its partitions
+        # last about ten seconds, so nodes try to reconnect frequently.
         membership=replace(
             LAN.membership, reconnect_period_us=SECOND, push_pull_period_us=10 * SECOND
         ),
@@ -109,13 +109,13 @@ def config_for(copies: int, flush_ms: int) -> Config:
 
 
 LINE_BYTES_MAX: Final = 32 * 1_048_576
-"""A longer line ends the process: its other end does not speak this protocol."""
+"""Maximum length of an input line in bytes. A longer line makes the process exit."""
 PEER: Final = "masterless"
-"""The type of the bodies that carry our own packets between nodes."""
+"""Message type that carries masterless packets between nodes."""
 
 
 class Code(IntEnum):
-    """Maelstrom's error codes (its doc/protocol.md). TIMEOUT and CRASH alone leave open whether it was done."""
+    """Error codes from Maelstrom's doc/protocol.md. TIMEOUT and CRASH mean an unknown outcome."""
 
     TIMEOUT = 0
     NODE_NOT_FOUND = 1
@@ -131,12 +131,12 @@ class Code(IntEnum):
 
     @property
     def definite(self) -> bool:
-        """Whether the request was certainly not done, and never will be."""
+        """Whether the error guarantees that the request was not applied and never will be."""
         return self not in (Code.TIMEOUT, Code.CRASH)
 
 
 class Body(Struct, frozen=True):
-    """Every field that a body of ours may have; what is not there is unset."""
+    """The body of a Maelstrom message, with the fields of all supported message types."""
 
     type: str
     msg_id: int | None = None
@@ -149,30 +149,30 @@ class Body(Struct, frozen=True):
     element: Raw | UnsetType = UNSET
     delta: int | UnsetType = UNSET
     packet: bytes = b""
-    """Base64 in JSON: a packet of our own wire format."""
+    """A packet in the masterless wire format, encoded as Base64 in JSON."""
 
 
 class MaelstromMessage(Struct, frozen=True):
-    """One line. Payloads of any JSON type stay the text they came as (`Raw`), so that they go back unchanged."""
+    """One line of Maelstrom's protocol. Payloads stay raw JSON, so they are returned unchanged."""
 
     src: str
     dest: str
     body: Body
 
 
-class _Asked(Struct, frozen=True):
+class _BodyHeader(Struct, frozen=True):
     type: str = ""
     msg_id: int | None = None
 
 
-class _Loose(Struct, frozen=True):
+class _PartialMessage(Struct, frozen=True):
     src: str
     dest: str
-    body: _Asked
+    body: _BodyHeader
 
 
 class MalformedLineError(ValueError):
-    """A line that is no message. `asker` and `msg_id` say whom to tell, if anybody."""
+    """An input line is not a valid message. `asker` and `msg_id` identify the request, if known."""
 
     def __init__(self, why: str, asker: str = "", msg_id: int | None = None) -> None:
         super().__init__(why)
@@ -181,20 +181,20 @@ class MalformedLineError(ValueError):
 
 
 _decoder = msgspec.json.Decoder(MaelstromMessage)
-_loose = msgspec.json.Decoder(_Loose)
+_partial_decoder = msgspec.json.Decoder(_PartialMessage)
 _encoder = msgspec.json.Encoder()
 
 
 def decode(data: bytes) -> MaelstromMessage:
-    """The message in a line, or `MalformedLineError`."""
+    """Decode one input line. Raise `MalformedLineError` if it is not a valid message."""
     try:
         return _decoder.decode(data)
     except UNDECODABLE as error:
         try:
-            known = _loose.decode(data)
+            partial = _partial_decoder.decode(data)
         except UNDECODABLE:
             raise MalformedLineError(str(error)) from None
-        raise MalformedLineError(str(error), known.src, known.body.msg_id) from None
+        raise MalformedLineError(str(error), partial.src, partial.body.msg_id) from None
 
 
 def encode(src: str, dest: str, body: dict[str, object]) -> bytes:
@@ -202,7 +202,7 @@ def encode(src: str, dest: str, body: dict[str, object]) -> bytes:
 
 
 class MemoryRecords:
-    """`Records` in memory: Maelstrom's processes are never restarted on what they had."""
+    """In-memory implementation of `Records`. Maelstrom never restarts a node with its old data."""
 
     def __init__(self) -> None:
         self._records: dict[int, dict[bytes, Record]] = {}
@@ -230,23 +230,27 @@ class MemoryRecords:
         return self._records.get(partition, {}).get(key)
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
-        """Records after `after` by position, about `bytes_max` of them and at least one."""
+        """Return about `bytes_max` bytes of the records that follow `after` in hash order."""
         return self.leaf(partition, 0, 1, after, bytes_max)
 
     def leaf(
         self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int
     ) -> list[tuple[bytes, Record]]:
-        """The same for one leaf of a hash tree."""
-        held = self._records.get(partition, {})
+        """Return about `bytes_max` bytes of the records of one Merkle tree leaf that follow
+        `after`.
+        """
+        records = self._records.get(partition, {})
         first, end = leaf_range(leaf, leaves)
         begin = max(first, position(after)) if after else first
-        order = sorted((place, key) for key in held if begin < (place := position(key)) < end)
+        order = sorted(
+            (key_position, key) for key in records if begin < (key_position := position(key)) < end
+        )
         page: list[tuple[bytes, Record]] = []
         size = 0
         for _, key in order:
             if page and size >= bytes_max:
                 break
-            record = held[key]
+            record = records[key]
             page.append((key, record))
             size += len(key) + sum(len(s.value or b"") for s in record.versions.siblings)
         return page
@@ -263,7 +267,7 @@ class MemoryRecords:
 
 
 PORT: Final = ":1"
-"""Addresses need one; a node of Maelstrom's is addressed by its name alone."""
+"""Placeholder port. An address requires a port, but Maelstrom identifies nodes only by name."""
 
 Then = Callable[[Response], None]
 
@@ -273,7 +277,7 @@ def address_of(name: str) -> Address:
 
 
 class MaelstromHost:
-    """Performs what one `Node` asks for, without any input or output of its own."""
+    """A driver that performs the effects of one `Node` in memory and through callbacks."""
 
     def __init__(
         self,
@@ -285,37 +289,39 @@ class MaelstromHost:
         tell: Callable[[Fact], None],
     ) -> None:
         self._send = send
-        self._tell = tell
+        self._on_fact = tell
         self._memory = MemoryRecords()
         address = address_of(name)
         self.node = Node(NodeId(name), epoch, address, address, config, self._memory, rng)
         self.halted = ""
-        """Why the node ended; empty while it runs."""
+        """The reason why the node halted, or "" while it is running."""
         self._now = 0
         self._inbox: deque[Input] = deque()
         self._timers: dict[TimerKey, int] = {}
         self._heap: list[tuple[int, TimerKey]] = []
-        self._asked: dict[RequestId, Then] = {}
+        self._callbacks: dict[RequestId, Then] = {}
         self._last_request = 0
         self._busy = False
 
-    # --- what happens to the node ---------------------------------------------------------------
+    # --- inputs ---------------------------------------------------------------------------------
 
     def boot(self, seeds: tuple[str, ...], pid: int, now: int) -> None:
-        self._give(Booted(tuple(map(address_of, seeds)), pid), now)
+        self._feed(Booted(tuple(map(address_of, seeds)), pid), now)
 
     def arrived(self, packet: Packet, source: str, size: int, now: int) -> None:
-        self._give(Received(packet, address_of(source), size), now)
+        self._feed(Received(packet, address_of(source), size), now)
 
     def ask(self, request: Request, then: Then, now: int) -> None:
-        """Ask the node; `then` is called with its one answer, perhaps before this returns."""
+        """Submit a request. `then` is called once with the response, possibly before this method
+        returns.
+        """
         self._last_request += 1
         request_id = RequestId(self._last_request)
-        self._asked[request_id] = then
-        self._give(Requested(request_id, request), now)
+        self._callbacks[request_id] = then
+        self._feed(Requested(request_id, request), now)
 
     def due(self) -> int | None:
-        """The time at which the next timer comes due, in microseconds of the caller's clock."""
+        """Return the deadline of the next timer in microseconds, or None if no timer is set."""
         while self._heap and self._timers.get(self._heap[0][1]) != self._heap[0][0]:
             heappop(self._heap)
         return self._heap[0][0] if self._heap else None
@@ -325,11 +331,11 @@ class MaelstromHost:
         while (due := self.due()) is not None and due <= now and not self.halted:
             _, timer = heappop(self._heap)
             del self._timers[timer]
-            self._give(TimerFired(timer, due), now)
+            self._feed(TimerFired(timer, due), now)
 
-    # --- what the node asks for -----------------------------------------------------------------
+    # --- effects --------------------------------------------------------------------------------
 
-    def _give(self, event: Input, now: int) -> None:
+    def _feed(self, event: Input, now: int) -> None:
         self._now = now
         self._inbox.append(event)
         if self._busy:
@@ -347,7 +353,7 @@ class MaelstromHost:
             case Send(_, address, _, packet):
                 self._send(address.removesuffix(PORT), packet)
             case Emit(fact):
-                self._tell(fact)
+                self._on_fact(fact)
             case SetTimer(timer, due):
                 self._timers[timer] = due
                 heappush(self._heap, (due, timer))
@@ -357,9 +363,9 @@ class MaelstromHost:
                 self._memory.apply(writes)
                 self._inbox.append(Persisted(token))
             case Reply(request, response):
-                self._asked.pop(request)(response)
+                self._callbacks.pop(request)(response)
             case DeliverToListeners():
-                pass  # nobody listens here: Maelstrom's clients ask what came (`TopicQuery`)
+                pass  # Maelstrom's clients poll with `TopicQuery` instead of subscribing.
             case Halt(reason):
                 self.halted = reason
 
@@ -370,23 +376,23 @@ Answer = dict[str, object]
 STORED: Final = frozenset({"g-set", "g-counter", "pn-counter"})
 """Workloads that use the replicated store."""
 SEEDS: Final = 3
-"""Nodes that a new one introduces itself to; more make the start noisier."""
+"""Number of seed nodes. More seeds cause more traffic at startup."""
 
 AMOUNT_MAX: Final = 2**53
-"""JSON's whole numbers are exact up to here."""
+"""Largest integer that a JSON number represents exactly."""
 DIGITS_MAX: Final = 17
 ELEMENT_CHARACTERS_MAX: Final = 65_536
 INIT_WAIT_US: Final = 3 * SECOND
-"""`init` is answered by then, whether or not everybody was met."""
+"""Maximum time to wait for peers before replying to `init`."""
 EPOCH_US: Final = MS
 """The unit of boot epochs (`cluster.runtime.datadir`)."""
 TOPIC: Final = "broadcast"
 KEY: Final = b"maelstrom"
-"""The one key of the set and of the counters."""
+"""The single key that stores the set or the counter."""
 
 
 class AdapterError(Exception):
-    """A request that cannot be done, with Maelstrom's code."""
+    """A request failed. `code` is the Maelstrom error code for the reply."""
 
     def __init__(self, code: Code, text: str) -> None:
         super().__init__(text)
@@ -410,78 +416,78 @@ class MaelstromAdapter:
         self._pid = pid
         self._flush_ms = flush_ms
         self._follow_topology = follow_topology
-        self._tell = tell
-        self._complain = complain
+        self._on_fact = tell
+        self._log_error = complain
         self._out: list[bytes] = []
         self._host: MaelstromHost | None = None
         self._name = ""
         self._epoch = 0
         self._ids = 0
         self._now = 0
-        self._everybody: tuple[NodeId, ...] = ()
+        self._all_nodes: tuple[NodeId, ...] = ()
         self._init: MaelstromMessage | None = None
-        """The `init` that still waits for its answer."""
+        """The `init` request that is awaiting its reply."""
         self._init_due = 0
 
     @property
     def halted(self) -> str:
-        """The reason the node ended; empty while it runs."""
+        """The reason why the node halted, or "" while it is running."""
         return self._host.halted if self._host else ""
 
     def take(self, data: bytes, now: int) -> list[bytes]:
-        """A line arrived at `now` (microseconds); returns the lines to send."""
+        """Handle one input line at time `now` (microseconds), and return the lines to send."""
         self._now = now
         try:
             line = decode(data)
         except MalformedLineError as error:
-            self._complain(f"not a message: {error}: {data[:120]!r}")
+            self._log_error(f"not a message: {error}: {data[:120]!r}")
             if error.asker and error.msg_id is not None:
-                self._refuse(error.asker, error.msg_id, Code.MALFORMED_REQUEST, str(error))
+                self._send_error(error.asker, error.msg_id, Code.MALFORMED_REQUEST, str(error))
             return self._drain()
         try:
-            self._took(line)
+            self._handle_message(line)
         except AdapterError as error:
-            self._refuse(line.src, line.body.msg_id, error.code, str(error))
+            self._send_error(line.src, line.body.msg_id, error.code, str(error))
         return self._drain()
 
     def due(self) -> int | None:
-        """The latest time at which `tick` is wanted."""
+        """Return the time by which `tick` must be called, or None if there is no deadline."""
         due = self._host.due() if self._host else None
         if self._init is not None:
             return self._init_due if due is None else min(due, self._init_due)
         return due
 
     def tick(self, now: int) -> list[bytes]:
-        """The time is `now`; returns the lines to send."""
+        """Fire the timers that are due at `now`, and return the lines to send."""
         self._now = now
         if self._host is not None:
             self._host.tick(now)
         return self._drain()
 
     def _drain(self) -> list[bytes]:
-        self._answer_init()
+        self._reply_to_init()
         lines, self._out = self._out, []
         return lines
 
     # --- lines ----------------------------------------------------------------------------------
 
-    def _took(self, line: MaelstromMessage) -> None:
+    def _handle_message(self, line: MaelstromMessage) -> None:
         body = line.body
         if body.type == "init":
-            self._begin(line)
+            self._handle_init(line)
             return
         if self._host is None:
             raise AdapterError(Code.TEMPORARILY_UNAVAILABLE, "there was no init yet")
         if body.type == PEER:
-            self._packet(self._host, line)
+            self._handle_packet(self._host, line)
         elif body.in_reply_to is None:
-            self._request(self._host, line)
+            self._handle_request(self._host, line)
 
-    def _packet(self, host: MaelstromHost, line: MaelstromMessage) -> None:
+    def _handle_packet(self, host: MaelstromHost, line: MaelstromMessage) -> None:
         try:
             packet = decode_packet(line.body.packet)
         except MalformedMessageError as error:
-            self._complain(f"not a packet, from {line.src}: {error}")
+            self._log_error(f"not a packet, from {line.src}: {error}")
             return
         host.arrived(packet, line.src, len(line.body.packet), self._now)
 
@@ -492,13 +498,13 @@ class MaelstromAdapter:
         answer = {"type": f"{line.body.type}_ok", "in_reply_to": line.body.msg_id, **body}
         self._out.append(encode(self._name, line.src, answer))
 
-    def _refuse(self, to: str, msg_id: int | None, code: Code, text: str) -> None:
+    def _send_error(self, to: str, msg_id: int | None, code: Code, text: str) -> None:
         body: Answer = {"type": "error", "in_reply_to": msg_id, "code": int(code), "text": text}
         self._out.append(encode(self._name, to, body))
 
     # --- init -----------------------------------------------------------------------------------
 
-    def _begin(self, line: MaelstromMessage) -> None:
+    def _handle_init(self, line: MaelstromMessage) -> None:
         body = line.body
         if self._host is not None:
             raise AdapterError(Code.PRECONDITION_FAILED, f"this node is {self._name} already")
@@ -506,31 +512,31 @@ class MaelstromAdapter:
             raise AdapterError(Code.MALFORMED_REQUEST, "node_id is not among node_ids")
         self._name = body.node_id
         self._epoch = self._now // EPOCH_US
-        self._everybody = tuple(sorted(map(NodeId, body.node_ids)))
+        self._all_nodes = tuple(sorted(map(NodeId, body.node_ids)))
         copies = len(body.node_ids) if self._workload in STORED else 1
         config = config_for(copies, self._flush_ms)
         self._host = MaelstromHost(
-            self._name, self._epoch, config, self._rng, self._send, lambda fact: self._tell(fact)
+            self._name, self._epoch, config, self._rng, self._send, lambda fact: self._on_fact(fact)
         )
-        # The first of the list starts the cluster, the others join it through one of the first.
+        # The first node creates the cluster, and the other nodes join through the seeds.
         seeds = tuple(name for name in body.node_ids[:SEEDS] if name != self._name)
         first = self._name == body.node_ids[0]
         self._init, self._init_due = line, self._now + INIT_WAIT_US
         self._host.boot(() if first else seeds, self._pid, self._now)
 
-    def _answer_init(self) -> None:
+    def _reply_to_init(self) -> None:
         if self._init is None or self._host is None:
             return
         node = self._host.node
-        met = node.placement.ring.members == self._everybody
-        ready = met and (self._workload not in STORED or not node.transfers.filling)
+        has_all_members = node.placement.ring.members == self._all_nodes
+        ready = has_all_members and (self._workload not in STORED or not node.transfers.filling)
         if ready or self._now >= self._init_due:
             line, self._init = self._init, None
             self._reply(line, {})
 
     # --- requests -------------------------------------------------------------------------------
 
-    def _request(self, host: MaelstromHost, line: MaelstromMessage) -> None:
+    def _handle_request(self, host: MaelstromHost, line: MaelstromMessage) -> None:
         body = line.body
         match body.type:
             case "echo":
@@ -544,12 +550,12 @@ class MaelstromAdapter:
                     host.ask(LinksCommand(tuple(map(NodeId, links))), _ignore, self._now)
                 self._reply(line, {})
             case "broadcast" | "read" | "add":
-                request = self._meant(body)
+                request = self._translate_request(body)
                 host.ask(request, lambda response: self._respond(line, response), self._now)
             case _:
                 raise AdapterError(Code.NOT_SUPPORTED, f"no {body.type!r} here")
 
-    def _meant(self, body: Body) -> Request:
+    def _translate_request(self, body: Body) -> Request:
         match body.type, self._workload:
             case "broadcast", "broadcast":
                 return PublishCommand(TOPIC, bytes(required_field(body.message, "message")))
@@ -562,12 +568,12 @@ class MaelstromAdapter:
                     KEY, SetAdd((element_from_json(required_field(body.element, "element")),))
                 )
             case "add", "g-counter" | "pn-counter":
-                return UpdateRequest(KEY, CounterAdd(self._amount(body)))
+                return UpdateRequest(KEY, CounterAdd(self._validate_delta(body)))
             case _:
                 text = f"no {body.type!r} in the workload {self._workload}"
                 raise AdapterError(Code.NOT_SUPPORTED, text)
 
-    def _amount(self, body: Body) -> int:
+    def _validate_delta(self, body: Body) -> int:
         delta = body.delta
         if isinstance(delta, UnsetType):
             raise AdapterError(Code.MALFORMED_REQUEST, "'delta' is missing")
@@ -579,7 +585,7 @@ class MaelstromAdapter:
         try:
             self._reply(line, answer_body(response, self._workload))
         except AdapterError as error:
-            self._refuse(line.src, line.body.msg_id, error.code, str(error))
+            self._send_error(line.src, line.body.msg_id, error.code, str(error))
 
 
 def required_field(field: Raw | UnsetType, name: str) -> Raw:
@@ -589,28 +595,31 @@ def required_field(field: Raw | UnsetType, name: str) -> Raw:
 
 
 def element_from_json(element: Raw) -> int | str:
-    """An element of any JSON type as one of ours: whole numbers are themselves, the rest is text.
+    """Convert a JSON value to a set element. Integers stay integers, and other values become JSON
+    text.
 
-    Distinct elements stay distinct: text that was an element has its quotation marks.
+    Strings keep their quotation marks, so distinct values remain distinct.
     """
     text = bytes(element).decode()
     if len(text) > ELEMENT_CHARACTERS_MAX:
         limit = f"an element has at most {ELEMENT_CHARACTERS_MAX} characters"
         raise AdapterError(Code.MALFORMED_REQUEST, limit)
-    whole = len(text) <= DIGITS_MAX and text.lstrip("-").isdigit()
-    return int(text) if whole and abs(int(text)) <= AMOUNT_MAX else text
+    is_integer = len(text) <= DIGITS_MAX and text.lstrip("-").isdigit()
+    return int(text) if is_integer and abs(int(text)) <= AMOUNT_MAX else text
 
 
 def element_to_json(element: object) -> object:
-    """The inverse of `element_from_json`."""
+    """Convert a set element back to the JSON value that `element_from_json` received."""
     return Raw(element.encode()) if isinstance(element, str) else element
 
 
 def answer_body(response: Response, workload: Workload) -> Answer:
-    """The node's answer as a Maelstrom body; raises what it could not do."""
+    """Convert the node's response to a Maelstrom reply body. Raise `AdapterError` if the request
+    failed.
+    """
     match response:
         case ReadResponse(versions):
-            return {"value": _value(versions, workload)}
+            return {"value": _decode_value(versions, workload)}
         case WriteResponse(outcome, detail=detail):
             if outcome != "ok":
                 raise AdapterError(Code.TIMEOUT, f"{outcome}: {detail}")
@@ -626,22 +635,22 @@ def answer_body(response: Response, workload: Workload) -> Answer:
             raise AssertionError(f"no request of ours is answered so: {response}")
 
 
-def _value(versions: Versions, workload: Workload) -> object:
-    found = typed(versions)
+def _decode_value(versions: Versions, workload: Workload) -> object:
+    typed_value = typed(versions)
     if workload == "g-set":
-        elements = cast("list[object]", found[1]) if found else []
+        elements = cast("list[object]", typed_value[1]) if typed_value else []
         return [element_to_json(element) for element in elements]
-    return found[1] if found else 0
+    return typed_value[1] if typed_value else 0
 
 
 def _ignore(_response: Response) -> None:
-    """For requests that only do something."""
+    """Discard the response to a request whose result is not needed."""
 
 
-# A Maelstrom node as a process: lines from standard input, lines to standard output.
+# The process entry point.
 #
-# One thread, one `select`. Standard output carries messages only; everything else that is to be
-# said goes to standard error, which Maelstrom keeps in a file for each node.
+# A single thread runs a `select` loop. Standard output carries only protocol messages. Diagnostics
+# go to standard error, which Maelstrom saves in a file for each node.
 
 CHUNK_BYTES: Final = 1_048_576
 
@@ -651,7 +660,7 @@ def complain(text: str) -> None:
 
 
 def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
-    """Be a node until standard input ends. Returns the exit code."""
+    """Run a Maelstrom node until standard input is closed, and return the exit status."""
     adapter = MaelstromAdapter(
         workload,
         Random(os.urandom(16)),
@@ -660,28 +669,28 @@ def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
         follow_topology=follow_topology,
         complain=complain,
     )
-    source, held = sys.stdin.fileno(), bytearray()
+    source, buffer = sys.stdin.fileno(), bytearray()
     while not adapter.halted:
         due = adapter.due()
-        wait = None if due is None else max(0, due - now()) / 1e6
-        ready, _, _ = select.select([source], [], [], wait)
-        written: list[bytes] = []
+        timeout = None if due is None else max(0, due - now()) / 1e6
+        ready, _, _ = select.select([source], [], [], timeout)
+        output: list[bytes] = []
         if ready:
             chunk = os.read(source, CHUNK_BYTES)
             if not chunk:
                 return 0
-            held += chunk
-            *whole, rest = held.split(b"\n")
-            held = bytearray(rest)
-            if len(held) > LINE_BYTES_MAX:
+            buffer += chunk
+            *lines, rest = buffer.split(b"\n")
+            buffer = bytearray(rest)
+            if len(buffer) > LINE_BYTES_MAX:
                 complain(f"a line of more than {LINE_BYTES_MAX} bytes: this is not Maelstrom")
                 return 1
-            for line in whole:
+            for line in lines:
                 if line.strip():
-                    written += adapter.take(bytes(line), now())
-        written += adapter.tick(now())
-        if written:
-            _write(b"".join(written))
+                    output += adapter.take(bytes(line), now())
+        output += adapter.tick(now())
+        if output:
+            _write(b"".join(output))
     complain(f"the node ended: {adapter.halted}")
     return 1
 

@@ -1,8 +1,8 @@
-"""Resolves host names again while a node runs, and keeps the addresses that it advertises.
+"""DNS resolution of a node's advertised addresses and seeds, repeated while the node runs.
 
-A node listens at one address and may be known at another: behind a router, in a container whose ports are
-mapped, or because it listens on all addresses of its computer, which nobody can dial. Names stand for other
-addresses after a restart of what they name. The protocol itself knows numbers only.
+A node's advertised address can differ from its listen address, for example behind NAT, in a
+container with mapped ports, or when it listens on a wildcard address. A host name can resolve to a
+new address after that host restarts. The protocol itself uses only numeric addresses.
 """
 
 from __future__ import annotations
@@ -29,147 +29,165 @@ from cluster.runtime.addresses import (
 )
 
 LOOK_UP_S: Final = 10.0
-"""Names are looked up this often."""
+"""Seconds between DNS lookups."""
 RETRY_S: Final = 1.0
-"""One that nobody knows yet this often."""
+"""Seconds between lookups of a name that has not resolved yet."""
 OWN_NAME_S: Final = 30.0
-"""A name service may learn of a new node only once it runs: so long it waits for its own name."""
+"""Seconds to wait for the node's own name to resolve. DNS may list a node only after it starts."""
 SEEDS_MAX: Final = 64
 
 
 class Names(Struct, frozen=True):
-    """The addresses that a node was told, perhaps by name."""
+    """A node's advertised addresses and seeds, each of which may contain a host name."""
 
     gossip: str
     window: str
+    """Advertised address of the HTTP API."""
     seeds: tuple[str, ...]
     outside: bool = False
-    """It listens where other computers reach it."""
+    """Whether the node listens on an address other than loopback."""
     ipv4: bool = False
-    """It listens at no address of IPv6."""
+    """Whether the node listens only on IPv4."""
 
     @property
     def numeric(self) -> bool:
-        """Nothing to look up again."""
-        return all(parse_address(each) for each in (self.gossip, self.window, *self.seeds))
+        """Whether all addresses are numeric, so that no DNS lookup is needed."""
+        return all(parse_address(address) for address in (self.gossip, self.window, *self.seeds))
 
     def look_up(self, known: NamesChanged | None = None) -> NamesChanged | None:
-        """The addresses of all names; None while nobody knows this node's own. Blocks."""
-        gossip = self._own(self.gossip, known.gossip if known else "")
-        window = self._own(self.window, known.window if known else "")
+        """Resolve all names, or return None if the node's own name doesn't resolve. This call
+        blocks.
+        """
+        gossip = self._resolve_own(self.gossip, known.gossip if known else "")
+        window = self._resolve_own(self.window, known.window if known else "")
         if gossip is None or window is None:
             return None
-        found = dict.fromkeys(address for seed in self.seeds for address in resolve_all(seed))
-        return NamesChanged(tuple(sorted(found))[:SEEDS_MAX], gossip, window)
+        resolved = dict.fromkeys(address for seed in self.seeds for address in resolve_all(seed))
+        return NamesChanged(tuple(sorted(resolved))[:SEEDS_MAX], gossip, window)
 
-    def _own(self, told: str, known: str) -> Address | None:
-        """A computer's own name may stand for all its addresses (`nss-myhostname`), and on Debian for 127.0.1.1
-        as well: the first is taken that others can dial."""
-        found = resolve_all(told)
+    def _resolve_own(self, name: str, known: str) -> Address | None:
+        """Resolve one of the node's own addresses, preferring a result that peers can reach.
+
+        A computer's own name can resolve to all its addresses (`nss-myhostname`), and on Debian
+        also to 127.0.1.1.
+        """
+        resolved = resolve_all(name)
 
         def rank(address: Address) -> tuple[bool, bool]:
             host, _ = parse_address(address) or ("", 0)
             return is_local(host), self.ipv4 and ":" in host
 
-        return Address(known) if known in found else min(found, key=rank, default=None)
+        return Address(known) if known in resolved else min(resolved, key=rank, default=None)
 
     def hidden(self, found: NamesChanged) -> str:
-        """The reason no other computer finds this node at what its own name stands for; empty if they do."""
+        """Return an error message if the node's own name resolves to an address that peers cannot
+        reach.
+
+        Return "" if there is no such problem.
+        """
         host, _ = split_name(self.gossip) or ("", 0)
-        place = parse_address(found.gossip)
+        endpoint = parse_address(found.gossip)
         if not self.outside or host == "localhost" or parse_address(self.gossip) is not None:
             return ""
-        if place is None or not is_local(place[0]):
+        if endpoint is None or not is_local(endpoint[0]):
             return ""
-        way = f"write its real address above that in /etc/hosts, or --advertise that instead of {host}"
-        return f"{host} stands for {place[0]} here, where no other computer finds it; {way}."
+        advice = f"write its real address above that in /etc/hosts, or --advertise that instead of {host}"
+        return f"{host} stands for {endpoint[0]} here, where no other computer finds it; {advice}."
 
 
 def told_names(
     gossip: Address, window: Address, advertise: str, advertise_window: str, seeds: tuple[str, ...]
 ) -> Names:
-    """The addresses where others find a node that is bound to these.
+    """Return the addresses to advertise for a node that is bound to `gossip` and `window` (HTTP).
 
-    A port 0 stands for the one that it is bound to. A window that others reach is where the node is.
+    An advertised port of 0 is replaced by the bound port. Unless `advertise_window` is set, an HTTP
+    API that doesn't listen on loopback is advertised with the same host as the gossip address.
     """
     _, gossip_port = split_name(gossip) or ("", 0)
     window_host, window_port = split_name(window) or ("", 0)
-    at = _with_port(advertise, gossip_port) if advertise else gossip
-    host, _ = split_name(at) or ("", 0)
-    bound, _ = split_name(gossip) or ("", 0)
-    outside, ipv4 = not is_loopback(bound), ":" not in bound
+    advertised = _with_port(advertise, gossip_port) if advertise else gossip
+    host, _ = split_name(advertised) or ("", 0)
+    bound_host, _ = split_name(gossip) or ("", 0)
+    outside, ipv4 = not is_loopback(bound_host), ":" not in bound_host
     if advertise_window:
-        return Names(at, _with_port(advertise_window, window_port), seeds, outside, ipv4)
+        return Names(advertised, _with_port(advertise_window, window_port), seeds, outside, ipv4)
     if is_wildcard(window_host) or (advertise and not is_loopback(window_host)):
         window = format_address(host, window_port)
-    return Names(at, window, seeds, outside, ipv4)
+    return Names(advertised, window, seeds, outside, ipv4)
 
 
 def _with_port(address: str, port: int) -> str:
-    host, told = split_name(address) or ("", 0)
-    return format_address(host, told or port)
+    host, given_port = split_name(address) or ("", 0)
+    return format_address(host, given_port or port)
 
 
-async def _looked_up(names: Names, known: NamesChanged | None = None) -> NamesChanged | None:
-    """`look_up` in a thread that nobody waits for when the node ends: a name service that is down keeps it for
-    many seconds, and asyncio's own threads are waited for."""
+async def _resolve_in_thread(
+    names: Names, known: NamesChanged | None = None
+) -> NamesChanged | None:
+    """Resolve the names in a daemon thread.
+
+    A lookup can block for many seconds while DNS is down. asyncio's executor would wait for it at
+    exit and delay the shutdown.
+    """
     loop = asyncio.get_running_loop()
-    answer: asyncio.Future[NamesChanged | None] = loop.create_future()
+    future: asyncio.Future[NamesChanged | None] = loop.create_future()
 
-    def settle(found: NamesChanged | None, error: Exception | None) -> None:
-        if answer.done():
+    def complete(resolved: NamesChanged | None, error: Exception | None) -> None:
+        if future.done():
             return
         if error is None:
-            answer.set_result(found)
+            future.set_result(resolved)
         else:
-            answer.set_exception(error)
+            future.set_exception(error)
 
-    def work() -> None:
-        found, error = None, None
+    def resolve() -> None:
+        resolved, error = None, None
         try:
-            found = names.look_up(known)
+            resolved = names.look_up(known)
         except Exception as raised:
             error = raised
-        with suppress(RuntimeError):  # the loop is closed
-            loop.call_soon_threadsafe(settle, found, error)
+        with suppress(RuntimeError):  # The event loop is closed.
+            loop.call_soon_threadsafe(complete, resolved, error)
 
-    Thread(target=work, name="names", daemon=True).start()
-    return await answer
+    Thread(target=resolve, name="names", daemon=True).start()
+    return await future
 
 
 async def own_addresses(names: Names, say: Callable[[str], None]) -> NamesChanged:
-    """The addresses of the names, as soon as this node's own are known. Raises BindError after `OWN_NAME_S`, and
-    if no other computer would find it there."""
-    if names.numeric and (numbers := names.look_up()) is not None:
-        return numbers
+    """Wait until the node's own names resolve, and return all resolved addresses.
+
+    Raise `BindError` after `OWN_NAME_S`, or if peers could not reach the resolved address.
+    """
+    if names.numeric and (numeric_addresses := names.look_up()) is not None:
+        return numeric_addresses
     loop = asyncio.get_running_loop()
     deadline = loop.time() + OWN_NAME_S
-    said = False
-    while (found := await _looked_up(names)) is None:
+    warned = False
+    while (resolved := await _resolve_in_thread(names)) is None:
         if loop.time() > deadline:
             raise BindError(
                 f"Nobody knows the name in {names.gossip} or {names.window}.", kind="unknown-host"
             )
-        if not said:
+        if not warned:
             say(f"nobody knows the name in {names.gossip} or {names.window} yet; waiting for it")
-            said = True
+            warned = True
         await asyncio.sleep(RETRY_S)
-    if why := names.hidden(found):
-        raise BindError(why, kind="local-address")
-    return found
+    if message := names.hidden(resolved):
+        raise BindError(message, kind="local-address")
+    return resolved
 
 
 async def follow_names(
     names: Names, known: NamesChanged, changed: Callable[[NamesChanged], None]
 ) -> None:
-    """Look names up for as long as the node runs; `changed` is told what is new."""
+    """Resolve the names periodically until cancelled, and call `changed` when the result changes."""
     while True:
         await asyncio.sleep(LOOK_UP_S if known.seeds or not names.seeds else RETRY_S)
-        found = await _looked_up(names, known)
-        if found is None:
-            continue  # a name service that is down is no news of where anybody is
-        if not found.seeds:
-            found = NamesChanged(known.seeds, found.gossip, found.window)
-        if found != known:
-            known = found
-            changed(found)
+        resolved = await _resolve_in_thread(names, known)
+        if resolved is None:
+            continue  # Keep the previous addresses while DNS is unavailable.
+        if not resolved.seeds:
+            resolved = NamesChanged(known.seeds, resolved.gossip, resolved.window)
+        if resolved != known:
+            known = resolved
+            changed(resolved)

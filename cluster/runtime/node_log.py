@@ -1,8 +1,8 @@
-"""A node's log for its operator: few lines, which say later how it fared and why it ended.
+"""The operator's log of a node.
 
-Modules say it with `logging`. A warning is something that only a person can mend, and is printed on standard
-error. With `--log FILE` the file has that and more: whom the node knows, what its disk refused, how it ended.
-No line has a key, a value, a secret or a token.
+Modules write to it through `logging`. Warnings describe problems that need an operator, and are
+printed to standard error. With `--log FILE`, the file also records membership changes, failed
+writes and the reason for stopping. The log never contains keys, values, secrets or tokens.
 """
 
 from __future__ import annotations
@@ -37,18 +37,20 @@ if TYPE_CHECKING:
 LOG: Final = logging.getLogger("masterless")
 FILE_BYTES_MAX: Final = 10_000_000
 WAITING_MAX: Final = 1_000
-"""Lines that wait for a slow disk; a node never does."""
+"""Maximum number of queued log lines. Further lines are dropped, so a slow disk never blocks the
+node.
+"""
 FACTS_MAX: Final = 512
-"""Read at once."""
+"""Maximum number of facts to read in one batch."""
 STALL_US: Final = 1_000_000
-"""A shorter pause harms nobody."""
+"""Minimum duration of a process stall that is logged."""
 AGAIN_US: Final = 60_000_000
-"""A full disk refuses every write: it is told once in this time."""
+"""Minimum interval between repeated log entries, such as one for every write on a full disk."""
 
 
 NO_FILE_LEFT: Final = (errno.EMFILE, errno.ENFILE)
 FILES_EVERY_S: Final = 1.0
-"""Seconds between two tries whether another file can be opened."""
+"""Seconds between checks that the process can still open a file."""
 
 _ESCAPES: Final = {
     **{code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))},
@@ -68,22 +70,24 @@ class _EscapingFormatter(logging.Formatter):
 
 
 class LineFile:
-    """Lines at the end of a file of bounded size: a full one becomes FILE.1, in the place of the one before.
+    """An append-only log file with a size limit. A full file is renamed to FILE.1, replacing any
+    older one.
 
-    It is opened for each line, so that it may be moved or removed at any time, and locked, so that several
-    processes may write to it. A process that may open no more files writes where its last line went.
+    The file is reopened for each line, so it can be moved or deleted at any time. It is locked, so
+    several processes can share it. A process that has run out of file descriptors writes to the
+    file that it used last.
     """
 
     def __init__(self, path: str) -> None:
-        """Raises OSError when nothing can be written there."""
+        """Open the file for appending. Raise `OSError` if it is not writable."""
         self._path = os.path.abspath(path)
-        self._last = os.open(
+        self._last_descriptor = os.open(
             self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o666
         )
-        finalize(self, os.close, self._last)
+        finalize(self, os.close, self._last_descriptor)
 
     def write(self, line: str) -> None:
-        """A full disk costs the line, not the program."""
+        """Append a line. If the write fails, for example on a full disk, the line is dropped."""
         data = f"{escape_entry(line)}\n".encode("utf-8", "replace")
         try:
             while not self._append(data):
@@ -91,30 +95,30 @@ class LineFile:
         except OSError as error:
             if error.errno in NO_FILE_LEFT:
                 with suppress(OSError):
-                    os.write(self._last, data)
+                    os.write(self._last_descriptor, data)
 
     def _append(self, data: bytes) -> bool:
-        """Whether the file was still there once we had it to ourselves."""
+        """Append data under a lock. Return False if the file was rotated and the caller must retry."""
         with open(self._path, "ab", buffering=0) as file:
-            about = os.fstat(file.fileno())
-            if stat.S_ISREG(about.st_mode):
+            file_stat = os.fstat(file.fileno())
+            if stat.S_ISREG(file_stat.st_mode):
                 fcntl.flock(file, fcntl.LOCK_EX)
                 size = os.fstat(file.fileno()).st_size
                 if not os.path.exists(self._path) or not os.path.samestat(
-                    about, os.stat(self._path)
+                    file_stat, os.stat(self._path)
                 ):
                     return False
                 if size and size + len(data) > FILE_BYTES_MAX:
                     os.replace(self._path, f"{self._path}.1")
                     return False
             file.write(data)
-            fcntl.flock(file, fcntl.LOCK_UN)  # the copy would keep it
-            os.dup2(file.fileno(), self._last, inheritable=False)
+            fcntl.flock(file, fcntl.LOCK_UN)  # The duplicate descriptor would keep the lock.
+            os.dup2(file.fileno(), self._last_descriptor, inheritable=False)
             return True
 
 
 def log_line(at_us: int, name: str, text: str) -> str:
-    """With the local time, and its day: nodes run for long."""
+    """Format a log line with the local date and time, the node's name and the message."""
     second, rest = divmod(at_us, 1_000_000)
     return f"{strftime('%Y-%m-%d %H:%M:%S', localtime(second))}.{rest // 1_000:03d}  {name}  {text}"
 
@@ -131,88 +135,91 @@ class _LineHandler(logging.Handler):
 
 @contextmanager
 def node_log(name: str, file: LineFile | None) -> Generator[None]:
-    """Print what `LOG` is warned of, and write all that it is told to the file."""
-    printed = logging.StreamHandler(sys.stderr)
-    printed.setLevel(logging.WARNING)
-    printed.setFormatter(_EscapingFormatter(f"masterless: {name}: %(message)s"))  # verbatim
+    """Configure `LOG` to print warnings to standard error, and to write all entries to `file`."""
+    stderr_handler = logging.StreamHandler(sys.stderr)
+    stderr_handler.setLevel(logging.WARNING)
+    stderr_handler.setFormatter(_EscapingFormatter(f"masterless: {name}: %(message)s"))  # verbatim
     level, propagate = LOG.level, LOG.propagate
     LOG.setLevel(logging.INFO if file is not None else logging.WARNING)
     LOG.propagate = False
-    LOG.addHandler(printed)
+    LOG.addHandler(stderr_handler)
     try:
-        with nullcontext() if file is None else _written(name, file):
+        with nullcontext() if file is None else _log_to_file(name, file):
             yield
     finally:
-        LOG.removeHandler(printed)
+        LOG.removeHandler(stderr_handler)
         LOG.setLevel(level)
         LOG.propagate = propagate
 
 
 @contextmanager
-def _written(name: str, file: LineFile) -> Generator[None]:
-    """By a thread: a node that waited for a slow disk would be taken for dead."""
+def _log_to_file(name: str, file: LineFile) -> Generator[None]:
+    """Write log entries from a background thread, because a node that blocks could be declared
+    dead.
+    """
     from logging.handlers import QueueHandler, QueueListener
     from queue import Queue
 
     class Lines(QueueHandler):
-        def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (its name)
-            """Too many wait: this one is lost."""
+        def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (inherited name)
+            """Drop the entry when the queue is full."""
 
     queue: Queue[logging.LogRecord] = Queue(WAITING_MAX)
     writer = QueueListener(queue, _LineHandler(name, file))
-    lines = Lines(queue)
-    LOG.addHandler(lines)
+    handler = Lines(queue)
+    LOG.addHandler(handler)
     writer.start()
     try:
         yield
     finally:
-        LOG.removeHandler(lines)
+        LOG.removeHandler(handler)
         writer.stop()
 
 
 async def keep_log(driver: Driver, *, facts: bool) -> None:
-    """Until cancelled: tell what a node's operator should know. `facts`: also what it does."""
+    """Log file descriptor exhaustion until cancelled. If `facts` is true, also log notable facts."""
     await asyncio.gather(log_open_files(), *([log_facts(driver)] if facts else []))
 
 
 async def log_facts(driver: Driver) -> None:
-    """Until the node has ended."""
+    """Log the facts that concern an operator until the node stops."""
     observer = driver.observe((driver.epoch, 0))
-    told: dict[type, int] = {}
+    logged_at: dict[type, int] = {}
     while facts := await observer.read(FACTS_MAX):
         for fact in facts:
-            sentence = _sentence(fact)
-            if not sentence:
+            message = _describe_fact(fact)
+            if not message:
                 continue
             kind = type(fact.payload)
             if kind in (PersistFailed, RecordCorrupted):
-                if fact.at < told.get(kind, 0) + AGAIN_US:
+                if fact.at < logged_at.get(kind, 0) + AGAIN_US:
                     continue
-                told[kind] = fact.at
-            LOG.info(sentence)
+                logged_at[kind] = fact.at
+            LOG.info(message)
 
 
 async def log_open_files() -> None:
-    """Until cancelled: say when this process may open no more files. Connections then wait unheard, and event loops
-    tell nobody.
+    """Warn whenever the process runs out of file descriptors, until cancelled.
+
+    In that state, the event loop silently stops accepting connections.
     """
-    again = 0.0
+    next_warning_at = 0.0
     while True:
         await asyncio.sleep(FILES_EVERY_S)
         try:
             os.close(os.open(os.devnull, os.O_RDONLY))
         except OSError as error:
-            if error.errno in NO_FILE_LEFT and monotonic() >= again:
-                again = monotonic() + AGAIN_US / 1e6
-                most, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+            if error.errno in NO_FILE_LEFT and monotonic() >= next_warning_at:
+                next_warning_at = monotonic() + AGAIN_US / 1e6
+                limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
                 LOG.warning(
                     "can open no more files (ulimit -n is %d), and answers no new connections: "
                     "close some at its clients, or start it with a higher limit",
-                    most,
+                    limit,
                 )
 
 
-_IS: Final = {
+_STATE_PHRASES: Final = {
     MemberState.ALIVE: "is alive",
     MemberState.DEAD: "is dead",
     MemberState.REMOVED: "is off the ring",
@@ -220,15 +227,17 @@ _IS: Final = {
 }
 
 
-def _sentence(fact: Fact) -> str:
-    """Empty for what an operator need not read."""
+def _describe_fact(fact: Fact) -> str:
+    """Return the log message for a fact, or "" if the fact doesn't concern an operator."""
     match fact.payload:
         case MemberChanged(claim, old) if claim.name != fact.node:
-            doubted = MemberState.SUSPECT in (claim.state, old) and claim.state < MemberState.DEAD
-            if doubted or (claim.draining and claim.state is MemberState.ALIVE):
+            is_suspicion = (
+                MemberState.SUSPECT in (claim.state, old) and claim.state < MemberState.DEAD
+            )
+            if is_suspicion or (claim.draining and claim.state is MemberState.ALIVE):
                 return ""
-            where = f" at {claim.gossip}" if claim.state is MemberState.ALIVE else ""
-            return f"{claim.name} {_IS[claim.state]}{where}"
+            location = f" at {claim.gossip}" if claim.state is MemberState.ALIVE else ""
+            return f"{claim.name} {_STATE_PHRASES[claim.state]}{location}"
         case SuspicionRefuted(was=was, accuser=accuser) if was is not MemberState.SUSPECT:
             return f"was called {was.word} by {accuser}, and lives"
         case PersistFailed(reason):

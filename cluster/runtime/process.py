@@ -1,4 +1,4 @@
-"""A node's process: event loop, signals, garbage collection, and ending with whoever started it."""
+"""Process setup for a node: the event loop, signals, garbage collection and exit with the parent."""
 
 from __future__ import annotations
 
@@ -16,12 +16,15 @@ from msgspec import Struct
 from cluster.membership.members import Address, NodeId
 
 GC_THRESHOLDS: Final = (20_000, 20, 100)
-"""Messages make much garbage and hardly a cycle: looking for cycles less often than Python's
-(700, 10, 10) took a tenth off the CPU of a put, measured here."""
+"""Garbage collector thresholds. Messages create many objects but few cycles, and these values
+reduced the measured CPU time per write by a tenth compared with Python's defaults.
+"""
 
 READY_WITHIN_S: Final = 120.0
-"""How long a process that we start may take until it says that it is ready: usually well under a second.
-Where Python keeps no bytecode, five at once took 16 s on two busy cores.
+"""Seconds to wait for a child process to report that it is ready.
+
+Startup usually takes under a second. Without cached bytecode, five concurrent starts took 16 s on
+two busy cores.
 """
 
 _PR_SET_PDEATHSIG: Final = 1
@@ -30,12 +33,13 @@ T = TypeVar("T")
 
 
 class Ready(Struct, frozen=True):
-    """The line a node prints when its sockets are bound and its disk is open."""
+    """The JSON line that a node prints once its sockets are bound and its store is open."""
 
     name: NodeId
     pid: int
     gossip: Address
     window: Address
+    """Address of the HTTP API."""
     data: str
 
 
@@ -48,29 +52,29 @@ class NodeFailure(Struct, frozen=True):
 
 
 NO_CERTIFICATES: Final = {"SSL_CERT_FILE": os.devnull, "SSL_CERT_DIR": os.devnull}
-"""Environment variables with which OpenSSL finds none."""
+"""Environment variables that prevent OpenSSL from loading any CA certificates."""
 
 
 def import_lightly() -> None:
-    """Measured here: a fifth of the time to ready, and 2 MB, for what a node has no use for.
+    """Disable garbage collection and CA certificate loading to speed up a node's imports.
 
-    Imports make no garbage worth looking for (`ShutdownRequests` turns the collector on again), and a node
-    speaks no TLS, for which aiohttp would read the system's certificates on import, or those that
-    somebody's environment names.
+    This saves a measured fifth of the startup time and 2 MB. `ShutdownRequests` enables the
+    collector again. aiohttp would load the certificates on import, although the node makes no TLS
+    connections.
     """
     gc.disable()
     os.environ.update(NO_CERTIFICATES)
 
 
 def die_with_parent() -> None:
-    """Have the kernel kill this process when its parent ends, however that happens (Linux).
+    """Ask the Linux kernel to send SIGKILL to this process when its parent exits.
 
-    A stopped process reads no pipe and takes no polite signal; SIGKILL still ends it. Call this
-    early: a parent that was gone before is noticed by `ShutdownRequests`, not here.
+    SIGKILL also terminates a paused process, which cannot read a pipe or handle a signal. Call this
+    function early. If the parent has already exited, only `ShutdownRequests` detects that.
     """
     if sys.platform != "linux":
         return
-    import ctypes  # takes a moment, and only who is started by another needs it
+    import ctypes  # The import is slow, and only child processes need it.
 
     parent = os.getppid()
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
@@ -79,7 +83,7 @@ def die_with_parent() -> None:
 
 
 def new_event_loop() -> asyncio.AbstractEventLoop:
-    """uvloop's where it is installed, else asyncio's."""
+    """Create a uvloop event loop if uvloop is installed, or an asyncio event loop otherwise."""
     try:
         import uvloop
     except ImportError:
@@ -91,53 +95,53 @@ def run(
     main: Coroutine[Any, Any, T],
     new_loop: Callable[[], asyncio.AbstractEventLoop] | None = None,
 ) -> T:
-    """`asyncio.run` that a Ctrl-C may end at any time.
+    """Run a coroutine like `asyncio.run`, but handle Ctrl-C cleanly during startup too.
 
-    One that comes before the loop can take it would break off its making, of which Python prints a
-    traceback: it is held back until then.
+    SIGINT is blocked until the event loop is running, because interrupting the loop's construction
+    would print a traceback.
     """
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT,))
+    previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT,))
     handler = signal.getsignal(signal.SIGINT)
-    if callable(handler):  # asyncio puts its own in the place of Python's only
+    if callable(handler):  # asyncio replaces only Python's default handler.
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
-    async def begin() -> T:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
-        await asyncio.sleep(0)  # what was held back ends us here
+    async def start() -> T:
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
+        await asyncio.sleep(0)  # A pending SIGINT cancels the task here.
         return await main
 
     try:
         with asyncio.Runner(loop_factory=new_loop) as runner:
-            return runner.run(begin())
+            return runner.run(start())
     finally:
-        main.close()  # one that never began says so otherwise
+        main.close()  # Avoid the "never awaited" warning.
         if callable(handler):
             signal.signal(signal.SIGINT, handler)
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
 
 
 def heeded(signals: tuple[signal.Signals, ...]) -> tuple[signal.Signals, ...]:
-    """These signals without a hangup that `nohup` has ignored: what it starts outlives its terminal."""
+    """Return the signals to handle, omitting SIGHUP if it is ignored, as it is under `nohup`."""
     ignored = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
     return tuple(number for number in signals if number != signal.SIGHUP or not ignored)
 
 
 class ShutdownRequests:
-    """Waits for a reason to end. After the first, a second signal ends the process at once."""
+    """A watcher for shutdown requests. After the first request, a signal exits immediately."""
 
     def __init__(self, on_defect: Callable[[BaseException], None]) -> None:
         self._loop = asyncio.get_running_loop()
-        self._on_defect = on_defect
-        self._asked = False
+        self._on_error = on_defect
+        self._requested = False
         self.reason: asyncio.Future[str] = self._loop.create_future()
-        self._loop.set_exception_handler(self._uncaught)
+        self._loop.set_exception_handler(self._on_uncaught_exception)
         for number in heeded((signal.SIGTERM, signal.SIGINT, signal.SIGHUP)):
-            self._loop.add_signal_handler(number, self._signalled, number)
+            self._loop.add_signal_handler(number, self._on_signal, number)
 
     def settle(self, *, guarded: bool) -> None:
-        """Start-up is over: keep what it made out of every later garbage collection.
+        """Finish startup by freezing the existing objects and enabling garbage collection.
 
-        `guarded`: end when standard input closes, whose other end is with whoever started us.
+        If `guarded` is true, request a shutdown when standard input is closed.
         """
         gc.collect()
         gc.freeze()
@@ -145,12 +149,14 @@ class ShutdownRequests:
         gc.enable()
         if guarded:
             try:
-                self._loop.add_reader(0, self._readable)
+                self._loop.add_reader(0, self._on_stdin_readable)
             except (OSError, ValueError):
-                # A file or nothing at all: nobody holds it open for us.
-                self._ask("stdin")
+                # Standard input is a regular file or is closed, so no parent holds it open.
+                self._request_shutdown("stdin")
 
-    def _uncaught(self, _loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    def _on_uncaught_exception(
+        self, _loop: asyncio.AbstractEventLoop, context: dict[str, Any]
+    ) -> None:
         """Stop the node for an uncaught exception, unless it concerns only the network.
 
         An `OSError` is harmless. So is an error for which the event loop closes one connection, because
@@ -163,32 +169,32 @@ class ShutdownRequests:
         if protocol is not None and not isinstance(protocol, asyncio.DatagramProtocol):
             logging.getLogger("masterless").error("a connection failed:", exc_info=error)
         else:
-            self._on_defect(error)
+            self._on_error(error)
 
-    def _signalled(self, number: signal.Signals) -> None:
-        if self._asked:
+    def _on_signal(self, number: signal.Signals) -> None:
+        if self._requested:
             os._exit(128 + number)
-        self._ask(number.name)
+        self._request_shutdown(number.name)
 
-    def _readable(self) -> None:
+    def _on_stdin_readable(self) -> None:
         try:
-            more = os.read(0, 4_096)
+            data = os.read(0, 4_096)
         except BlockingIOError:
             return
         except OSError:
-            more = b""
-        if not more:
+            data = b""
+        if not data:
             self._loop.remove_reader(0)
-            self._ask("stdin")
+            self._request_shutdown("stdin")
 
-    def _ask(self, reason: str) -> None:
-        self._asked = True
+    def _request_shutdown(self, reason: str) -> None:
+        self._requested = True
         if not self.reason.done():
             self.reason.set_result(reason)
 
 
 class Child(Protocol):
-    """A process that we started: `asyncio.subprocess.Process`, or one that is used in the same way."""
+    """The interface of a child process, as provided by `asyncio.subprocess.Process`."""
 
     @property
     def pid(self) -> int: ...
@@ -198,19 +204,19 @@ class Child(Protocol):
 
 
 def send_signal(process: Child, number: int) -> None:
-    """Signal a child of asyncio's, unless its end has been seen.
+    """Send a signal to a child process unless it has already exited.
 
-    Not `Process.send_signal`, nor `kill`: these may collect the exit status before asyncio's own watcher
-    does, which then prints a line about a child that it does not know, in the middle of the screen.
+    `Process.send_signal` and `Process.kill` can reap the child before asyncio's watcher does. The
+    watcher then prints a warning about an unknown child, which corrupts the dashboard.
     """
     if process.returncode is None:
         try:
             os.kill(process.pid, number)
         except ProcessLookupError:
-            pass  # it ended this moment; its watcher will say so
+            pass  # The process has just exited, and the watcher will report it.
 
 
 async def end_child(process: Child) -> None:
-    """Kill it, unless it has ended, and wait until its end has been seen."""
+    """Kill a child process if it is still running, and wait for it to exit."""
     send_signal(process, signal.SIGKILL)
     await process.wait()

@@ -1,4 +1,4 @@
-"""Loads kinds of rooms from a Python file of the user's, in a node's worker or in a simulation."""
+"""Load room types from a user's Python file, in a node's worker process or in a simulation."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ RoomFileErrorKind = Literal[
 
 
 class RoomFileError(ClassifiedError[RoomFileErrorKind]):
-    """The file cannot be used. Its text says why."""
+    """The rooms file cannot be loaded. The message gives the reason."""
 
 
 class LoggedOutput(TextIOBase):
@@ -49,13 +49,13 @@ TOO_LONG_S: Final = 0.5
 
 
 class TimeLimit:
-    """Ends methods of rooms that take too long. Only one, in the main thread: the alarm is the process's."""
+    """A time limit for room callbacks. It uses SIGALRM, so create only one, in the main thread."""
 
     def __init__(self) -> None:
         self._running = False
-        signal.signal(signal.SIGALRM, self._ring)
+        signal.signal(signal.SIGALRM, self._on_alarm)
 
-    def _ring(self, *_: object) -> None:
+    def _on_alarm(self, *_: object) -> None:
         if self._running:
             raise TookTooLongError(f"took longer than {TOO_LONG_S} s")
 
@@ -97,23 +97,23 @@ def read_source(path: Path) -> bytes:
 def load_kinds(
     path: Path, source: bytes, run: Run, report: Callable[[str], object]
 ) -> dict[str, JsonBehaviour]:
-    """Import `source` as the file at `path`, and return its kinds of rooms by name.
+    """Import `source` as the file at `path`, and return its room types by name.
 
-    The file may import the modules in its directory. Raises `RoomFileError`.
+    The file may import the modules in its directory. Raise `RoomFileError` on failure.
     """
-    where = str(path.absolute())
-    spec = spec_from_file_location(f"masterless_rooms.{path.stem}", where)
+    filename = str(path.absolute())
+    spec = spec_from_file_location(f"masterless_rooms.{path.stem}", filename)
     assert spec is not None
     module = sys.modules[spec.name] = module_from_spec(spec)
     sys.path.append(str(path.absolute().parent))
     try:
-        exec(compile(source, where, "exec", dont_inherit=True), vars(module))
+        exec(compile(source, filename, "exec", dont_inherit=True), vars(module))
     except BaseException as error:
-        raise RoomFileError(_told(error, where), kind="rooms-raised") from error
+        raise RoomFileError(_describe_error(error, filename), kind="rooms-raised") from error
     kinds = [
-        each
-        for each in vars(module).values()
-        if isinstance(each, type) and issubclass(each, JsonRoom) and each.__module__ == spec.name
+        value
+        for value in vars(module).values()
+        if isinstance(value, type) and issubclass(value, JsonRoom) and value.__module__ == spec.name
     ]
     if not kinds:
         raise RoomFileError(
@@ -124,7 +124,7 @@ def load_kinds(
         try:
             behaviour = JsonBehaviour(kind(), run, report)
         except BaseException as error:
-            raise RoomFileError(_told(error, where), kind="bad-room-class") from error
+            raise RoomFileError(_describe_error(error, filename), kind="bad-room-class") from error
         if behaviour.name in BEHAVIOURS or behaviour.name in behaviours:
             raise RoomFileError(
                 f"there are rooms called {behaviour.name!r} already", kind="duplicate-room-kind"
@@ -134,18 +134,20 @@ def load_kinds(
 
 
 def _is_text(source: bytes) -> bool:
-    """Whether Python can read it: some editors and shells of Windows write UTF-16."""
+    """Return whether Python can decode the source. Some Windows editors and shells write UTF-16."""
     try:
         return "\0" not in decode_source(source)
     except (SyntaxError, UnicodeDecodeError):
         return False
 
 
-def _told(error: BaseException, where: str) -> str:
-    """An error in the file, with its line."""
+def _describe_error(error: BaseException, filename: str) -> str:
+    """Describe an error in the rooms file, with its line number if known."""
     if isinstance(error, SyntaxError):
         return f"line {error.lineno}: {error.msg}"
-    lines = [frame.lineno for frame in extract_tb(error.__traceback__) if frame.filename == where]
-    place = f"line {lines[-1]}: " if lines else ""
+    lines = [
+        frame.lineno for frame in extract_tb(error.__traceback__) if frame.filename == filename
+    ]
+    prefix = f"line {lines[-1]}: " if lines else ""
     message = error_message(error)
-    return f"{place}{type(error).__name__}: {message}" if lines else message
+    return f"{prefix}{type(error).__name__}: {message}" if lines else message

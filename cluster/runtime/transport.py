@@ -1,22 +1,23 @@
-"""Transport between nodes: datagrams over UDP, and one TCP connection to each peer, used both ways.
+"""The transport between nodes: UDP datagrams, and one bidirectional TCP connection per peer.
 
-A datagram carries one packet, for probes and gossip; what is too long or malformed is dropped.
+A datagram carries one probe or gossip packet. Oversized and malformed datagrams are dropped.
 
-A connection is dialled on the first send and carries frames, one write per turn of the event loop. Both sides
-may dial at once; then there are two, both ends prefer the one dialled by the smaller address, so that each
-direction keeps its order, and the other is closed once it is idle.
+A connection is dialled on the first send and carries frames, with one write per event loop
+iteration. If both peers dial at once, both prefer the connection from the lower address, which
+preserves the message order. The other connection is closed once it is idle.
 
-How a connection ends is evidence for the failure detector: "refused" (the peer's kernel says that
-nothing listens), "timeout" or "closed". One that ends by surprise is dialled once more at once,
-because after a kill -9 the refusal of that dial is the quickest sure sign there is.
+The way in which a connection fails is evidence for the failure detector: "refused" (nothing listens
+on the port), "timeout" or "closed". A connection that closes unexpectedly is redialled immediately,
+because a refused connection is the fastest reliable sign that a process was killed.
 
-A network that drops packets ends no connection: TCP repeats what was lost at intervals that double up
-to two minutes, and would leave a healed cluster split for that long. So whatever comes is answered
-within `ANSWER_S`, if only by a `Hello`, and a connection on which something was sent and nothing came
-back for `SILENT_US` is closed and dialled anew. TCP keepalive does the same for an idle connection.
+Packet loss doesn't close a connection. TCP retransmits with a backoff of up to two minutes, which
+would keep a cluster split for that long after the network heals. A node therefore responds to
+incoming traffic within `KEEPALIVE_INTERVAL_S`, with a `Hello` if it has nothing else to send. A
+connection that gets no response for `RESPONSE_TIMEOUT_US` is closed and redialled. TCP keepalive
+does the same for an idle connection.
 
-A node also dials every probed peer that sends datagrams and has no connection, so that `Reachability`
-learns of a blocked TCP port before a client's request fails.
+A node also dials every probed peer that sends datagrams but has no connection, so that
+`Reachability` detects a blocked TCP port before a client's request fails.
 """
 
 from __future__ import annotations
@@ -76,7 +77,7 @@ from cluster.wire import (
 )
 
 if TYPE_CHECKING:
-    from cluster.sealing import Keyring, LinkSeal  # its library costs a start 30 ms
+    from cluster.sealing import Keyring, LinkSeal  # Importing it adds 30 ms to startup.
 
 
 class CodedDetail(str):
@@ -100,20 +101,20 @@ NO_SECRET_HERE: Final = CodedDetail("speaks under a secret, and this node has no
 
 
 class PacketReceiver(Protocol):
-    """The receiver of what arrives, by datagram or by stream."""
+    """The receiver of incoming packets, from both UDP and TCP."""
 
     def arrived(self, packets: list[Received]) -> None:
-        """Takes the packets of one read, in order."""
+        """Handle the packets from one socket read, in order."""
         ...
 
     def rejected(self, reason: DropReason, peer: str, detail: str) -> None:
-        """Something that is not for the core."""
+        """Handle the report of a packet or connection that the transport dropped."""
         ...
 
 
 class DatagramReceiver(PacketReceiver, Protocol):
     def datagram_from(self, name: NodeId, source: Address) -> None:
-        """A datagram of this node passed the network; `arrived` follows."""
+        """Record that a datagram arrived from a peer. This is called just before `arrived`."""
         ...
 
 
@@ -132,15 +133,15 @@ class Datagrams(asyncio.DatagramProtocol):
         self._seal = None if ring is None else ring.datagrams(self._put_sealed)
         self._faults = faults
         self.bytes_out = 0
-        """Since whoever counts last set it to 0."""
+        """Bytes sent since the caller last reset this counter."""
         self.sent_bytes = SentBytes()
         self._transport: asyncio.DatagramTransport | None = None
-        self._listens = ""
-        """The host that its socket is bound to."""
+        self._bound_host = ""
+        """The host that the socket is bound to."""
 
     def send(self, to: NodeId, address: Address, packet: Packet) -> None:
-        place = parse_address(address)
-        if place is None:
+        destination = parse_address(address)
+        if destination is None:
             self._listener.rejected("unknown", address, "not an address that can be sent to")
             return
         data = encode(packet)
@@ -155,32 +156,36 @@ class Datagrams(asyncio.DatagramProtocol):
             if faults.loses(to, address):
                 self._listener.rejected("loss", to or address, "lost on the way out")
                 return
-            late = faults.hold_up_us(to, address, stream=False)
-            if late:
-                asyncio.get_running_loop().call_later(late / 1e6, self._put, data, place)
+            delay_us = faults.hold_up_us(to, address, stream=False)
+            if delay_us:
+                asyncio.get_running_loop().call_later(delay_us / 1e6, self._put, data, destination)
                 return
-        self._put(data, place)
+        self._put(data, destination)
 
-    def _put(self, data: bytes, place: tuple[str, int]) -> None:
-        self._put_sealed(data if self._seal is None else self._seal.seal(data, place), place)
+    def _put(self, data: bytes, destination: tuple[str, int]) -> None:
+        self._put_sealed(
+            data if self._seal is None else self._seal.seal(data, destination), destination
+        )
 
-    def _put_sealed(self, data: bytes, place: tuple[str, int]) -> None:
+    def _put_sealed(self, data: bytes, destination: tuple[str, int]) -> None:
         transport = self._transport
         if transport is None or transport.is_closing():
             return
-        host, port = place
-        if self._listens == "::":
+        host, port = destination
+        if self._bound_host == "::":
             host = mapped_host(host)
-        elif (":" in host) != (":" in self._listens):
+        elif (":" in host) != (":" in self._bound_host):
             families = ("IPv6", "IPv4") if ":" in host else ("IPv4", "IPv6")
             detail = "has an {} address, and this node sends from an {} one".format(*families)
-            self._listener.rejected("family", format_address(*place), detail)
+            self._listener.rejected("family", format_address(*destination), detail)
             return
         self.bytes_out += len(data)
         transport.sendto(data, (host, port))
 
     def refresh(self, *, changed: bool) -> None:
-        """To be called now and then; `changed`: there are other secrets than before."""
+        """Update the encryption state. Call this periodically, with `changed` set if the secrets
+        changed.
+        """
         if self._seal is not None:
             self._seal.refresh(changed=changed)
 
@@ -188,24 +193,24 @@ class Datagrams(asyncio.DatagramProtocol):
         if self._transport is not None:
             self._transport.close()
 
-    # --- asyncio's side ------------------------------------------------------------------------
+    # --- asyncio callbacks ---------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.DatagramTransport", transport)
-        self._listens = transport.get_extra_info("sockname")[0]
+        self._bound_host = transport.get_extra_info("sockname")[0]
 
     def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
-        place = plain_host(addr[0]), addr[1]
-        source = format_address(*place)
+        sender_address = plain_host(addr[0]), addr[1]
+        source = format_address(*sender_address)
         listener = self._listener
         try:
-            opened = data if self._seal is None else self._seal.open(data, place)
-            if opened is None:
+            plaintext = data if self._seal is None else self._seal.open(data, sender_address)
+            if plaintext is None:
                 return
-            if len(opened) > PACKET_BYTES_MAX:
+            if len(plaintext) > PACKET_BYTES_MAX:
                 listener.rejected("oversized", source, f"a datagram of {len(data)} bytes")
                 return
-            packet = decode(opened)
+            packet = decode(plaintext)
         except SealError as error:
             listener.rejected("secret", source, CodedDetail(str(error), error.code))
             return
@@ -227,7 +232,7 @@ class Datagrams(asyncio.DatagramProtocol):
         listener.arrived([Received(packet, source, len(data))])
 
     def error_received(self, exc: Exception) -> None:
-        """The protocol finds out by itself that an earlier datagram did not arrive."""
+        """Ignore a delivery error, because the protocol detects lost datagrams itself."""
 
 
 COMPOUNDED: Final = frozenset(
@@ -237,11 +242,10 @@ COMPOUNDED: Final = frozenset(
 
 
 class SentBytes:
-    """Bytes given to one channel's sockets, encoded and framed, by kind of message.
+    """Counters of the encoded bytes sent on one channel, by message type.
 
-    Counted where each message is encoded, so that totals are exact whatever is traced.
-
-    What a cut or a loss takes afterwards counts as sent. Greetings and answers to clients do not count.
+    Bytes are counted during encoding, so the totals don't depend on tracing, and they include
+    packets that an injected fault drops later. Greetings and responses to clients are not counted.
     """
 
     def __init__(self) -> None:
@@ -252,69 +256,71 @@ class SentBytes:
         self._bytes[kind] = self._bytes.get(kind, 0) + size
 
     def frames(self, out: list[Packet | bytes], *, compound: bool) -> bytes:
-        """Encode and count what leaves on a stream together; bytes among it are frames that do not count.
+        """Encode a batch of packets as frames and count their bytes. Pre-encoded frames are not
+        counted.
 
-        `compound`: messages of one kind share a packet, so that both ends have the work of one.
+        If `compound` is true, consecutive messages of the same type share one packet, which saves
+        work at both ends.
         """
         frames: list[bytes] = []
-        alike: list[Packet] = []
+        group: list[Packet] = []
         kind: type[Message | Compound] | None = None
-        """Of `alike`."""
-        for each in out:
-            if type(each) is Packet:
-                if type(each.body) is kind and not each.traced and not each.claims:
-                    alike.append(each)
+        """Message type of the current group."""
+        for item in out:
+            if type(item) is Packet:
+                if type(item.body) is kind and not item.traced and not item.claims:
+                    group.append(item)
                     continue
-                shares = compound and not (each.traced or each.claims)
-                kind = type(each.body) if shares and type(each.body) in COMPOUNDED else None
-                if alike:
-                    frames.append(self._framed(alike))
-                alike = [each]
+                can_group = compound and not (item.traced or item.claims)
+                kind = type(item.body) if can_group and type(item.body) in COMPOUNDED else None
+                if group:
+                    frames.append(self._encode_group(group))
+                group = [item]
             else:
-                if alike:
-                    frames.append(self._framed(alike))
-                frames.append(cast("bytes", each))
-                alike, kind = [], None
-        if alike:
-            frames.append(self._framed(alike))
+                if group:
+                    frames.append(self._encode_group(group))
+                frames.append(cast("bytes", item))
+                group, kind = [], None
+        if group:
+            frames.append(self._encode_group(group))
         return b"".join(frames)
 
-    def _framed(self, alike: list[Packet]) -> bytes:
-        framed = encode_frame(alike[0]) if len(alike) == 1 else encode_compound(alike)
-        if len(framed) > COMPOUND_BYTES_MAX and len(alike) > 1:
-            framed = b"".join(map(encode_frame, alike))
-        kind = type(alike[0].body)
+    def _encode_group(self, group: list[Packet]) -> bytes:
+        framed = encode_frame(group[0]) if len(group) == 1 else encode_compound(group)
+        if len(framed) > COMPOUND_BYTES_MAX and len(group) > 1:
+            framed = b"".join(map(encode_frame, group))
+        kind = type(group[0].body)
         self._bytes[kind] = self._bytes.get(kind, 0) + len(framed)
         return framed
 
     def take(self) -> dict[str, int]:
-        """Bytes by kind since the last call."""
-        taken, self._bytes = self._bytes, {}
-        return {KINDS[kind]: size for kind, size in taken.items()}
+        """Return the bytes sent by message type since the last call, and reset the counters."""
+        counts, self._bytes = self._bytes, {}
+        return {KINDS[kind]: size for kind, size in counts.items()}
 
 
 BACKLOG_BYTES_MAX: Final = 32 * 1_048_576
-"""What may wait to be sent on one connection. A peer further behind loses the connection."""
+"""Maximum unsent bytes on one connection. The connection is aborted if it exceeds this limit."""
 
 
 class FrameReader(Protocol):
-    """Handles a connection's frames. It may hand the connection to another reader."""
+    """The handler of a connection's frames. It may pass the connection to another reader."""
 
     def frames(self, stream: FramedStream, frames: list[memoryview], /) -> None:
-        """At least one: all that were completed by one read."""
+        """Handle the frames that one socket read completed. The list is never empty."""
         ...
 
     def nonsense(self, stream: FramedStream, reason: DropReason, detail: str, /) -> None:
-        """The bytes cannot be frames, or not of who may come in; the connection is closed next."""
+        """Handle invalid or unauthenticated data. The connection is closed afterwards."""
         ...
 
     def ended(self, stream: FramedStream, /) -> None:
-        """The connection is gone, from either side. Called once."""
+        """Handle the closing of the connection by either side. This is called once."""
         ...
 
 
 class FramedStream(asyncio.Protocol):
-    """One connection, dialled or accepted: bytes in, frames out."""
+    """An incoming or outgoing TCP connection that carries length-prefixed frames."""
 
     def __init__(
         self,
@@ -330,50 +336,53 @@ class FramedStream(asyncio.Protocol):
         self._misdirected = False
         self._sent = sent or SentBytes()
         self.greeted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        """Done when something can be sent: at once, unless there is a secret."""
-        self._ring = ring
+        """Resolves when the encryption handshake finishes, or on connect if there is no secret."""
+        self._keyring = ring
         self._seal: LinkSeal | None = None
         self.source = ""
-        """The other end's address, as the kernel tells it."""
+        """The remote address of the socket."""
         self.opened = 0
-        """When it was made."""
+        """Time when the connection was established, in microseconds."""
         self.used = False
-        """Whether something went over it since whoever wonders set this to False."""
+        """Whether any data was sent or received since this flag was last cleared."""
         self.heard = False
+        """Whether a valid packet has arrived from the peer."""
         self.largest_write = 0
         """Size in bytes of the largest write that is not known to have been delivered."""
         self.stalled = False
-        """The kernel was retransmitting a large segment in vain when it was last checked."""
+        """Whether the kernel was repeatedly retransmitting a large segment at the last check."""
         self.unanswered = 0
-        """When the first of what was sent since the last byte came left here; 0: nothing."""
+        """Time of the first write since data was last received, or 0 if there was none."""
         self.owes_answer = False
-        """Something came, and nothing was sent since."""
+        """Whether data has arrived since the last write."""
         self.silent = False
-        """It was closed because the other end gave no sign of life."""
+        """Whether the connection was closed because the peer stopped responding."""
         self.closed = False
-        """Not to be used any more; `Reader.ended` follows."""
-        self._made = made
+        """Whether the connection is closed or closing. `FrameReader.ended` is called when it has
+        closed.
+        """
+        self._on_connected = made
         self._transport: asyncio.Transport | None = None
         self._loop = asyncio.get_running_loop()
-        # Whom we dialled we know; who calls us may be anybody.
-        stranger = STRANGER_FRAME_BYTES_MAX if made is not None else None
-        self._deframer = Deframer(first_frame_bytes_max=stranger)
+        # An incoming connection can come from anyone, so its first frame has a lower size limit.
+        first_frame_limit = STRANGER_FRAME_BYTES_MAX if made is not None else None
+        self._deframer = Deframer(first_frame_bytes_max=first_frame_limit)
         self.compound = False
-        """The other end has said that it takes `Compound`."""
+        """Whether the other end accepts `Compound` packets."""
         self._out: list[Packet | bytes] = []
-        """What leaves at the end of this turn of the loop: packets, and frames."""
+        """Packets and encoded frames to send at the end of this event loop iteration."""
         self._waiting_bytes = 0
-        self._late: deque[tuple[int, bytes]] = deque()
+        self._delayed_frames: deque[tuple[int, bytes]] = deque()
         self.held_until = 0
-        """When the last of what `write_late` holds up leaves."""
+        """Time when the last frame that `write_late` delays is due."""
         self._release_next: asyncio.TimerHandle | None = None
 
     @property
     def to_itself(self) -> bool:
-        """Whether the kernel connected a dial to its own socket.
+        """Whether the socket is connected to itself.
 
-        On loopback that happens when nothing listens at a port of the ephemeral range and the
-        dial is given just that port to start from.
+        This can happen on loopback if nothing listens on a port in the ephemeral range and the
+        kernel selects that same port as the source.
         """
         transport = self._transport
         if transport is None:
@@ -391,12 +400,12 @@ class FramedStream(asyncio.Protocol):
         return None if self._transport is None else read_send_queue(self._transport)
 
     def restrict(self, frame_bytes_max: int) -> None:
-        """Take no longer frames than this from now on."""
+        """Lower the maximum size of incoming frames to `frame_bytes_max`."""
         self._deframer.restrict(frame_bytes_max)
 
     def write(self, packet: Packet | bytes) -> None:
-        """Send a packet, or a frame, with whatever else is sent in this turn of the loop."""
-        if self._late:
+        """Queue a packet or an encoded frame, to be sent at the end of this event loop iteration."""
+        if self._delayed_frames:
             self.write_late(encode_frame(packet) if isinstance(packet, Packet) else packet, 0)
             return
         if self._out and self.unanswered:
@@ -410,7 +419,7 @@ class FramedStream(asyncio.Protocol):
             self.unanswered = clock.now()
 
     def write_answer(self, framed: bytes) -> None:
-        """Send one frame that wants no answer itself."""
+        """Queue a frame that doesn't require a response from the peer."""
         self._put(framed)
 
     def _put(self, framed: bytes) -> None:
@@ -420,28 +429,30 @@ class FramedStream(asyncio.Protocol):
         self.owes_answer = False
 
     def write_late(self, framed: bytes, late_us: int) -> None:
-        """Send one frame after a delay; those after it wait behind it, as on a real stream."""
+        """Send a frame after a delay. Later frames wait behind it, which preserves their order."""
         due = clock.now() + late_us
         self.held_until = max(self.held_until, due)
-        self._late.append((due, framed))
+        self._delayed_frames.append((due, framed))
         self._waiting_bytes += len(framed)
         if self._waiting_bytes > BACKLOG_BYTES_MAX:
             self.abort()
-        elif len(self._late) == 1:
+        elif len(self._delayed_frames) == 1:
             self._release_next = self._loop.call_later(late_us / 1e6, self._release)
 
     def hasten(self, late_us: int) -> None:
-        """Send what `write_late` holds up after this delay at the latest."""
-        if not self._late or self._release_next is None:
+        """Shorten the delay of all frames queued by `write_late` to at most `late_us`."""
+        if not self._delayed_frames or self._release_next is None:
             return
         latest = clock.now() + late_us
-        self._late = deque((min(due, latest), framed) for due, framed in self._late)
+        self._delayed_frames = deque(
+            (min(due, latest), framed) for due, framed in self._delayed_frames
+        )
         self.held_until = min(self.held_until, latest)
         self._release_next.cancel()
         self._release()
 
     def close(self) -> None:
-        """Send what waits, then close."""
+        """Flush the queued frames and close the connection."""
         if self._transport is not None and not self.closed:
             self._flush()
             self.closed = True
@@ -454,12 +465,12 @@ class FramedStream(asyncio.Protocol):
 
     def _release(self) -> None:
         now = clock.now()
-        while self._late:
-            due, framed = self._late[0]
+        while self._delayed_frames:
+            due, framed = self._delayed_frames[0]
             if due > now:
                 self._release_next = self._loop.call_later((due - now) / 1e6, self._release)
                 return
-            self._late.popleft()
+            self._delayed_frames.popleft()
             self._waiting_bytes -= len(framed)
             self._put(framed)
             if not self.unanswered:
@@ -472,7 +483,7 @@ class FramedStream(asyncio.Protocol):
             self._out.clear()
             return
         if self._seal is not None and not self._seal.ready:
-            return  # `data_received` goes on here
+            return  # `data_received` flushes when the handshake completes.
         data = self._sent.frames(self._out, compound=self.compound)
         self._out.clear()
         if self._seal is not None:
@@ -488,22 +499,24 @@ class FramedStream(asyncio.Protocol):
         if self._transport is not None and not self._transport.is_closing():
             self._transport.write(data)
 
-    # --- asyncio's side ------------------------------------------------------------------------
+    # --- asyncio callbacks ---------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
         self.opened = clock.now()
-        place = endpoint(transport, "peername")
-        self.source = format_address(*place) if place else ""
-        if self._ring is None:
+        remote = endpoint(transport, "peername")
+        self.source = format_address(*remote) if remote else ""
+        if self._keyring is None:
             self.greeted.set_result(None)
         else:
-            self._seal = self._ring.link(self._write_greeting, dialled=self._made is None)
+            self._seal = self._keyring.link(
+                self._write_greeting, dialled=self._on_connected is None
+            )
             self._seal.begin()
             if self._seal.ready:
                 self.greeted.set_result(None)
-        if self._made is not None:
-            self._made(self)
+        if self._on_connected is not None:
+            self._on_connected(self)
 
     def data_received(self, data: bytes) -> None:
         if self._http_response and self._reject_http_client(data):
@@ -511,7 +524,7 @@ class FramedStream(asyncio.Protocol):
         self.used = True
         self.unanswered = 0
         try:
-            frames = self._deframer.feed(data) if self._seal is None else self._opened(data)
+            frames = self._deframer.feed(data) if self._seal is None else self._decrypt_frames(data)
         except SealError as error:
             self.reader.nonsense(self, "secret", CodedDetail(str(error), error.code))
             self.close()
@@ -526,7 +539,7 @@ class FramedStream(asyncio.Protocol):
         if frames:
             self.reader.frames(self, frames)
         else:
-            self.owes_answer = True  # a long frame in many pieces: say that they come
+            self.owes_answer = True  # Acknowledge progress on a partially received frame.
 
     def _reject_http_client(self, data: bytes) -> bool:
         """Respond if the connection is from an HTTP client, and return whether it is.
@@ -546,8 +559,8 @@ class FramedStream(asyncio.Protocol):
         self.reader.nonsense(self, "unknown", "sent an HTTP request to the gossip port")
         return True
 
-    def _opened(self, data: bytes) -> list[memoryview]:
-        """The frames completed by sealed bytes."""
+    def _decrypt_frames(self, data: bytes) -> list[memoryview]:
+        """Decrypt incoming bytes, and return the frames that they complete."""
         seal = self._seal
         assert seal is not None
         plain = seal.open(data)
@@ -559,7 +572,7 @@ class FramedStream(asyncio.Protocol):
 
     @property
     def revoked(self) -> bool:
-        """It is sealed under a secret that is in force no more."""
+        """Whether the connection is encrypted with a secret that has been revoked."""
         return self._seal is not None and self._seal.revoked
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
@@ -567,16 +580,16 @@ class FramedStream(asyncio.Protocol):
             self.greeted.set_result(None)
         self.closed = True
         self._out.clear()
-        self._late.clear()
+        self._delayed_frames.clear()
         self.reader.ended(self)
 
 
 QUEUE_BYTES_MAX: Final = 24 * 1_048_576
-"""What may wait for a dial. More is dropped: the stream could not be made in time."""
+"""Maximum bytes queued for a peer while connecting. Further frames are dropped."""
 
 
 class PeerLink:
-    """One peer's address, up to two streams to it, and what waits for the first of them."""
+    """The state of the link to one peer: up to two connections, and the frames that await one."""
 
     __slots__ = (
         "_dials_first",
@@ -596,24 +609,24 @@ class PeerLink:
     def __init__(self, address: Address, ours: Address) -> None:
         self.address = address
         self.name = NodeId("")
-        """Once it is known."""
+        """The peer's node name, or "" until it is known."""
         self.dialled: FramedStream | None = None
         self.accepted: FramedStream | None = None
         self.stream: FramedStream | None = None
-        """The one to send on."""
+        """The preferred connection for sending."""
         self.answers = False
-        """It answers whatever comes on a link (`Hello.answers`)."""
+        """Whether the peer acknowledges all incoming traffic (`Hello.answers`)."""
         self.dialling = False
         self.heard = False
-        """A frame has arrived since the last periodic check."""
+        """Whether a frame has arrived since the last periodic check."""
         self.not_before = 0
-        """After a dial that failed, the next one begins no sooner."""
+        """Earliest time for the next connection attempt after a failure."""
         self.queue: list[bytes] = []
         self._queued_bytes = 0
         self._dials_first = ours < address
 
     def add(self, stream: FramedStream, *, dialled: bool) -> FramedStream | None:
-        """Take a connection; returns the one of the same kind that it replaces."""
+        """Add a connection, and return the previous connection in the same direction, if any."""
         if dialled:
             old, self.dialled = self.dialled, stream
         else:
@@ -622,7 +635,7 @@ class PeerLink:
         return old
 
     def remove(self, stream: FramedStream) -> bool:
-        """Forget a connection. True if it was one of ours and none is left."""
+        """Remove a connection, and return whether it was the last connection to this peer."""
         if self.dialled is stream:
             self.dialled = None
         elif self.accepted is stream:
@@ -633,11 +646,13 @@ class PeerLink:
         return self.stream is None
 
     def spare(self) -> FramedStream | None:
-        """The connection that we dialled and that neither end prefers."""
+        """Return the outgoing connection if it is redundant because both ends prefer the incoming
+        one.
+        """
         return self.dialled if self.accepted is not None and not self._dials_first else None
 
     def enqueue(self, framed: bytes) -> bool:
-        """Keep a frame for the dial to come; False when too much waits already."""
+        """Queue a frame until a connection is established. Return False if the queue is full."""
         if self._queued_bytes + len(framed) > QUEUE_BYTES_MAX:
             return False
         self.queue.append(framed)
@@ -645,7 +660,7 @@ class PeerLink:
         return True
 
     def take_queue(self) -> list[bytes]:
-        """Takes all that waited, to be sent or dropped."""
+        """Remove and return all queued frames."""
         queue, self.queue = self.queue, []
         self._queued_bytes = 0
         return queue
@@ -659,21 +674,23 @@ class PeerLink:
 
 DIAL_TIMEOUT_S: Final = 1.0
 GREETED_S: Final = 3.0
-"""A peer that shares our secret greets within this time, though its computer be busy."""
+"""Timeout for the encryption handshake, in seconds. It allows for a heavily loaded peer."""
 DIAL_AGAIN_US: Final = 100_000
-"""Sends to a peer that just refused wait this long for the next dial, instead of a dial each."""
+"""Delay before redialling after a failure, so that each send doesn't cause its own attempt."""
 ANSWER_S: Final = 0.5
-"""Who got something on a link and has nothing to say says hello by then."""
+"""Seconds within which a node acknowledges incoming traffic, with a `Hello` if necessary."""
 MISSED_US: Final = SECOND
-"""An answer that takes longer makes a link suspect: if the peer dials meanwhile, it is closed."""
+"""Response delay after which an outgoing connection is closed if the peer opens a new one."""
 SILENT_US: Final = 3 * SECOND
-"""A link on which an answer is overdue for this long is closed and dialled anew. Shorter breaks links of
-peers that are only slow; longer is added to each partition."""
+"""Time without a response after which a connection is closed and redialled. A lower value would
+disconnect slow peers, and a higher value would delay recovery from a network partition.
+"""
 STALL_US: Final = SECOND
-"""A look at the links that is this late means that this process was stopped: the others' answers may
-lie unread."""
+"""Lateness of the periodic check which indicates that this process was paused. Responses from peers
+may then still be unread.
+"""
 DIAL_LOST_US: Final = 200_000
-"""A dial that takes longer has probably lost its first packet."""
+"""Duration after which a connection attempt has probably lost its SYN packet."""
 CHECK_AGAIN_US: Final = SECOND
 """Pause after a failed dial before the next dial that only checks whether TCP passes."""
 LARGE_BYTES: Final = 536
@@ -682,11 +699,11 @@ STALLED_RETRANSMISSIONS: Final = 2
 """Consecutive retransmissions after which a segment counts as stalled."""
 IDLE_S: Final = 5.0
 STRANGER_S: Final = 10.0
-"""An accepted connection says who it is within this time."""
+"""Seconds within which an incoming connection must identify itself as a node or a client."""
 STREAMS_MAX: Final = 1_024
 PEERS_MAX: Final = 4_096
 PROVEN_US: Final = SECOND
-"""A connection that was of use, or lasted this long, is worth dialling again."""
+"""Minimum lifetime of a connection that is redialled on closing even though it received nothing."""
 
 LossReason = Literal["closed", "refused", "timeout"]
 _DIAL_ERRORS: Final[dict[int | None, str]] = {
@@ -698,19 +715,21 @@ _DIAL_ERRORS: Final[dict[int | None, str]] = {
 
 
 class LinkEvents(PacketReceiver, Protocol):
-    """The listener for what happens on links: the driver."""
+    """The receiver of connection events. The driver implements it."""
 
     def link_lost(self, address: Address, reason: LossReason) -> None:
-        """No stream to this peer is left, or none could be made."""
+        """Handle the loss of the last connection to a peer, or a failed connection attempt."""
         ...
 
     def client(self, stream: FramedStream) -> FrameReader | None:
-        """The reader of an accepted stream on which a client called; None: too many clients."""
+        """Return a frame reader for a new client connection, or None if the client limit is
+        reached.
+        """
         ...
 
 
 class PeerLinks:
-    """All streams of one node."""
+    """The manager of all TCP connections of one node."""
 
     def __init__(
         self,
@@ -722,24 +741,26 @@ class PeerLinks:
         reachability: Reachability | None = None,
     ) -> None:
         self._reachability = reachability or Reachability()
-        self._ring = ring
-        self._ours = ours
+        self._keyring = ring
+        self._own_address = ours
         self._cluster = hello.cluster
         self._hello = hello
         self._identity = ""
-        """Of the cluster, as this node said it last."""
-        self._board = board
+        """The cluster identity in the packet that this node sent last."""
+        self._events = board
         self._faults = faults
         self._peers: dict[Address, PeerLink] = {}
-        self._owner: dict[FramedStream, PeerLink | None] = {}
-        """Every open stream but clients'; None: accepted, and not introduced yet."""
+        self._peer_by_stream: dict[FramedStream, PeerLink | None] = {}
+        """The peer of each open connection, except clients'. None means that it is not identified
+        yet.
+        """
         self._clients: WeakSet[FramedStream] = WeakSet()
         self._dials: set[asyncio.Task[None]] = set()
         self._attempts: dict[PeerLink, tuple[int, asyncio.Task[FramedStream]]] = {}
-        """Connections being made, and since when."""
+        """The start time and task of each connection attempt in progress."""
         self._closing = False
-        self._look_due = 0
-        self._look_next: asyncio.TimerHandle | None = None
+        self._check_due = 0
+        self._check_timer: asyncio.TimerHandle | None = None
         self.sent_bytes = SentBytes()
         self.http_address = ""
         """The address to suggest to HTTP clients. Empty if it is unknown."""
@@ -747,7 +768,7 @@ class PeerLinks:
     # --- sending -------------------------------------------------------------------------------
 
     def send(self, to: NodeId, address: Address, packet: Packet) -> None:
-        """Send one packet on the stream to `address`, dialling it if there is none."""
+        """Send a packet to `address` over TCP, connecting first if necessary."""
         peer = self._peers.get(address) or self._new_peer(address)
         if peer is None:
             return
@@ -765,15 +786,17 @@ class PeerLinks:
             if peer.enqueue(framed) and not peer.dialling:
                 self._dial(peer)
         elif faults.is_cut(peer.name, address, "out"):
-            self._board.rejected("cut", peer.name or address, "sent into a cut")
-        elif late := self._late_us(peer, stream):
-            stream.write_late(framed, late)
+            self._events.rejected("cut", peer.name or address, "sent into a cut")
+        elif delay_us := self._injected_delay_us(peer, stream):
+            stream.write_late(framed, delay_us)
         else:
             stream.write(framed)
 
-    def _late_us(self, peer: PeerLink, stream: FramedStream) -> int:
-        """By how much a frame leaves late. While TCP repeats what was lost, what follows waits and then goes with it:
-        only the first may be lost, or a busy link would stand still where a real one does not.
+    def _injected_delay_us(self, peer: PeerLink, stream: FramedStream) -> int:
+        """Return the injected delay for the next frame, in microseconds.
+
+        Frames behind a lost frame wait for its retransmission and then leave together, so loss
+        applies only to the first. Otherwise a busy connection would stall where a real one doesn't.
         """
         faults = self._faults
         delay = faults.hold_up_us(peer.name, peer.address, stream=False)
@@ -782,70 +805,70 @@ class PeerLinks:
         return faults.hold_up_us(peer.name, peer.address, stream=True)
 
     def faults_changed(self) -> None:
-        """To be called after each change of the faults.
+        """Shorten the pending delays of connections whose injected faults were healed.
 
-        TCP repeats what was lost when its timeout ends, and then gets it through. Had the frames that wait to keep
-        the delays that a loss gave them, they would hold up all that is sent for seconds after it was healed.
+        Real TCP recovers at its next retransmission. If queued frames kept their delays, they would
+        block the connection for seconds after the heal.
         """
-        for stream, peer in self._owner.items():
+        for stream, peer in self._peer_by_stream.items():
             if peer is not None and not self._faults.slows(peer.name, peer.address):
                 stream.hasten(RETRANSMIT_US)
 
     def streams(self) -> list[FramedStream]:
-        return list(self._owner)
+        return list(self._peer_by_stream)
 
     @property
     def stream_count(self) -> int:
-        return len(self._owner)
+        return len(self._peer_by_stream)
 
     def accept(self) -> FramedStream:
-        """The protocol of a connection that somebody made to us."""
-        response = misdirected_response(self.http_address if self._ring is None else "")
-        return FramedStream(self, self._accepted, self._ring, self.sent_bytes, response)
+        """Create the protocol object for an incoming connection."""
+        response = misdirected_response(self.http_address if self._keyring is None else "")
+        return FramedStream(self, self._on_accepted, self._keyring, self.sent_bytes, response)
 
     def hang_up_revoked(self) -> None:
-        """Close what is sealed under a secret that is in force no more; peers and clients dial again."""
+        """Abort the connections that use a revoked secret. Peers and clients then reconnect."""
         for stream in (*self.streams(), *self._clients):
             if stream.revoked:
                 stream.abort()
 
     async def close(self) -> None:
-        """Send what waits, then close everything; nothing is reported any more."""
+        """Flush and close all connections, without reporting them as lost."""
         self._closing = True
-        if self._look_next is not None:
-            self._look_next.cancel()
+        if self._check_timer is not None:
+            self._check_timer.cancel()
         for dial in self._dials:
             dial.cancel()
         if self._dials:
             await asyncio.gather(*self._dials, return_exceptions=True)
-        for stream in (*self._owner, *self._clients):
+        for stream in (*self._peer_by_stream, *self._clients):
             stream.close()
 
     # --- dialling ------------------------------------------------------------------------------
 
     def _new_peer(self, address: Address) -> PeerLink | None:
         if parse_address(address) is None:
-            self._board.rejected("unknown", address, "not an address that can be dialled")
+            self._events.rejected("unknown", address, "not an address that can be dialled")
             return None
         if len(self._peers) >= PEERS_MAX:
             for idle in [a for a, p in self._peers.items() if p.stream is None and not p.dialling]:
                 del self._peers[idle]
         if len(self._peers) >= PEERS_MAX:
-            self._board.rejected("overload", address, "too many peers")
+            self._events.rejected("overload", address, "too many peers")
             return None
-        peer = self._peers[address] = PeerLink(address, self._ours)
+        peer = self._peers[address] = PeerLink(address, self._own_address)
         return peer
 
     def _dial(self, peer: PeerLink, *, check_only: bool = False) -> None:
         if self._closing:
             return
         peer.dialling = True
-        task = asyncio.get_running_loop().create_task(self._dialled(peer, check_only=check_only))
+        task = asyncio.get_running_loop().create_task(self._run_dial(peer, check_only=check_only))
         self._dials.add(task)
         task.add_done_callback(self._dials.discard)
 
-    async def _dialled(self, peer: PeerLink, *, check_only: bool) -> None:
-        """One dial, from the wait before it to what came of it."""
+    async def _run_dial(self, peer: PeerLink, *, check_only: bool) -> None:
+        """Wait for the backoff delay, connect to the peer, and handle the result."""
         wait_us = peer.not_before - clock.now()
         if wait_us > 0:
             await asyncio.sleep(wait_us / 1e6)
@@ -853,16 +876,18 @@ class PeerLinks:
             stream = await self._attempt(peer)
         except OSError as error:
             reason = "refused" if isinstance(error, ConnectionRefusedError) else "timeout"
-            self._undialled(peer, reason, _DIAL_ERRORS.get(error.errno, ""), check_only=check_only)
+            self._on_dial_failed(
+                peer, reason, _DIAL_ERRORS.get(error.errno, ""), check_only=check_only
+            )
         except Exception:
             # A dial changes no state of the node, so the node can continue.
             LOG.exception("could not connect to %s because of a defect:", peer.address)
-            self._undialled(peer, "closed", check_only=check_only)
+            self._on_dial_failed(peer, "closed", check_only=check_only)
         else:
-            self._connected(peer, stream)
+            self._on_dial_succeeded(peer, stream)
 
     async def _attempt(self, peer: PeerLink) -> FramedStream:
-        """One connection; begun anew, once, when the peer is heard meanwhile (`heard_beside`)."""
+        """Connect to a peer. Retry once if `on_peer_datagram` cancels the first attempt."""
         first = asyncio.get_running_loop().create_task(self._connect(peer))
         self._attempts[peer] = clock.now(), first
         try:
@@ -871,29 +896,30 @@ class PeerLinks:
             first.cancel()
             await asyncio.wait((first,))
             if not first.cancelled() and first.exception() is None:
-                first.result().abort()  # it had just been made, and nobody will own it
+                first.result().abort()  # The connection was just established and has no owner.
             raise
         finally:
             del self._attempts[peer]
         return await self._connect(peer) if first.cancelled() else first.result()
 
     def heard_beside(self, name: NodeId, address: Address) -> None:
-        """A datagram came from this peer, so packets pass: a dial whose first was lost begins anew.
+        """Handle a datagram from a peer by restarting a connection attempt that seems to be stuck.
 
-        TCP repeats that packet after a second, when the dial is given up.
+        The datagram shows that the path works again. TCP would retransmit a lost SYN only after one
+        second, when the attempt times out.
         """
         if (probed_at := self._reachability.datagram_received(name)) is not None:
             self._check_tcp(name, probed_at)
-        for peer, (began, attempt) in self._attempts.items():
+        for peer, (started_at, attempt) in self._attempts.items():
             if peer.name == name or peer.address == address:
-                if clock.now() - began > DIAL_LOST_US:
+                if clock.now() - started_at > DIAL_LOST_US:
                     attempt.cancel()
                 return
 
     def _check_tcp(self, name: NodeId, address: Address) -> None:
         """Dial a peer whose datagrams arrive, unless it has a connection or was dialled a moment ago."""
         peer = self._peers.get(address) or self._new_peer(address)
-        if peer is None or peer.stream is not None or peer.dialling or address == self._ours:
+        if peer is None or peer.stream is not None or peer.dialling or address == self._own_address:
             return
         if clock.now() >= peer.not_before + CHECK_AGAIN_US:
             peer.name = name
@@ -907,7 +933,7 @@ class PeerLinks:
         loop = asyncio.get_running_loop()
         async with asyncio.timeout(DIAL_TIMEOUT_S):
             _, stream = await loop.create_connection(
-                lambda: FramedStream(self, ring=self._ring, sent=self.sent_bytes), host, port
+                lambda: FramedStream(self, ring=self._keyring, sent=self.sent_bytes), host, port
             )
         try:
             async with asyncio.timeout(GREETED_S):
@@ -920,124 +946,130 @@ class PeerLinks:
             raise ConnectionRefusedError
         return stream
 
-    def _connected(self, peer: PeerLink, stream: FramedStream) -> None:
+    def _on_dial_succeeded(self, peer: PeerLink, stream: FramedStream) -> None:
         peer.dialling = False
         if stream.closed:
-            self._undialled(peer, "closed")
+            self._on_dial_failed(peer, "closed")
             return
-        self._own(stream, peer)
+        self._assign_stream(stream, peer)
         peer.add(stream, dialled=True)
         stream.write(self._greeting())
-        cut = self._cut_from(peer)
+        cut = self._is_cut_from(peer)
         for framed in peer.take_queue():
             if not cut:
                 stream.write(framed)
         self._watch_spare(peer)
 
-    def _undialled(
+    def _on_dial_failed(
         self, peer: PeerLink, reason: LossReason, error: str = "", *, check_only: bool = False
     ) -> None:
         peer.dialling = False
         peer.not_before = clock.now() + DIAL_AGAIN_US
         if peer.stream is not None:
-            # The peer reached us meanwhile: what waited can go that way.
+            # The peer has connected in the meantime, so send the queued frames on that connection.
             for framed in peer.take_queue():
                 peer.stream.write(framed)
             return
         dropped = peer.take_queue()
         self._record_failure(peer, error or reason)
         if reason == "refused":
-            peer.answers = False  # an older program may follow
+            peer.answers = False  # The peer may restart with an older release.
         if dropped or not check_only:
-            self._board.link_lost(peer.address, reason)
+            self._events.link_lost(peer.address, reason)
 
     def _record_failure(self, peer: PeerLink, error: str) -> None:
         peer.heard = False
         self._reachability.tcp_failed(peer.name, error, clock.now())
 
-    # --- what arrives (`FrameReader`) ----------------------------------------------------------
+    # --- incoming frames (`FrameReader`) -------------------------------------------------------
 
     def frames(self, stream: FramedStream, frames: list[memoryview]) -> None:
-        peer, faults = self._owner.get(stream), self._faults
+        peer, faults = self._peer_by_stream.get(stream), self._faults
         arrived: list[Received] = []
-        for at, data in enumerate(frames):
+        for index, data in enumerate(frames):
             try:
                 packet = decode(data)
             except MalformedMessageError as error:
-                self._board.rejected("malformed", stream.source, str(error))
+                self._events.rejected("malformed", stream.source, str(error))
                 continue
             if peer is None:
-                self._introduced(stream, packet, frames[at:])
+                self._identify_connection(stream, packet, frames[index:])
                 return
             stream.heard = True
             if packet.sender:
                 peer.name = packet.sender
             if faults.active and faults.is_cut(packet.sender, peer.address, "in"):
-                self._board.rejected("cut", packet.sender or peer.address, "arrived through a cut")
+                self._events.rejected("cut", packet.sender or peer.address, "arrived through a cut")
             elif type(packet.body) is Hello:
-                peer = self._called_itself(stream, peer, packet.body)
+                peer = self._on_hello(stream, peer, packet.body)
             else:
                 arrived.append(Received(packet, peer.address, len(data)))
         if peer is not None:
             peer.heard = True
         if arrived:
             stream.owes_answer = True
-            self._board.arrived(arrived)
+            self._events.arrived(arrived)
 
     def nonsense(self, stream: FramedStream, reason: DropReason, detail: str) -> None:
-        self._board.rejected(reason, stream.source, detail)
+        self._events.rejected(reason, stream.source, detail)
 
     def ended(self, stream: FramedStream) -> None:
-        """Tell the node if it was the last stream to its peer, and dial again to see why."""
-        peer = self._owner.pop(stream, None)
+        """Handle a closed connection. If it was the peer's last one, report the loss and redial."""
+        peer = self._peer_by_stream.pop(stream, None)
         if peer is None or not peer.remove(stream) or self._closing:
             return
         if self._faults.active and self._faults.is_severed(peer.name, peer.address):
-            return  # Through a cut nobody hears a connection end.
+            return  # An injected cut also hides the closing of a connection.
         reason: LossReason = "timeout" if stream.silent else "closed"
         if not stream.heard and not stream.stalled:
             self._record_failure(peer, reason)
-        self._board.link_lost(peer.address, reason)
+        self._events.link_lost(peer.address, reason)
         if not peer.dialling and (stream.heard or clock.now() - stream.opened > PROVEN_US):
             self._dial(peer)
 
-    # --- who is it? ----------------------------------------------------------------------------
+    # --- identifying incoming connections ------------------------------------------------------
 
-    def _accepted(self, stream: FramedStream) -> None:
-        if len(self._owner) >= STREAMS_MAX or self._closing:
+    def _on_accepted(self, stream: FramedStream) -> None:
+        if len(self._peer_by_stream) >= STREAMS_MAX or self._closing:
             stream.abort()
             return
-        self._owner[stream] = None
+        self._peer_by_stream[stream] = None
         asyncio.get_running_loop().call_later(STRANGER_S, self._expire, stream)
 
     def _expire(self, stream: FramedStream) -> None:
-        if self._owner.get(stream, stream) is None:
+        if self._peer_by_stream.get(stream, stream) is None:
             stream.abort()
 
-    def _introduced(self, stream: FramedStream, packet: Packet, frames: list[memoryview]) -> None:
-        """The first packet of an accepted stream says whether a node or a client calls; it began `frames`."""
-        if stream not in self._owner:
+    def _identify_connection(
+        self, stream: FramedStream, packet: Packet, frames: list[memoryview]
+    ) -> None:
+        """Identify an incoming connection as a node or a client from `packet`, the first of
+        `frames`.
+        """
+        if stream not in self._peer_by_stream:
             # A dial reached a program that sends first, which no node does.
-            self._board.rejected(
+            self._events.rejected(
                 "unknown", stream.source, "sent a packet before this node's greeting"
             )
             stream.abort()
             return
         if packet.cluster not in ("", self._cluster):
-            theirs = f"{packet.sender or 'a client'} belongs to cluster {packet.cluster[:64]}"
-            self._board.rejected(
-                "foreign", stream.source, f"{theirs}, this node to {self._cluster}"
+            their_cluster = (
+                f"{packet.sender or 'a client'} belongs to cluster {packet.cluster[:64]}"
+            )
+            self._events.rejected(
+                "foreign", stream.source, f"{their_cluster}, this node to {self._cluster}"
             )
             stream.abort()
             return
         match packet.body:
             case Hello() as hello:
-                self._welcome(stream, packet.sender, hello)
+                self._accept_peer(stream, packet.sender, hello)
                 if len(frames) > 1 and not stream.closed:
                     self.frames(stream, frames[1:])
             case ClientCall():
-                del self._owner[stream]
-                reader = self._board.client(stream)
+                del self._peer_by_stream[stream]
+                reader = self._events.client(stream)
                 if reader is None:
                     stream.abort()
                     return
@@ -1046,13 +1078,13 @@ class PeerLinks:
                 stream.restrict(STRANGER_FRAME_BYTES_MAX)
                 reader.frames(stream, frames)
             case _:
-                self._board.rejected("unknown", stream.source, "did not say who it is")
+                self._events.rejected("unknown", stream.source, "did not say who it is")
                 stream.abort()
 
-    def _welcome(self, stream: FramedStream, name: NodeId, hello: Hello) -> None:
+    def _accept_peer(self, stream: FramedStream, name: NodeId, hello: Hello) -> None:
         address = hello.address
-        peer = None if address == self._ours else self._peers.get(address)
-        if peer is None and address != self._ours:
+        peer = None if address == self._own_address else self._peers.get(address)
+        if peer is None and address != self._own_address:
             peer = self._new_peer(address)
         if peer is None:
             stream.abort()
@@ -1060,75 +1092,77 @@ class PeerLinks:
         peer.name = name
         peer.answers = hello.answers
         stream.compound = hello.compound
-        self._own(stream, peer)
+        self._assign_stream(stream, peer)
         if hello.answers:
             stream.write_answer(self._greeting())
         replaced = peer.add(stream, dialled=False)
         if replaced is not None:
-            self._owner.pop(replaced, None)
+            self._peer_by_stream.pop(replaced, None)
             replaced.abort()
-        if peer.dialled is not None and self._overdue(peer.dialled, MISSED_US):
-            self._hang_up(peer.dialled)  # it gave that one up, and could not tell
+        if peer.dialled is not None and self._is_overdue(peer.dialled, MISSED_US):
+            self._abort_unresponsive(peer.dialled)  # The peer has abandoned this connection.
         self._watch_spare(peer)
 
-    def _called_itself(self, stream: FramedStream, peer: PeerLink, hello: Hello) -> PeerLink:
-        """A peer names the address at which all know it, which may not be the one that was dialled: that of a
-        service, or of the network behind a router. From then on this is the link to that address: it is returned.
+    def _on_hello(self, stream: FramedStream, peer: PeerLink, hello: Hello) -> PeerLink:
+        """Handle a peer's `Hello`, and return the link for the address that the peer advertises.
+
+        That address can differ from the dialled one, for example behind a load balancer or NAT. The
+        connection then moves to the link for the advertised address.
         """
-        if hello.address not in (peer.address, self._ours):
-            known = self._peers.get(hello.address) or self._new_peer(hello.address)
-            if known is not None:
+        if hello.address not in (peer.address, self._own_address):
+            advertised_link = self._peers.get(hello.address) or self._new_peer(hello.address)
+            if advertised_link is not None:
                 dialled = peer.dialled is stream
                 peer.remove(stream)
-                self._owner[stream] = known
-                replaced = known.add(stream, dialled=dialled)
+                self._peer_by_stream[stream] = advertised_link
+                replaced = advertised_link.add(stream, dialled=dialled)
                 if replaced is not None:
-                    self._owner.pop(replaced, None)
+                    self._peer_by_stream.pop(replaced, None)
                     replaced.close()
-                known.name, peer = peer.name, known
+                advertised_link.name, peer = peer.name, advertised_link
         peer.answers = hello.answers
         stream.compound = hello.compound
         return peer
 
     def readdress(self, ours: Address) -> None:
-        """This node is known under another address from now on."""
-        self._ours = ours
+        """Change this node's advertised address, and announce it to the connected peers."""
+        self._own_address = ours
         self._hello = replace(self._hello, body=Hello(ours, answers=True, compound=True))
-        for stream, peer in self._owner.items():
+        for stream, peer in self._peer_by_stream.items():
             if peer is not None and peer.answers:
                 stream.write_answer(self._greeting())
 
-    # --- is anybody there? ---------------------------------------------------------------------
+    # --- liveness checks -----------------------------------------------------------------------
 
-    def _own(self, stream: FramedStream, peer: PeerLink) -> None:
-        """This stream is a peer's; from the first on all are looked after."""
-        self._owner[stream] = peer
+    def _assign_stream(self, stream: FramedStream, peer: PeerLink) -> None:
+        """Assign a connection to a peer, and start the periodic check if it is not running yet."""
+        self._peer_by_stream[stream] = peer
         stream.keep_alive()
-        if self._look_next is None:
-            self._look_due = clock.now()
-            self._look()
+        if self._check_timer is None:
+            self._check_due = clock.now()
+            self._check_connections()
 
     def _greeting(self) -> bytes:
         return encode_frame(replace(self._hello, identity=self._identity))
 
-    def _look(self) -> None:
-        """Give overdue answers, and close links on which they were not given."""
+    def _check_connections(self) -> None:
+        """Send pending acknowledgements, and close the connections whose peers stopped responding."""
         if self._closing:
             return
         now = clock.now()
-        slept = now - self._look_due > STALL_US
-        for stream, peer in list(self._owner.items()):
+        was_paused = now - self._check_due > STALL_US
+        for stream, peer in list(self._peer_by_stream.items()):
             if peer is None:
                 continue
             self._record_traffic(stream, peer, now)
-            if stream.owes_answer and peer.answers and not self._cut_from(peer):
+            if stream.owes_answer and peer.answers and not self._is_cut_from(peer):
                 stream.write_answer(self._greeting())
-            if slept and stream.unanswered:
-                stream.unanswered = now  # the answer may lie unread
-            elif peer.answers and self._overdue(stream, SILENT_US):
-                self._hang_up(stream)
-        self._look_due = now + int(ANSWER_S * SECOND)
-        self._look_next = asyncio.get_running_loop().call_later(ANSWER_S, self._look)
+            if was_paused and stream.unanswered:
+                stream.unanswered = now  # The response may still be in the socket buffer.
+            elif peer.answers and self._is_overdue(stream, SILENT_US):
+                self._abort_unresponsive(stream)
+        self._check_due = now + int(ANSWER_S * SECOND)
+        self._check_timer = asyncio.get_running_loop().call_later(ANSWER_S, self._check_connections)
 
     def _record_traffic(self, stream: FramedStream, peer: PeerLink, now: int) -> None:
         """Report to `Reachability` what has passed over a connection since the last check."""
@@ -1148,17 +1182,17 @@ class PeerLinks:
             stream.largest_write = 0
             self._reachability.write_delivered(peer.name, segment_bytes)
 
-    def _cut_from(self, peer: PeerLink) -> bool:
+    def _is_cut_from(self, peer: PeerLink) -> bool:
         return self._faults.active and self._faults.is_cut(peer.name, peer.address, "out")
 
-    def _overdue(self, stream: FramedStream, for_us: int) -> bool:
+    def _is_overdue(self, stream: FramedStream, for_us: int) -> bool:
         return 0 < stream.unanswered < clock.now() - for_us
 
-    def _hang_up(self, stream: FramedStream) -> None:
+    def _abort_unresponsive(self, stream: FramedStream) -> None:
         stream.silent = True
         stream.abort()
 
-    # --- one of two is enough ------------------------------------------------------------------
+    # --- redundant connections -----------------------------------------------------------------
 
     def _watch_spare(self, peer: PeerLink) -> None:
         spare = peer.spare()
@@ -1175,36 +1209,38 @@ class PeerLinks:
             stream.close()
 
 
-# Clients on a node's TCP port: many calls at once on one connection, answered in any order.
+# Client connections. Each carries many concurrent calls, and responses can be in any order.
 
 CALLS_OPEN_MAX: Final = 1_024
 
-_FOR_CLIENTS: Final = (ReadResponse, WriteResponse, RoomResponse, Refusal)
-"""A tuple: a union would be made anew for every answer, which costs as much as encoding it."""
+_CLIENT_RESPONSE_TYPES: Final = (ReadResponse, WriteResponse, RoomResponse, Refusal)
+"""Response types that can be sent to clients. An inline union would be rebuilt for each response,
+which costs as much as encoding it.
+"""
 _OVERLOAD: Final = Refusal(
     503, "overload", f"More than {CALLS_OPEN_MAX} calls are open on this connection; not done."
 )
 
 
 class AnswerReceiver(Protocol):
-    """Waits for the answer to a request."""
+    """The receiver of responses to submitted requests."""
 
     def answer(self, request_id: RequestId, response: Response, /) -> None:
-        """Called once."""
+        """Handle the response to a request. This is called once per request."""
         ...
 
 
 class RequestTaker(Protocol):
-    """The place where requests are handed in: the driver."""
+    """The interface for submitting requests to a node. The driver implements it."""
 
     def next_request(self) -> RequestId: ...
 
     def ask(self, requests: list[Requested], asker: AnswerReceiver) -> None:
-        """Takes the requests that came together; answers may come before this returns."""
+        """Submit a batch of requests. `asker` may receive responses before this method returns."""
         ...
 
     def abandon(self, request_id: RequestId) -> None:
-        """Nobody waits for it any more."""
+        """Cancel a request whose client no longer waits for the response."""
         ...
 
     def client_gone(self) -> None: ...
@@ -1219,49 +1255,49 @@ class ClientConnection:
         self, stream: FramedStream, desk: RequestTaker, cluster: str, name: NodeId, epoch: int
     ) -> None:
         self._stream = stream
-        self._desk = desk
+        self._node = desk
         self._cluster = cluster
         self._name = name
         self._epoch = epoch
         self._open: dict[RequestId, int] = {}
 
     def frames(self, stream: FramedStream, frames: list[memoryview]) -> None:
-        asked: list[Requested] = []
+        requests: list[Requested] = []
         for data in frames:
             try:
                 body = decode(data).body
                 calls = body.messages if type(body) is Compound else (body,)
             except MalformedMessageError as error:
-                self._desk.rejected("malformed", stream.source, str(error))
+                self._node.rejected("malformed", stream.source, str(error))
                 calls = sound_calls(data)
             for call in calls:
                 if type(call) is not ClientCall:
-                    self._desk.rejected("unknown", stream.source, "not a client's call")
+                    self._node.rejected("unknown", stream.source, "not a client's call")
                 elif len(self._open) >= CALLS_OPEN_MAX:
                     self._send(call.number, _OVERLOAD)
                 else:
                     stream.compound = call.compound
-                    request_id = self._desk.next_request()
+                    request_id = self._node.next_request()
                     self._open[request_id] = call.number
-                    asked.append(Requested(request_id, call.request))
-        if asked:
-            self._desk.ask(asked, self)
+                    requests.append(Requested(request_id, call.request))
+        if requests:
+            self._node.ask(requests, self)
 
     def answer(self, request_id: RequestId, response: Response) -> None:
-        """Pass the answer on under the caller's own number."""
+        """Send a response to the client, with the call number that the client chose."""
         # Abandoning one request of a closed connection can complete another of its requests.
         number = self._open.pop(request_id, None)
-        if number is not None and isinstance(response, _FOR_CLIENTS):
+        if number is not None and isinstance(response, _CLIENT_RESPONSE_TYPES):
             self._send(number, response)
 
     def nonsense(self, stream: FramedStream, reason: DropReason, detail: str) -> None:
-        self._desk.rejected(reason, stream.source, detail)
+        self._node.rejected(reason, stream.source, detail)
 
     def ended(self, _stream: FramedStream) -> None:
-        gone, self._open = self._open, {}
-        for request_id in gone:
-            self._desk.abandon(request_id)
-        self._desk.client_gone()
+        pending, self._open = self._open, {}
+        for request_id in pending:
+            self._node.abandon(request_id)
+        self._node.client_gone()
 
     def _send(
         self, number: int, response: WriteResponse | ReadResponse | RoomResponse | Refusal

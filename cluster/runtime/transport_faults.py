@@ -1,13 +1,13 @@
-"""Fault injection in a node's own transport (`POST /fault`): cut, loss, delay.
+"""Fault injection in a node's transport (`POST /fault`): cuts, packet loss and delay.
 
-Says for each packet whether it passes and how late. A cut is a black hole, as a pulled cable is:
-what is sent into it disappears, connections stay open, a dial hangs until it times out, and nothing
-is ever refused. Loss takes datagrams away; on a stream, where TCP would send again, it holds the
-stream up for retransmission timeouts instead, of which at most one outlasts it. Delay holds up what
-this node sends.
+- A cut silently drops all traffic, like an unplugged cable. Connections stay open, and connection
+  attempts time out instead of being refused.
+- Loss drops datagrams. On TCP connections it adds retransmission delays instead, of which at most
+  one continues after the fault is healed.
+- Delay applies to outgoing packets.
 
-A peer is named by its node name or by its gossip address. `PeerLinks` and `Datagrams` ask here before they
-send, and only while `active`.
+A peer is identified by its node name or its gossip address. `PeerLinks` and `Datagrams` consult the
+rules only while `active` is true.
 """
 
 from __future__ import annotations
@@ -25,25 +25,25 @@ Direction = Literal["both", "in", "out"]
 _Number = TypeVar("_Number", int, float)
 
 EVERYONE: Final = NodeId("")
-"""The rule for peers that have none of their own."""
+"""Key of the default rule, which applies to peers that have no rule of their own."""
 RETRANSMIT_US: Final = 200_000
-"""What a lost segment costs a stream: Linux's least retransmission timeout (TCP_RTO_MIN)."""
+"""Delay for a lost TCP segment. This is Linux's minimum retransmission timeout (TCP_RTO_MIN)."""
 RETRANSMITS_MAX: Final = 6
 PEERS_MAX: Final = 1_024
 
 
 FaultChanges = tuple[tuple[FaultKind, tuple[NodeId, ...]], ...]
-"""Kinds of faults that began or ended, and for whom (no peers: everyone)."""
+"""The kinds of faults that changed, each with its peers. An empty tuple means all peers."""
 
 
 class TransportFault(Struct, frozen=True):
-    """One order. No peers means everyone; `heal` without peers heals everything."""
+    """A request to inject or heal a network fault. If `peers` is empty, it applies to all peers."""
 
     kind: FaultKind
     peers: tuple[NodeId, ...] = ()
     direction: Direction = "both"
     fraction: float = 0.0
-    """For loss: 0 to 1."""
+    """Fraction of packets to drop for a loss fault, from 0 to 1."""
     delay_ms: int = 0
 
 
@@ -52,7 +52,7 @@ class FaultError(ValueError):
 
 
 class TransportFaults:
-    """The faults in force in one node's transport."""
+    """The active network faults of one node."""
 
     def __init__(self, rng: Random) -> None:
         self._rng = rng
@@ -60,10 +60,10 @@ class TransportFaults:
         self._loss: dict[str, float] = {}
         self._delay_us: dict[str, int] = {}
         self.active = False
-        """False: everything passes, and nobody needs to ask."""
+        """Whether any fault is active. If not, callers can skip all checks."""
 
     def apply(self, fault: TransportFault) -> FaultChanges:
-        """Bring a fault into force, or end some. Returns which faults changed, and for whom."""
+        """Inject or heal a fault, and return the kinds of faults that changed with their peers."""
         peers = fault.peers or (EVERYONE,)
         rules = len(self._cut) + len(self._loss) + len(self._delay_us)
         if fault.kind != "heal" and rules + len(peers) > PEERS_MAX:
@@ -83,7 +83,7 @@ class TransportFaults:
                 healed = self._heal(fault.peers)
                 self.active = bool(self._cut or self._loss or self._delay_us)
                 return healed
-            case _:  # done to processes and machines, whatever the vocabulary gains
+            case _:  # All other kinds apply to processes or machines.
                 raise FaultError(f"{fault.kind} is not a fault of a transport")
         self.active = True
         return ((fault.kind, fault.peers),)
@@ -108,13 +108,17 @@ class TransportFaults:
 
         The descriptions are sent in facts, and earlier releases parse those of losses and delays.
         """
-        arrows = {"both": "", "in": " (incoming)", "out": " (outgoing)"}
-        words = [f"cut from {_who(p)}{arrows[d]}" for p, d in sorted(self._cut.items())]
-        words += [f"{f:.0%} loss with {_who(p)}" for p, f in sorted(self._loss.items())]
-        words += [
-            f"{d // 1_000} ms delay to {_who(p)}" for p, d in sorted(self._delay_us.items())
+        suffixes = {"both": "", "in": " (incoming)", "out": " (outgoing)"}
+        descriptions = [
+            f"cut from {_peer_label(p)}{suffixes[d]}" for p, d in sorted(self._cut.items())
+        ]
+        descriptions += [
+            f"{f:.0%} loss with {_peer_label(p)}" for p, f in sorted(self._loss.items())
+        ]
+        descriptions += [
+            f"{d // 1_000} ms delay to {_peer_label(p)}" for p, d in sorted(self._delay_us.items())
         ]  # verbatim
-        return tuple(words)
+        return tuple(descriptions)
 
     def amounts(self, kind: FaultKind) -> tuple[tuple[NodeId, int], ...]:
         """Return each peer's loss in percent or delay in milliseconds, or nothing for other kinds."""
@@ -124,10 +128,10 @@ class TransportFaults:
             return tuple((NodeId(p), us // 1_000) for p, us in sorted(self._delay_us.items()))
         return ()
 
-    # --- what the transport asks -----------------------------------------------------------------
+    # --- queries from the transport --------------------------------------------------------------
 
     def is_cut(self, name: NodeId, address: Address, way: Literal["in", "out"]) -> bool:
-        """Whether what goes this way disappears."""
+        """Return whether traffic in direction `way` is dropped for this peer."""
         for peer in (name, address, EVERYONE):
             direction = self._cut.get(peer)
             if direction is not None:
@@ -135,38 +139,42 @@ class TransportFaults:
         return False
 
     def is_severed(self, name: NodeId, address: Address) -> bool:
-        """Whether no connection can be made: a handshake needs both ways."""
+        """Return whether either direction is cut, which makes a TCP handshake impossible."""
         return self.is_cut(name, address, "in") or self.is_cut(name, address, "out")
 
     def loses(self, name: NodeId, address: Address) -> bool:
-        """Decide the fate of one datagram."""
-        fraction = self._of(self._loss, name, address, 0.0)
+        """Decide at random whether to drop one datagram."""
+        fraction = self._find_rule(self._loss, name, address, 0.0)
         return fraction > 0 and self._rng.random() < fraction
 
     def slows(self, name: NodeId, address: Address) -> bool:
-        """Whether what is sent to this peer may leave late."""
-        lossy = self._of(self._loss, name, address, 0.0) > 0
-        return lossy or self._of(self._delay_us, name, address, 0) > 0
+        """Return whether injected loss or delay can hold back traffic to this peer."""
+        lossy = self._find_rule(self._loss, name, address, 0.0) > 0
+        return lossy or self._find_rule(self._delay_us, name, address, 0) > 0
 
     def hold_up_us(self, name: NodeId, address: Address, *, stream: bool) -> int:
-        """By how much a packet leaves late."""
-        late = self._of(self._delay_us, name, address, 0)
+        """Return the injected delay for one packet in microseconds, including any TCP
+        retransmissions.
+        """
+        delay_us = self._find_rule(self._delay_us, name, address, 0)
         if stream:
-            fraction = self._of(self._loss, name, address, 0.0)
+            fraction = self._find_rule(self._loss, name, address, 0.0)
             timeout = RETRANSMIT_US
             for _ in range(RETRANSMITS_MAX):
                 if fraction <= 0 or self._rng.random() >= fraction:
                     break
-                late += timeout
+                delay_us += timeout
                 timeout *= 2
-        return late
+        return delay_us
 
-    def _of(self, table: dict[str, _Number], name: str, address: str, none: _Number) -> _Number:
+    def _find_rule(
+        self, table: dict[str, _Number], name: str, address: str, default: _Number
+    ) -> _Number:
         for peer in (name, address, EVERYONE):
             if peer in table:
                 return table[peer]
-        return none
+        return default
 
 
-def _who(peer: str) -> str:
+def _peer_label(peer: str) -> str:
     return peer or "everyone"

@@ -1,1 +1,1 @@
-"""Simulator: real nodes in virtual time, with a network, disks, clocks and faults of its own."""
+"""A deterministic simulator that runs real nodes with a virtual clock, network and disks."""

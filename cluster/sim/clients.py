@@ -1,14 +1,13 @@
-"""Clients of a cluster: each asks one node after the other until one answers, and notes how it ended.
+"""Simulated clients, which retry each operation on different nodes and record its outcome.
 
-`Clients` is what all loads share: tries, patience, and what may be asked twice. A subclass is a
-script: it decides what is asked next. `MixedClients` reads and changes keys, `room_clients` plays in
-rooms; `cluster.experiments.compare_schedules` asks five architectures the same things. Scripts run
-on whatever has `Nodes`: a simulated world, or real processes.
+`Clients` implements retries and timeouts, and a subclass defines the workload. `MixedClients` reads
+and writes keys, `room_clients` sends messages to rooms, and `cluster.experiments.compare_schedules`
+runs one workload on five architectures. A workload runs on any implementation of `Nodes`, whether
+simulated or real.
 
-An operation's outcome is what its client may believe: `ok` if any try was acknowledged, `failed`
-only if every try was definitely refused, else `maybe`. An acknowledgement that comes after the
-client gave up counts: it was given. Whether answers are right is for the invariants, which read the
-same log.
+An operation's outcome is `ok` if any attempt was acknowledged, `failed` if every attempt was
+definitely rejected, and `maybe` otherwise. An acknowledgement counts even if it arrives after the
+client timed out. The invariants read the same log to check that the responses are correct.
 """
 
 from __future__ import annotations
@@ -40,13 +39,13 @@ from cluster.store.crdt import CounterAdd, SetAdd, SetRemove, typed
 from cluster.store.versions import EMPTY, Context, Versions
 
 REFUSED_US: Final = MS
-"""How long it takes to learn that nobody takes connections."""
+"""Time until a client sees that a connection is refused."""
 PAUSE_MAX_US: Final = SECOND // 5
-"""Between two tries, at most."""
+"""Maximum pause between two attempts."""
 
 
 class Nodes(Protocol):
-    """A cluster as clients reach it, and their clock. A simulated `World` is one."""
+    """The clients' view of a cluster and its clock. The simulator's `World` implements it."""
 
     @property
     def now(self) -> int: ...
@@ -56,105 +55,106 @@ class Nodes(Protocol):
     def after(self, delay: int, action: Callable[[], None]) -> None: ...
 
     def takes(self, name: str) -> bool:
-        """Whether a node accepts connections: there is a process, be it a stopped one."""
+        """Return whether a node accepts connections, which a paused process also does."""
         ...
 
     def ask(self, name: str, request: Any, then: Callable[[Response | None], None]) -> None:
-        """Ask a node; `then` gets its answer, or None when the connection broke."""
+        """Send a request. `then` receives the response, or None if the connection breaks."""
         ...
 
 
 class SeededNodes(Nodes, Protocol):
-    """Nodes whose clients draw from one seed."""
+    """A cluster that also provides seeded random streams for its clients."""
 
     @property
     def random(self) -> RandomStreams: ...
 
 
 class TriedOperation(ClientOperation):
-    """An operation that may be tried at several nodes."""
+    """An operation that can be attempted on several nodes."""
 
     repeatable: bool = True
-    """To do it twice is the same as once: tried again although an earlier try may have been done."""
+    """Whether the operation is idempotent, so that it can be retried after an unknown outcome."""
     tries: int = 0
     unsure: int = 0
-    """Tries that were sent and not definitely refused."""
+    """Number of attempts that were sent and not definitely rejected."""
     refused: bool = False
-    """The last answer was a refusal."""
+    """Whether the latest response was a rejection."""
     gave_up_at: int = 0
-    """When its client went on without an answer, if one came after that."""
+    """Time when the client gave up. It is set only if an acknowledgement arrived later."""
 
 
 Tried = TypeVar("Tried", bound=TriedOperation)
 
 
 class Clients(Generic[Tried]):
-    """All clients of one run. What they ask is a subclass's."""
+    """Base class for the clients of one run. A subclass defines the workload."""
 
     tries_max = 4
     keeps_trying = False
-    """A try that was due when the load stopped is still made. (Worlds differ in it, and a seed's
-    must stay what it was.)"""
+    """Whether a scheduled retry still runs after `stop`. Changing this for an existing workload
+    changes the results of its seeds.
+    """
 
     def __init__(
         self, nodes: Nodes, names: list[str], log: OperationLog[Tried] | None = None
     ) -> None:
         self.nodes = nodes
         self.names = names
-        """Shared with who adds nodes: clients learn of newcomers."""
+        """Names of the nodes. The list is shared, so clients see nodes that are added later."""
         self.log = OperationLog[Tried]() if log is None else log
         self.unanswered = 0
-        """Tries that no node has answered yet, also those whose client has given up."""
+        """Number of attempts without a response, including those that have timed out."""
         self.stopped = False
 
     def stop(self) -> None:
-        """No new operations. What is under way ends as it may."""
+        """Stop starting new operations. Operations in progress continue."""
         self.stopped = True
 
     @property
     def now(self) -> int:
         return self.nodes.now
 
-    # --- what scripts decide ---------------------------------------------------------------------
+    # --- hooks for subclasses --------------------------------------------------------------------
 
     def choose(self, rng: Random) -> str:
-        """The node of the next try; empty: there is none to ask."""
+        """Return the node for the next attempt, or "" if no node is available."""
         return rng.choice(self.names)
 
     def patience_us(self, operation: Tried) -> int:
-        """The time that a client waits for one node."""
+        """Return the timeout for one attempt, in microseconds."""
         raise NotImplementedError
 
     def pause_us(self, rng: Random, operation: Tried) -> int:  # noqa: ARG002
-        """Between two tries."""
+        """Return the pause before the next attempt, in microseconds."""
         return rng.randrange(PAUSE_MAX_US)
 
     def asking(self, name: str, operation: Tried) -> object:  # noqa: ARG002
-        """Before each try; what is returned comes back with its answer."""
+        """Prepare for an attempt. The return value is passed to `answered` with the response."""
         return None
 
     def answered(self, operation: Tried, response: Response | None, asked: object) -> None:
-        """An answer came, perhaps late; None: the node died before it answered."""
+        """Handle a response, which may be late. `response` is None if the node died first."""
         raise NotImplementedError
 
     def silent(self, name: str) -> None:
-        """A client lost its patience with a node."""
+        """Handle a timeout of an attempt on the node `name`."""
 
     def give_up(self, operation: Tried) -> None:
-        """Its client goes on without an answer."""
+        """Record that the client abandoned an operation without an acknowledgement."""
         self.log.end(operation, "maybe" if operation.unsure else "failed", self.now)
 
-    # --- tries -----------------------------------------------------------------------------------
+    # --- attempts --------------------------------------------------------------------------------
 
     def attempt(
         self, operation: Tried, request: Request, rng: Random, then: Callable[[Tried], None]
     ) -> None:
-        """Ask until a node answers, or until to ask again would be wrong. `then` is called once."""
+        """Retry a request until it succeeds or must not be retried, and then call `then` once."""
 
-        def tried(_operation: Tried) -> None:
+        def after_attempt(_operation: Tried) -> None:
             may_repeat = operation.repeatable or not operation.unsure
-            again = operation.tries < self.tries_max and may_repeat and not self.stopped
-            if operation.outcome != "ok" and again:
+            should_retry = operation.tries < self.tries_max and may_repeat and not self.stopped
+            if operation.outcome != "ok" and should_retry:
                 if pause_us := self.pause_us(rng, operation):
                     self.nodes.after(pause_us, next_try)
                 else:
@@ -169,83 +169,82 @@ class Clients(Generic[Tried]):
                 self.give_up(operation)
                 then(operation)
             else:
-                self.ask(self.choose(rng), operation, request, tried)
+                self.ask(self.choose(rng), operation, request, after_attempt)
 
         next_try()
 
     def ask(
         self, name: str, operation: Tried, request: Request, then: Callable[[Tried], None]
     ) -> None:
-        """One try at one node; `then` is called once, when it is answered or given up."""
-        over = False
+        """Make one attempt on one node, and call `then` once on the response or the timeout."""
+        finished = False
 
-        def go_on() -> None:
-            nonlocal over
-            if not over:
-                over = True
+        def finish() -> None:
+            nonlocal finished
+            if not finished:
+                finished = True
                 then(operation)
 
-        def lose_patience() -> None:
-            if not over:
+        def on_timeout() -> None:
+            if not finished:
                 self.silent(name)
-                go_on()
+                finish()
 
-        def answered(response: Response | None) -> None:
+        def on_response(response: Response | None) -> None:
             self.unanswered -= 1
-            self.answered(operation, response, asked)
-            go_on()
+            self.answered(operation, response, attempt_state)
+            finish()
 
-        asked = self.asking(name, operation)
+        attempt_state = self.asking(name, operation)
         operation.tries += 1
         operation.node = NodeId(name)
         if not name or not self.nodes.takes(name):
-            self.nodes.after(REFUSED_US, go_on)  # it cannot have happened
+            self.nodes.after(REFUSED_US, finish)  # The request was not applied.
             return
         operation.unsure += 1
         self.unanswered += 1
-        self.nodes.after(self.patience_us(operation), lose_patience)
-        self.nodes.ask(name, request, answered)
+        self.nodes.after(self.patience_us(operation), on_timeout)
+        self.nodes.ask(name, request, on_response)
 
 
-# --- clients of keys -------------------------------------------------------------------------------
+# --- key-value clients -----------------------------------------------------------------------------
 
 UPDATES: Final[frozenset[OperationKind]] = frozenset({"count", "add", "remove"})
-"""What is asked of counters and sets: tried twice, it might happen twice."""
+"""Operations on counters and sets, which are not idempotent."""
 PATIENCE_US: Final = 3 * SECOND
-"""A client waits this long for one node before it asks another: longer than the node's deadline."""
+"""Client timeout for one attempt. It is longer than the node's own request deadline."""
 BLIND: Final = 0.12
-"""Of the writes, those that did not read first."""
+"""Fraction of plain-key operations that write without reading first."""
 DELETES: Final = 0.12
 READS: Final = 0.35
 CHANGES: Final = 0.25
-"""Of all requests, those for counters and sets."""
+"""Fraction of all operations that use counters and sets."""
 REMOVALS: Final = 0.25
-"""Of the requests for sets that may shrink, those that take something out."""
+"""Fraction of the operations on a shrinkable set that remove an element."""
 AMOUNT_MAX: Final = 9
 
 
 class KeyOperation(TriedOperation):
-    """An operation on a key. What an add puts in is its value and `amount` - 1 more elements; what
-    a remove takes out is its value."""
+    """An operation on a key. For a set, `value` is the element to remove or the first one to add."""
 
     amount: int = 0
-    """What a count adds; how many elements an add puts in."""
+    """The increment of a counter, or the number of elements to add to a set."""
     context: Context = field(default_factory=dict[str, int])
     read: Versions | None = None
-    """What a read was told."""
+    """The versions that a read returned."""
     after: Context | None = None
-    """What its record had seen once a change was made, by its acknowledgement."""
+    """The record's causal context after the write, as reported by the acknowledgement."""
     proof: tuple[NodeId, ...] = ()
-    """Who had a write on disk when it was acknowledged."""
+    """The replicas that had persisted the write when it was acknowledged."""
 
     @property
     def elements(self) -> tuple[str, ...]:
-        """The elements that an add puts in or a remove takes out. No two adds share one."""
+        """The set elements that this operation adds or removes. Each add uses unique elements."""
         return (self.value, *(f"{self.value}.{more}" for more in range(1, self.amount)))
 
 
 class KeyLog(OperationLog[KeyOperation]):
-    """The operations on the keys of one world."""
+    """The history of key operations in one simulation."""
 
     def ask(
         self,
@@ -258,7 +257,7 @@ class KeyLog(OperationLog[KeyOperation]):
         amount: int = 0,
         value: str = "",
     ) -> KeyOperation:
-        """A client wants something, and knows what it has `read` of that key."""
+        """Record the start of an operation. `read` contains the versions that the client has seen."""
         values = [text_of(s.value) for s in read.siblings if s.value is not None]
         deleted = len(values) < len(read.siblings)
         return self.begin(
@@ -277,13 +276,13 @@ class KeyLog(OperationLog[KeyOperation]):
         )
 
     def updates(self, key: str) -> list[KeyOperation]:
-        """The changes of a key, if it is a counter or a set; else none."""
+        """Return the updates of a counter or a set, or an empty list for a plain key."""
         changes = self.changes.get(key, [])
         return changes if changes and changes[0].kind in UPDATES else []
 
 
 class AnswerListener(Protocol):
-    """A listener that gets every answer as it is given."""
+    """A listener for successful read and write responses."""
 
     def wrote(self, op: KeyOperation, response: WriteResponse) -> None: ...
 
@@ -291,10 +290,10 @@ class AnswerListener(Protocol):
 
 
 class KeyClients(Clients[KeyOperation]):
-    """Clients of keys, whatever they ask."""
+    """Base class for clients that operate on keys."""
 
     late_counts = True
-    """An acknowledgement that comes after its client gave up counts."""
+    """Whether an acknowledgement counts if it arrives after the client has given up."""
 
     def __init__(
         self, nodes: Nodes, names: list[str], patience_us: int, kept_max: int | None = None
@@ -326,25 +325,26 @@ class KeyClients(Clients[KeyOperation]):
             case Refusal():
                 op.unsure -= 1
             case _:
-                pass  # "maybe written", or the node died before it answered
+                pass  # The outcome is unknown.
         op.refused = isinstance(response, Refusal)
         if op.ended and op.outcome == "maybe" and not op.unsure:
             op.outcome = "failed"
         op.again = op.changes and op.outcome == "ok" and op.unsure > 1
 
-    def _acknowledged(self, op: KeyOperation, told: tuple[str, ...]) -> None:
+    def _acknowledged(self, op: KeyOperation, values: tuple[str, ...]) -> None:
         if op.outcome != "ok":
             op.gave_up_at = op.ended
-            self.log.end(op, "ok", self.now, told)
+            self.log.end(op, "ok", self.now, values)
 
 
 class MixedClients(KeyClients):
-    """Each does one thing at a time: reads, writes, deletes, counts, changes sets.
+    """Clients that each run a random sequence of reads, writes, deletes, and counter and set
+    updates.
 
-    Written values are unique. Most writers read first and write with what they read as context;
-    some write blind, so that siblings arise. Elements of sets are unique too; some that a client
-    has read are taken out again (without a context: a removal replaces what its minter has seen).
-    Every other counter and set only grows, for those checkers that know nothing else.
+    Written values and set elements are unique. Most writes use the context of a preceding read, and
+    some are blind writes, which create siblings. A removal has no context, so it removes what its
+    coordinator has seen. Half of the counters and sets only grow, for checkers that support nothing
+    else.
     """
 
     def __init__(self, nodes: SeededNodes, options: WorldOptions, names: list[str]) -> None:
@@ -355,23 +355,25 @@ class MixedClients(KeyClients):
     def start(self) -> None:
         for number in range(1, self._options.clients + 1):
             rng = self._random.stream(f"client/{number}")
-            self.nodes.after(rng.randrange(SECOND), lambda n=number, r=rng: self._next(n, r))
+            self.nodes.after(
+                rng.randrange(SECOND), lambda n=number, r=rng: self._start_operation(n, r)
+            )
 
-    def _later(self, client: int, rng: Random) -> None:
+    def _schedule_next(self, client: int, rng: Random) -> None:
         think = int(rng.expovariate(1) * self._options.think_us)
-        self.nodes.after(think, lambda: self._next(client, rng))
+        self.nodes.after(think, lambda: self._start_operation(client, rng))
 
-    def _next(self, client: int, rng: Random) -> None:
+    def _start_operation(self, client: int, rng: Random) -> None:
         if self.stopped:
             return
         if rng.random() < CHANGES:
-            self._change(client, rng)
+            self._use_typed_key(client, rng)
             return
         key = f"r{rng.randrange(self._options.keys)}"
-        chance = rng.random()
-        if chance < READS:
-            self._read(client, key, rng, lambda _op: self._later(client, rng))
-        elif chance < READS + BLIND:
+        roll = rng.random()
+        if roll < READS:
+            self._read(client, key, rng, lambda _op: self._schedule_next(client, rng))
+        elif roll < READS + BLIND:
             self._write(client, key, rng, None)
         else:
             self._read(client, key, rng, lambda op: self._write(client, key, rng, op))
@@ -383,9 +385,11 @@ class MixedClients(KeyClients):
         self.attempt(op, GetRequest(key.encode()), rng, then)
 
     def _write(self, client: int, key: str, rng: Random, read: KeyOperation | None) -> None:
-        """With what a read told, or blind. A read that failed is followed by no write."""
+        """Write with the context of `read`, or blindly if it is None. Skip the write if the read
+        failed.
+        """
         if self.stopped or (read is not None and read.outcome != "ok"):
-            self._later(client, rng)
+            self._schedule_next(client, rng)
             return
         versions = (read.read if read is not None else None) or EMPTY
         context = versions.context
@@ -396,37 +400,37 @@ class MixedClients(KeyClients):
         request: Request = PutRequest(key.encode(), op.value.encode(), "text/plain", context)
         if deletes:
             request = DeleteRequest(key.encode(), context)
-        self.attempt(op, request, rng, lambda _op: self._later(client, rng))
+        self.attempt(op, request, rng, lambda _op: self._schedule_next(client, rng))
 
     # --- counters and sets -----------------------------------------------------------------------
 
-    def _change(self, client: int, rng: Random) -> None:
+    def _use_typed_key(self, client: int, rng: Random) -> None:
         counters, sets = self._options.counters, self._options.sets
         number = rng.randrange(counters + sets)
         counter = number < counters
-        place = number if counter else number - counters
-        grows = place % 2 == 0
-        key = f"{'c' if counter else 's'}{place}"
-        chance = rng.random()
-        if chance < READS:
-            self._read(client, key, rng, lambda _op: self._later(client, rng))
+        index = number if counter else number - counters
+        grows = index % 2 == 0
+        key = f"{'c' if counter else 's'}{index}"
+        roll = rng.random()
+        if roll < READS:
+            self._read(client, key, rng, lambda _op: self._schedule_next(client, rng))
         elif counter:
             amount = rng.randint(1, AMOUNT_MAX)
             if not grows and rng.random() < 1 / 3:
                 amount = -amount
             self._update(self.history.ask(client, "count", key, self.now, amount=amount), rng)
-        elif not grows and chance > 1 - REMOVALS:
-            self._read(client, key, rng, lambda op: self._take_out(client, rng, op))
+        elif not grows and roll > 1 - REMOVALS:
+            self._read(client, key, rng, lambda op: self._remove_element(client, rng, op))
         else:
             amount = 1 if grows else rng.randint(1, 2)
             self._update(self.history.ask(client, "add", key, self.now, amount=amount), rng)
 
-    def _take_out(self, client: int, rng: Random, read: KeyOperation) -> None:
-        """One element that the client has just read. A read that showed none is all there is."""
-        found = typed(read.read) if read.outcome == "ok" and read.read is not None else None
-        elements = found[1] if found is not None else None
+    def _remove_element(self, client: int, rng: Random, read: KeyOperation) -> None:
+        """Remove a random element of those that `read` returned. Do nothing if it returned none."""
+        typed_value = typed(read.read) if read.outcome == "ok" and read.read is not None else None
+        elements = typed_value[1] if typed_value is not None else None
         if self.stopped or not isinstance(elements, list) or not elements:
-            self._later(client, rng)
+            self._schedule_next(client, rng)
             return
         value = str(rng.choice(elements))
         self._update(self.history.ask(client, "remove", read.key, self.now, value=value), rng)
@@ -436,31 +440,33 @@ class MixedClients(KeyClients):
         request = UpdateRequest(
             op.key.encode(), CounterAdd(op.amount) if op.kind == "count" else update
         )
-        self.attempt(op, request, rng, lambda done: self._later(done.client, rng))
+        self.attempt(op, request, rng, lambda done: self._schedule_next(done.client, rng))
 
 
 def values_of(versions: Versions) -> tuple[str, ...]:
-    """The values of all siblings, without tombstones; of a typed key its one value as text."""
-    found = typed(versions)
-    if found is not None:
-        return (str(found[1]),)
+    """Return the siblings' values without tombstones, or the single value of a typed key as text."""
+    typed_value = typed(versions)
+    if typed_value is not None:
+        return (str(typed_value[1]),)
     return tuple(text_of(s.value) for s in versions.siblings if s.value is not None)
 
 
-# --- histories for others' checkers ------------------------------------------------------------------
+# --- histories for external checkers -----------------------------------------------------------------
 
 _JEPSEN_ENDS: Final[dict[str, JepsenEnd]] = {"ok": "ok", "failed": "fail", "maybe": "info"}
 
 
 def jepsen_history(log: KeyLog) -> list[JepsenOp]:
-    """The operations of a world for `cluster.analysis.exports`. Typed values are shown as people
-    see them; a plain key that holds several values is a read of them all."""
+    """Convert the log to a Jepsen history for `cluster.analysis.exports`.
+
+    Typed values are decoded. A read of a key with siblings returns a list of all its values.
+    """
     return history_of(
         OpInterval(
             op.kind,
             op.key,
-            None if op.kind in ("read", "delete") else _asked(op),
-            _shown(op.read) if op.read is not None else None,
+            None if op.kind in ("read", "delete") else _argument(op),
+            _read_result(op.read) if op.read is not None else None,
             op.invoked,
             op.gave_up_at or op.ended or None,
             _JEPSEN_ENDS[op.outcome],
@@ -469,33 +475,38 @@ def jepsen_history(log: KeyLog) -> list[JepsenOp]:
     )
 
 
-def _asked(op: KeyOperation) -> object:
+def _argument(op: KeyOperation) -> object:
     return op.amount if op.kind == "count" else op.value
 
 
-def _shown(versions: Versions) -> object:
-    found = typed(versions)
-    if found is not None:
-        return found[1]
+def _read_result(versions: Versions) -> object:
+    typed_value = typed(versions)
+    if typed_value is not None:
+        return typed_value[1]
     values = [text_of(s.value) for s in versions.siblings if s.value is not None]
     return values if len(values) > 1 else next(iter(values), None)
 
 
 def history_rows(log: KeyLog) -> list[dict[str, Any]]:
-    """Invocations and completions in order of time, as Jepsen writes them: {type, f, process, key,
-    value, time}. One that nobody knows the end of is "info"."""
+    """Return invocations and completions in time order, as rows in Jepsen's format.
+
+    An operation with an unknown outcome completes with the type "info".
+    """
     rows: list[tuple[int, int, dict[str, Any]]] = []
     for op in log.operations.values():
-        asked, told = _asked(op), _asked(op)
+        argument, result = _argument(op), _argument(op)
         if op.kind == "read":
             siblings = op.read.siblings if op.read is not None else ()
-            asked, told = None, sorted(text_of(s.value) for s in siblings if s.value is not None)
-        word = {"read": "get", "write": "put"}.get(op.kind, op.kind)
-        base = {"f": word, "process": op.client, "key": op.key}
-        begun = {"type": "invoke", **base, "value": asked, "time": op.invoked}
-        rows.append((op.invoked, op.number, begun))
+            argument, result = (
+                None,
+                sorted(text_of(s.value) for s in siblings if s.value is not None),
+            )
+        function = {"read": "get", "write": "put"}.get(op.kind, op.kind)
+        base = {"f": function, "process": op.client, "key": op.key}
+        invocation = {"type": "invoke", **base, "value": argument, "time": op.invoked}
+        rows.append((op.invoked, op.number, invocation))
         if ended := op.gave_up_at or op.ended:
-            end = {"type": _JEPSEN_ENDS[op.outcome], **base, "value": told, "time": ended}
+            end = {"type": _JEPSEN_ENDS[op.outcome], **base, "value": result, "time": ended}
             rows.append((ended, op.number, end))
     rows.sort(key=lambda row: row[:2])
     return [{"index": index, **row} for index, (_, _, row) in enumerate(rows)]

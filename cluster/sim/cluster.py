@@ -1,13 +1,12 @@
-"""A cluster of real nodes in a simulated world: started, waited for, asked, and read from above.
+"""A cluster of simulated nodes, with helpers to start it, send requests and check convergence.
 
-`SimulatedCluster` knows which nodes should run and answers what an observer who sees every node and
-every disk can answer: do they agree, is a partition still on its way, do all owners of a key hold
-the same? Trials, comparisons, experiments and tests wait for these answers and add only what is
-their own.
+`SimulatedCluster` knows which nodes should be running, and can inspect every node and disk. It
+reports whether the nodes agree, whether partition transfers have finished, and whether all replicas
+of a key are equal. Trials, comparisons, experiments and tests build on these checks.
 
-To watch a cluster, add to the lists of its `World`: `watchers` are told facts, `packet_watchers`
-what nodes receive, `persist_watchers` what goes to disk. Faults are done by the world (`kill`,
-`pause`, `network.cut` ...) or, as episodes that end, by `cluster.sim.faults`.
+To observe a cluster, append callbacks to its `World`: `watchers` receive facts, `packet_watchers`
+receive packets, and `persist_watchers` receive disk writes. Inject faults through the `World`
+(`kill`, `pause`, `network.cut`), or as timed episodes with `cluster.sim.faults`.
 """
 
 from __future__ import annotations
@@ -28,19 +27,19 @@ from cluster.store.ring import lay_out, partition_of
 from cluster.store.versions import Versions
 
 LOOK_US: Final = 20 * MS
-"""How often a condition is looked at: some cost a step for every partition of every node."""
+"""Simulated time between checks of a condition. Some checks visit every partition of every node."""
 ANSWERED_WITHIN_US: Final = 10 * SECOND
-"""For one request; longer than any node's own deadline."""
+"""Timeout for one request. It is longer than any deadline within a node."""
 AT_ONCE: Final = 64
-"""Requests that `ask_all` keeps open at any moment."""
+"""Default number of concurrent requests in `ask_all`."""
 
 
 class NotReachedError(Exception):
-    """The cluster did not get where its caller needs it. One sentence."""
+    """The simulated cluster did not reach the expected state in time."""
 
 
 class TimedAnswer(Struct, frozen=True):
-    """The answer to one request (None: the node died before it), and how long it took."""
+    """The response to one request and its latency. The response is None if the node died first."""
 
     response: Response
     took_us: int
@@ -52,37 +51,45 @@ class TimedAnswer(Struct, frozen=True):
 
     @property
     def values(self) -> tuple[str, ...] | None:
-        """The values that a read showed: those of all siblings, none if absent; None if it failed."""
+        """The values that a read returned. The tuple is empty for an absent key, and None means
+        failure.
+        """
         if not isinstance(self.response, ReadResponse):
             return None
-        found = (sibling.value for sibling in self.response.versions.siblings)
-        return tuple(value.decode() for value in found if value is not None)
+        raw_values = (sibling.value for sibling in self.response.versions.siblings)
+        return tuple(value.decode() for value in raw_values if value is not None)
 
 
 class SimulatedCluster:
-    """The nodes that should run in one world."""
+    """The set of nodes that should be running in one simulation."""
 
     def __init__(self, world: World, expected: list[str] | None = None) -> None:
-        """`expected`: names of the nodes that should run, if somebody else keeps that list, as a
-        fault injector does. It is read again at every look, never copied."""
+        """Wrap a simulation. `expected` lists the nodes that should be running.
+
+        The list is shared and not copied, so a fault injector can keep it up to date.
+        """
         self.world = world
         self.expected: list[str] = [] if expected is None else expected
 
     # --- nodes ---------------------------------------------------------------------------------
 
     def found(self, size: int) -> None:
-        """Start n1, n2, ...; all join through n1. To wait for them is the caller's."""
+        """Start the nodes n1, n2 and so on, which join through n1. This method doesn't wait for
+        them.
+        """
         for number in range(1, size + 1):
             self.start(f"n{number}")
 
     def start(self, name: str, seeds: tuple[str, ...] | None = None) -> None:
-        """Start a node that should run from now on. It joins through `seeds`, or the first node."""
+        """Start a node and expect it to keep running. It joins through `seeds`, or through the
+        first node.
+        """
         contacts = tuple(self.expected[:1]) if seeds is None else seeds
         self.expected.append(name)
         self.world.start(name, contacts)
 
     def kill(self, name: str, *, silent: bool = False) -> None:
-        """Kill a node that need not run any more. `silent`: its machine loses its power."""
+        """Kill a node and stop expecting it to run. If `silent` is true, simulate a power failure."""
         self.expected.remove(name)
         self.world.kill(name, silent=silent)
 
@@ -92,20 +99,20 @@ class SimulatedCluster:
         return node
 
     def running(self) -> list[Node]:
-        """All that should run and do."""
+        """Return the expected nodes that are currently running."""
         host = self.world.host
         return [node for name in self.expected if (node := host(name).node) is not None]
 
-    # --- has it converged? ----------------------------------------------------------------------
+    # --- convergence checks ---------------------------------------------------------------------
 
     def agreed(self) -> bool:
-        """All run, with one view of the members and one ring, of exactly them."""
+        """Return whether all expected nodes are running and agree on the membership and the ring."""
         nodes = self.running()
         if not nodes or len(nodes) != len(self.expected):
             return False
         view, ring = nodes[0].members.digest(), nodes[0].placement.ring
         for node in nodes:
-            # By digest first: a world that is still forming is looked at before each event, and that ends most looks.
+            # Compare digests first. This check runs before every event while the cluster forms.
             if node.members.digest() != view or node.placement.ring.digest != ring.digest:
                 return False
         config = self.world.config
@@ -113,39 +120,42 @@ class SimulatedCluster:
         return ring.members == lay_out(config.architecture, config.ring, names).members
 
     def one_master(self) -> bool:
-        """One node leads and nobody follows another. In a masterless cluster nobody leads."""
+        """Return whether exactly one node leads and no node follows another master.
+
+        For a masterless cluster, return whether no node leads.
+        """
         rules = [node.policy.rule() for node in self.running()]
         followed = {rule.master for rule in rules if rule.master}
-        wanted = 0 if self.world.config.architecture.kind == "masterless" else 1
-        return sum(rule.leads for rule in rules) == len(followed) == wanted
+        expected_masters = 0 if self.world.config.architecture.kind == "masterless" else 1
+        return sum(rule.leads for rule in rules) == len(followed) == expected_masters
 
     def filled(self) -> bool:
-        """No partition is on its way to a new owner."""
+        """Return whether all partition transfers have finished."""
         return not any(node.transfers.filling for node in self.running())
 
     def settled(self) -> bool:
-        """All agree and own what they should."""
+        """Return whether the nodes agree on the ring and all partition transfers have finished."""
         return self.agreed() and self.filled()
 
     def hints_delivered(self) -> bool:
-        """Nobody keeps a write for somebody else, in memory or on disk."""
+        """Return whether no node has a pending hint, either in memory or on disk."""
         return not any(
             node.hints.depths() or self.world.hosts[node.name].disk.durable.hints
             for node in self.running()
         )
 
     def copies(self, key: bytes) -> dict[NodeId, Versions | None]:
-        """The records that the owners of a key have on disk."""
+        """Return the versions of a key that each of its owners has on disk."""
         ring = self.running()[0].placement.ring
         partition = partition_of(key, ring.partitions)
-        found: dict[NodeId, Versions | None] = {}
+        versions_by_owner: dict[NodeId, Versions | None] = {}
         for owner in ring.owners[partition]:
             record = self.world.hosts[owner].disk.record(partition, key)
-            found[owner] = record.versions if record is not None else None
-        return found
+            versions_by_owner[owner] = record.versions if record is not None else None
+        return versions_by_owner
 
     def differing(self, keys: Iterable[bytes]) -> list[bytes]:
-        """Of these keys, those of which two owners hold different versions."""
+        """Return the keys whose owners store different versions."""
         different: list[bytes] = []
         for key in keys:
             first, *others = self.copies(key).values()
@@ -156,20 +166,22 @@ class SimulatedCluster:
     # --- time ----------------------------------------------------------------------------------
 
     def run(self, span_us: int) -> None:
-        """Let so much time pass."""
+        """Advance the simulation by `span_us` microseconds."""
         self.world.run(self.world.now + span_us)
 
     def wait(
         self, condition: Callable[[], bool], within_us: int, what: str, look_us: int = LOOK_US
     ) -> int:
-        """Until the condition holds; returns how long it took. Raises NotReachedError if it does
-        not."""
-        world, began = self.world, self.world.now
+        """Run the simulation until the condition is true, and return the elapsed microseconds.
+
+        Raise `NotReachedError` after `within_us`.
+        """
+        world, started_at = self.world, self.world.now
         while not condition():
-            if world.now - began >= within_us:
+            if world.now - started_at >= within_us:
                 raise NotReachedError(f"not within {within_us / SECOND:g} s: {what}")
             world.run(world.now + look_us)
-        return world.now - began
+        return world.now - started_at
 
     # --- requests ------------------------------------------------------------------------------
 
@@ -179,36 +191,36 @@ class SimulatedCluster:
         at_once: int = AT_ONCE,
         progress: Callable[[int], None] | None = None,
     ) -> list[TimedAnswer]:
-        """Ask nodes many things, `at_once` at a time; the answers in the order asked.
+        """Send requests, `at_once` at a time, and return the responses in request order.
 
-        `progress` is told how many were answered. Raises NotReachedError when for
-        `ANSWERED_WITHIN_US` no answer comes at all.
+        `progress` is called with the number of responses so far. Raise `NotReachedError` if no
+        response arrives for `RESPONSE_TIMEOUT_US`.
         """
         world = self.world
-        waiting: Iterator[tuple[int, tuple[str, Request]]] = enumerate(asks)
-        answers: dict[int, TimedAnswer] = {}
-        asked = 0
+        pending: Iterator[tuple[int, tuple[str, Request]]] = enumerate(asks)
+        responses: dict[int, TimedAnswer] = {}
+        sent = 0
 
-        def ask_next() -> None:
-            nonlocal asked
-            following = next(waiting, None)
-            if following is None:
+        def send_next() -> None:
+            nonlocal sent
+            item = next(pending, None)
+            if item is None:
                 return
-            number, (name, request) = following
-            asked, began = asked + 1, world.now
+            number, (name, request) = item
+            sent, started_at = sent + 1, world.now
 
-            def answered(response: Response) -> None:
-                answers[number] = TimedAnswer(response, world.now - began)
+            def on_response(response: Response) -> None:
+                responses[number] = TimedAnswer(response, world.now - started_at)
                 if progress is not None:
-                    progress(len(answers))
-                ask_next()
+                    progress(len(responses))
+                send_next()
 
-            world.ask(name, request, answered)
+            world.ask(name, request, on_response)
 
         for _ in range(at_once):
-            ask_next()
-        while len(answers) < asked:
-            before = len(answers)
-            if not world.until(lambda before=before: len(answers) > before, ANSWERED_WITHIN_US):
+            send_next()
+        while len(responses) < sent:
+            before = len(responses)
+            if not world.until(lambda before=before: len(responses) > before, ANSWERED_WITHIN_US):
                 raise NotReachedError(f"no answer within {ANSWERED_WITHIN_US / SECOND:g} s")
-        return [answers[number] for number in sorted(answers)]
+        return [responses[number] for number in sorted(responses)]

@@ -1,12 +1,10 @@
-"""Simulated disk: group commits, what of them survives a crash, and disks that are full, slow or
-rot.
+"""A simulated disk with group commit, crashes, exhausted space, slow commits and corruption.
 
-Like the real store (`cluster.runtime.disk`) it shows every write at once and makes it durable by
-group commit: one commit at a time, and what queues up meanwhile is the next. A crash keeps what was
-committed; the commit under way is kept or lost as a whole, as a transaction is. A full disk refuses
-the commit and everything queued behind it, and undoes them. Rot is a record whose checksum no
-longer fits: it reads as absent until it is written again. The world calls `begin` and `end` of each
-commit.
+As in the real store (`cluster.runtime.disk`), a write is visible immediately and becomes durable
+with the next commit. One commit runs at a time. A crash keeps all finished commits, and either
+keeps or loses the whole commit in progress. A full disk rejects and rolls back the commit and all
+writes queued behind it. A corrupt record reads as absent until it is rewritten. The simulator calls
+`begin` and `end` for each commit.
 """
 
 from __future__ import annotations
@@ -32,14 +30,14 @@ from cluster.store.merkle import ROW_BYTES
 from cluster.store.versions import Record, leaf_range
 
 SYNC_US: Final = (200, 2_000)
-"""How long a commit takes, least and most: a disk with a cache that survives power loss."""
+"""Minimum and maximum duration of a commit, typical of a disk with a battery-backed cache."""
 
 position = lru_cache(maxsize=65_536)(versions.position)
-"""Looked up again and again by the searches below."""
+"""Cached version of `versions.position`, because binary searches call it repeatedly."""
 
 
 class Tables:
-    """Records, hints and blobs in dictionaries: one state of a disk."""
+    """The contents of a disk: its records, hints and metadata."""
 
     def __init__(self) -> None:
         self.records: dict[int, dict[bytes, Record]] = {}
@@ -48,9 +46,9 @@ class Tables:
         self._order: dict[int, list[bytes]] = {}
 
     def copy(self) -> Tables:
-        """The same state, to be changed apart."""
+        """Return an independent copy of the tables."""
         copy = Tables()
-        copy.records = {p: dict(held) for p, held in self.records.items()}
+        copy.records = {p: dict(partition_records) for p, partition_records in self.records.items()}
         copy.hints = dict(self.hints)
         copy.metas = dict(self.metas)
         return copy
@@ -59,10 +57,10 @@ class Tables:
         for write in writes:
             match write:
                 case PutRecord():
-                    held = self.records.setdefault(write.partition, {})
-                    if write.key not in held and write.partition in self._order:
+                    partition_records = self.records.setdefault(write.partition, {})
+                    if write.key not in partition_records and write.partition in self._order:
                         insort(self._order[write.partition], write.key, key=position)
-                    held[write.key] = write.record
+                    partition_records[write.key] = write.record
                 case DropRecord(partition, key):
                     if self.records.get(partition, {}).pop(key, None) is not None:
                         self._order.pop(partition, None)
@@ -78,7 +76,7 @@ class Tables:
                     self._order.clear()
 
     def ordered(self, partition: int) -> list[bytes]:
-        """The keys of a partition, by position. Not to be changed."""
+        """Return a partition's keys in hash order. The caller must not modify the list."""
         order = self._order.get(partition)
         if order is None:
             order = self._order[partition] = sorted(self.records.get(partition, ()), key=position)
@@ -86,92 +84,94 @@ class Tables:
 
 
 class Disk:
-    """One machine's disk: `cluster.effects.Records` for the node that runs on it."""
+    """The disk of one simulated machine. It implements `cluster.effects.Records`."""
 
     def __init__(self) -> None:
         self.epoch = 0
-        """The last boot that used it; 0 when it is new."""
+        """Epoch of the last boot that used this disk, or 0 for a new disk."""
         self.commits = 0
-        """What of them is durable."""
+        """Number of write batches that have become durable."""
         self.full = False
         self.sync_us: tuple[int, int] = SYNC_US
         self.durable = Tables()
-        self._seen = self.durable
-        """What the running node sees: durable, and everything it has asked for since."""
+        self._visible = self.durable
+        """The state that the running node reads, which includes uncommitted writes."""
         self._queued: list[Persist] = []
         self._committing: list[Persist] = []
-        self._rotten: set[tuple[int, bytes]] = set()
+        self._corrupt: set[tuple[int, bytes]] = set()
         self.found: list[int] = []
-        """Partitions of which a damaged record was read and not yet told: the world tells."""
-        self._told: set[tuple[int, bytes]] = set()
+        """Partitions in which a corrupt record was read. The simulator reports them to the node."""
+        self._reported: set[tuple[int, bytes]] = set()
 
     # --- crashes and faults --------------------------------------------------------------------
 
     def open(self) -> None:
         self._queued, self._committing = [], []
-        self._seen = self.durable.copy()
+        self._visible = self.durable.copy()
         self.found.clear()
-        self._told.clear()
+        self._reported.clear()
 
     def crash(self, *, committed: bool) -> None:
-        """The node died; `committed` says whether the commit under way had come through."""
+        """Simulate a crash of the node. `committed` specifies whether the commit in progress
+        survives.
+        """
         if committed and not self.full:
             for persist in self._committing:
                 self._make_durable(persist)
         self._queued, self._committing = [], []
-        self._seen = self.durable
+        self._visible = self.durable
 
     def wipe(self) -> None:
-        """Everything on it is gone, also which boot was the last."""
+        """Erase the disk, including its boot epoch."""
         self.epoch = self.commits = 0
-        self.durable = self._seen = Tables()
-        self._rotten.clear()
+        self.durable = self._visible = Tables()
+        self._corrupt.clear()
 
     def backup(self) -> Disk:
         """Return a copy of the durable state, like a file system snapshot."""
         copy = Disk()
         copy.epoch, copy.commits = self.epoch, self.commits
-        copy.durable = copy._seen = self.durable.copy()
-        copy._rotten = set(self._rotten)
+        copy.durable = copy._visible = self.durable.copy()
+        copy._corrupt = set(self._corrupt)
         return copy
 
     def rot(self, partition: int, key: bytes) -> bool:
-        """Damage one durable record; False if there is no such record."""
+        """Corrupt one durable record. Return False if the record doesn't exist."""
         if key not in self.durable.records.get(partition, {}):
             return False
-        self._rotten.add((partition, key))
-        self._told.discard((partition, key))
+        self._corrupt.add((partition, key))
+        self._reported.discard((partition, key))
         return True
 
     def places(self) -> list[tuple[int, bytes]]:
-        """All durable records as (partition, key), sorted."""
+        """Return the (partition, key) of every durable record, in storage order."""
         return [(p, k) for p in sorted(self.durable.records) for k in self.durable.ordered(p)]
 
     def rotten(self) -> list[tuple[int, bytes]]:
-        """All damaged records, sorted."""
-        return sorted(self._rotten)
+        """Return the (partition, key) of every corrupt record, sorted."""
+        return sorted(self._corrupt)
 
     def record(self, partition: int, key: bytes) -> Record | None:
-        """A durable and undamaged record, or None."""
-        if (partition, key) in self._rotten:
+        """Return the durable record of a key, or None if it is missing or corrupt."""
+        if (partition, key) in self._corrupt:
             return None
         return self.durable.records.get(partition, {}).get(key)
 
     # --- commits -------------------------------------------------------------------------------
 
     def persist(self, persist: Persist) -> bool:
-        """Queue writes; they are seen at once. True when a commit must begin now."""
-        self._seen.apply(persist.writes)
+        """Queue writes and make them visible. Return whether the caller must start a commit."""
+        self._visible.apply(persist.writes)
         self._queued.append(persist)
         return not self._committing and len(self._queued) == 1
 
     def begin(self) -> bool:
-        """Begin a commit of all that is queued; False when nothing is."""
+        """Start a commit of all queued writes. Return False if there are none."""
         self._committing, self._queued = self._queued, []
         return bool(self._committing)
 
     def end(self) -> tuple[int, list[int]]:
-        """The commit is through: the highest token on disk, or the tokens that were refused."""
+        """Finish the commit, and return the highest durable token and the list of rejected tokens."""
         batch, self._committing = self._committing, []
         if not self.full:
             for persist in batch:
@@ -179,7 +179,7 @@ class Disk:
             return batch[-1].token, []
         lost = [persist.token for persist in (*batch, *self._queued)]
         self._queued = []
-        self._seen = self.durable.copy()
+        self._visible = self.durable.copy()
         return 0, lost
 
     @property
@@ -190,42 +190,46 @@ class Disk:
     def _make_durable(self, persist: Persist) -> None:
         self.commits += 1
         self.durable.apply(persist.writes)
-        if self._rotten:
+        if self._corrupt:
             for write in persist.writes:
                 if isinstance(write, PutRecord | DropRecord):
-                    self._rotten.discard((write.partition, write.key))
+                    self._corrupt.discard((write.partition, write.key))
 
     # --- reading (`cluster.effects.Records`) -----------------------------------------------------
 
     def load(self, partition: int, key: bytes) -> Record | None:
-        """The record of a key, or None."""
-        held = self._seen.records.get(partition)
-        if held is None or (self._rotten and self._is_rotten(partition, key)):
+        """Return the record of a key, or None if it is missing or corrupt."""
+        partition_records = self._visible.records.get(partition)
+        if partition_records is None or (self._corrupt and self._is_corrupt(partition, key)):
             return None
-        return held.get(key)
+        return partition_records.get(key)
 
-    def _is_rotten(self, partition: int, key: bytes) -> bool:
-        """Damaged on disk, and not written again since."""
-        if (partition, key) not in self._rotten:
+    def _is_corrupt(self, partition: int, key: bytes) -> bool:
+        """Return whether a record is corrupt and has not been rewritten since."""
+        if (partition, key) not in self._corrupt:
             return False
-        seen = self._seen.records.get(partition, {}).get(key)
-        damaged = seen is self.durable.records.get(partition, {}).get(key)
-        if damaged and (partition, key) not in self._told:
-            self._told.add((partition, key))
+        visible_record = self._visible.records.get(partition, {}).get(key)
+        damaged = visible_record is self.durable.records.get(partition, {}).get(key)
+        if damaged and (partition, key) not in self._reported:
+            self._reported.add((partition, key))
             self.found.append(partition)
         return damaged
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
-        """Records of a partition after `after`, by position, about `bytes_max` of them."""
+        """Return about `bytes_max` bytes of a partition's records that follow `after` in hash
+        order.
+        """
         return self.leaf(partition, 0, 1, after, bytes_max)
 
     def leaf(
         self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int
     ) -> list[tuple[bytes, Record]]:
-        """The same for the keys of one leaf of a hash tree: one range of positions."""
-        found: list[tuple[bytes, Record]] = []
+        """Return about `bytes_max` bytes of the records of one Merkle tree leaf that follow
+        `after`.
+        """
+        page: list[tuple[bytes, Record]] = []
         size = 0
-        order = self._seen.ordered(partition)
+        order = self._visible.ordered(partition)
         first, end = leaf_range(leaf, leaves)
         begin = max(first, position(after)) if after else first
         start = bisect_right(order, begin, key=position) if begin else 0
@@ -234,22 +238,22 @@ class Disk:
             if size >= bytes_max or (leaves > 1 and position(key) >= end):
                 break
             record = self.load(partition, key)
-            if record is not None and key:  # as the real disk
-                found.append((key, record))
+            if record is not None and key:  # The real store also skips an empty key.
+                page.append((key, record))
                 values = sum(len(s.value or b"") for s in record.versions.siblings)
                 size += len(key) + values + ROW_BYTES
-        return found
+        return page
 
     def keys(self, partition: int) -> int:
-        """The number of keys held of a partition."""
-        held = self._seen.records.get(partition)
-        return len(held) if held else 0
+        """Return the number of keys in a partition."""
+        partition_records = self._visible.records.get(partition)
+        return len(partition_records) if partition_records else 0
 
     def hints(self) -> Iterator[tuple[NodeId, int, bytes, int]]:
-        """All hints as (target, partition, key, at)."""
-        for (target, partition, key), at in list(self._seen.hints.items()):
+        """Yield every hint as (target, partition, key, creation time)."""
+        for (target, partition, key), at in list(self._visible.hints.items()):
             yield target, partition, key, at
 
     def meta(self, name: str) -> bytes | None:
-        """A blob stored with `PutMeta`, or None."""
-        return self._seen.metas.get(name)
+        """Return a value stored with `PutMeta`, or None if it is missing."""
+        return self._visible.metas.get(name)

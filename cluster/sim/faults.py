@@ -1,14 +1,14 @@
-"""Faults of a simulated world, as episodes: drawn from the seed, done to the world, and undone.
+"""Fault injection for simulations, organized as seeded episodes.
 
-To add a fault: a row in `cluster.faults.FAULTS`, which names it for everybody; one in
-`SIMULATED_FAULTS`, which says whom it hits and how it is done; and in `cluster.sim.schedules` how often it comes
-in which schedule.
+An episode injects one fault and heals it later. Episodes are numbered in time order, and any subset
+of them is a valid schedule, which allows a failing run to be shrunk.
 
-An episode begins, lasts, and is undone. Episodes are numbered in order of time, and any subset of them is again a
-schedule, which is what lets a failing run be shrunk.
+The durability guarantees assume that fewer than W nodes lose data. Only the nodes from `victims`
+therefore ever lose a disk or a record, so one of the W replicas of every acknowledged write
+survives.
 
-The premise of every promise about data is kept here: only `victims`, fewer than W nodes, ever lose
-a disk or what is on it, so that of the W disks that prove a write one always survives.
+To add a fault, name it in `cluster.faults.FAULTS`, define its targets and actions in
+`SIMULATED_FAULTS`, and give it a frequency in `cluster.sim.schedules`.
 """
 
 from __future__ import annotations
@@ -34,7 +34,9 @@ from cluster.sim.world import EPOCH_US, RandomStreams, World
 
 
 class Episode(Struct, frozen=True):
-    """One fault and its end. Times are microseconds since the safety phase began."""
+    """One fault with its start time and duration, in microseconds from the start of the fault
+    phase.
+    """
 
     number: int
     kind: LastingFault
@@ -43,16 +45,21 @@ class Episode(Struct, frozen=True):
     subject: str
     peers: tuple[str, ...] = ()
     amount: int = 0
-    """Per mille of packets lost, microseconds of delay, of an fsync or of a clock's error,
-    records that rot; 1 for a kill that takes the machine along, for a cut of both directions; the
-    age in microseconds of a backup when it is restored."""
+    """Parameter of the fault. Its meaning depends on the kind:
+
+    - Loss: the lost packets per thousand.
+    - Delay, slow disk and skew: a duration in microseconds.
+    - Rot: the number of records to corrupt.
+    - Kill: 1 for a power failure. Cut: 1 for both directions.
+    - Restore and rollback: the age of the backup in microseconds.
+    """
 
     @property
     def ends(self) -> int:
         return self.at + self.lasts
 
     def line(self) -> str:
-        """For people: a number, when, what, whom."""
+        """Format the episode as one line with its number, time, kind and target."""
         peers = f" {' '.join(self.peers)}" if self.peers else ""
         amount = f" {self.amount}" if self.amount else ""
         span = f"{self.at / SECOND:7.3f} s for {self.lasts / SECOND:.3f} s"
@@ -60,21 +67,21 @@ class Episode(Struct, frozen=True):
 
 
 def node_names(nodes: int) -> list[str]:
-    """n1, n2, ... in this order."""
+    """Return the names n1, n2 and so on for a cluster of `nodes` nodes."""
     return [f"n{index}" for index in range(1, nodes + 1)]
 
 
 def victims(options: WorldOptions) -> tuple[str, ...]:
-    """The nodes that may lose a disk: fewer than W, so that a write's last proof is never lost."""
+    """Return the W - 1 nodes that may lose data, so that one replica of every write survives."""
     rng = RandomStreams(options.seed).stream("victims")
-    everybody = node_names(options.nodes)
-    return tuple(sorted(rng.sample(everybody, options.write_quorum - 1)))
+    all_names = node_names(options.nodes)
+    return tuple(sorted(rng.sample(all_names, options.write_quorum - 1)))
 
 
-# --- who is hurt, and how hard -----------------------------------------------------------------------
+# --- choosing targets and parameters -----------------------------------------------------------------
 
 Drawn = tuple[str, tuple[str, ...], int]
-"""(subject, peers, amount); an empty subject: nobody may suffer this here."""
+"""A fault's (subject, peers, amount). An empty subject means that no node is eligible."""
 
 
 def anybody(options: WorldOptions, rng: Random) -> str:
@@ -85,13 +92,13 @@ def _kill(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
     return anybody(options, rng), (), int(rng.random() < 0.3)
 
 
-def _somebody(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
+def _any_node(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
     return anybody(options, rng), (), 0
 
 
 def _partition(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
-    everybody = node_names(options.nodes)
-    side = sorted(rng.sample(everybody, rng.randint(1, options.nodes - 1)))
+    all_names = node_names(options.nodes)
+    side = sorted(rng.sample(all_names, rng.randint(1, options.nodes - 1)))
     return side[0], tuple(side[1:]), 0
 
 
@@ -110,8 +117,8 @@ def _delay(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
 
 def _victim(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
     candidates = victims(options)
-    chance = rng.random()
-    return (candidates[int(chance * len(candidates))] if candidates else ""), (), 0
+    roll = rng.random()
+    return (candidates[int(roll * len(candidates))] if candidates else ""), (), 0
 
 
 def _rot(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
@@ -127,92 +134,96 @@ def _skew(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
     return anybody(options, rng), (), rng.randint(-5_000, 5_000) * MS
 
 
-def _newcomer(_options: WorldOptions, _rng: Random, fresh: int) -> Drawn:
+def _new_node(_options: WorldOptions, _rng: Random, fresh: int) -> Drawn:
     return f"n{fresh}", (), 0
 
 
-# --- doing it ----------------------------------------------------------------------------------------
+# --- injecting and healing faults --------------------------------------------------------------------
 
 REVIVE_US = 500 * MS
-"""A node that ended by itself though it should run is started again after this."""
+"""Delay before the injector restarts a node that exited on its own."""
 DRIFT_PPM_MAX = 2_000
 ProcessState = Literal["starting", "running", "paused", "gone"]
 
 
 class DiskLoss(Struct, frozen=True):
-    """A disk no longer holds what it had acknowledged before `at`."""
+    """A record that a disk lost the data it had acknowledged before time `at`."""
 
     node: NodeId
     at: int
     why: FaultKind
     key: bytes = b""
-    """The one record that rotted; empty when everything is gone."""
+    """Key of the corrupted record, or empty if the whole disk was lost."""
 
 
 class EpisodeInjector:
-    """Does the episodes of a schedule to a world, and undoes them.
+    """The component that injects and heals the fault episodes of a simulation.
 
-    Episodes overlap, so nothing is toggled: each effect (down, paused, links, a disk, a clock) is
-    computed anew from the episodes in force. What is done is told as the lab tells it, so that
-    incidents see a simulated kill as they see a real one.
+    Episodes can overlap, so the state of processes, links, disks and clocks is always recomputed
+    from the active episodes. The injector emits the same facts as the lab, so incident analysis
+    treats simulated and real faults alike.
     """
 
     def __init__(self, world: World, episodes: tuple[Episode, ...]) -> None:
         self._world = world
         self._episodes = episodes
-        self._rng = world.random.stream("hand")  # by this name since the first worlds
+        self._rng = world.random.stream("hand")  # Renaming it would change every seed's result.
         self._active: dict[int, Episode] = {}
         self._down: dict[str, set[int]] = {}
         self.losses: list[DiskLoss] = []
         self.expected: list[str] = []
-        """Nodes that should run when nothing holds them down, in the order in which they came."""
-        self._parting: list[str] = []
-        """Of them, those that are leaving for good."""
+        """Nodes that should be running unless a fault keeps them down, in the order in which they
+        started.
+        """
+        self._leaving: list[str] = []
+        """The expected nodes that are leaving permanently."""
         self.begun: list[tuple[int, Episode]] = []
-        """What was done, and when (world time)."""
-        self._past: dict[str, int] = {}
-        """The last boot epoch that each wiped disk knew of."""
+        """The simulated start time of each episode that has started."""
+        self._previous_epochs: dict[str, int] = {}
+        """The last boot epoch of each node's disk before it was wiped or replaced."""
         self._restored: dict[str, int] = {}
-        """The commit count of each disk that needs `--restored`. The flag is given until the disk is written."""
-        self._over = False
+        """The commit count of each disk that needs `--restored`. The flag is passed until the count
+        changes.
+        """
+        self._finished = False
 
-    # --- beginning and end ---------------------------------------------------------------------
+    # --- starting and stopping -----------------------------------------------------------------
 
     def found(self, nodes: list[str]) -> None:
-        """Start the first nodes; the first one founds the cluster."""
+        """Start the initial nodes. The first one creates the cluster, and the others join it."""
         late = {episode.subject for episode in self._episodes if episode.kind == "late start"}
         nodes = [name for name in nodes if name not in late]
         for name in nodes:
             self.expected.append(name)
             self._world.start(name, () if name == nodes[0] else (nodes[0],))
-            self._observe(name, "running")
+            self._emit_process_state(name, "running")
 
     def intend(self, episodes: tuple[Episode, ...]) -> None:
-        """These are to be played, and no others: before `play`."""
+        """Replace the episodes to run. Call this before `schedule_episodes`."""
         self._episodes = episodes
 
     def play(self) -> None:
-        """Plan all episodes from now on."""
+        """Schedule all episodes relative to the current time."""
         start = self._world.now
         for episode in self._episodes:
             self._world.at(start + episode.at, lambda e=episode: self.begin(e))
         self._world.after(REVIVE_US, self._revive)
 
     def heal(self) -> None:
-        """End everything that is in force, for good, and start whoever is down."""
-        self._over = True
-        over, self._active = list(self._active.values()), {}
-        for episode in over:
+        """Heal all active faults, restart the nodes that are down, and inject no further faults."""
+        self._finished = True
+        active, self._active = list(self._active.values()), {}
+        for episode in active:
             SIMULATED_FAULTS[episode.kind].end(self, episode)
         self._world.network.heal()
         conditions = self._world.network.conditions
         self._world.network.conditions = LinkConditions(latency_us=conditions.latency_us)
 
     def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, Episode]]:
-        """Kills so far that nothing else obscures, and when they were made.
+        """Return the kills that no other fault overlapped, each with its time.
 
-        No other episode is in force from `settled_us` before to `within_us` after, and the node
-        stays away for that long.
+        A kill qualifies if no other episode was active from `settled_us` before it until
+        `within_us` after it, and the node stayed down for that long.
         """
         return [
             (at, kill)
@@ -230,28 +241,28 @@ class EpisodeInjector:
 
     @property
     def idle(self) -> bool:
-        """Whether nothing is being done to this world."""
-        return not self._active and not self._parting
+        """Whether no fault is active and no node is leaving."""
+        return not self._active and not self._leaving
 
     def _revive(self) -> None:
-        """A supervisor: who ended by itself is started again."""
+        """Restart the nodes that exited on their own, as a process supervisor would."""
         self._world.after(REVIVE_US, self._revive)
-        for name in [n for n in self._parting if self._world.host(n).node is None]:
-            self._parting.remove(name)
+        for name in [n for n in self._leaving if self._world.host(n).node is None]:
+            self._leaving.remove(name)
             if self._world.host(name).disk.meta("left"):
                 self.expected.remove(name)
         for name in self.expected:
             host = self._world.host(name)
             if host.node is None and not self._down.get(name):
                 if host.halted is not None and host.halted.kind in ("forgotten", "newer-disk"):
-                    self._empty(name, "forget")
+                    self._erase_disk(name, "forget")
                 self._start(name)
 
     # --- episodes ------------------------------------------------------------------------------
 
     def begin(self, episode: Episode) -> None:
-        """Do this now. One that lasts 0 is in force until `end`."""
-        if self._over:
+        """Start an episode now. An episode with a duration of 0 stays active until `end` is called."""
+        if self._finished:
             return
         self._active[episode.number] = episode
         self.begun.append((self._world.now, episode))
@@ -260,56 +271,56 @@ class EpisodeInjector:
             self._world.after(episode.lasts, partial(self.end, episode.number))
 
     def end(self, number: int) -> bool:
-        """Undo an episode; False when it is not in force any more."""
+        """Heal an episode's fault. Return False if the episode is no longer active."""
         episode = self._active.pop(number, None)
         if episode is not None:
             SIMULATED_FAULTS[episode.kind].end(self, episode)
         return episode is not None
 
     def in_force(self) -> tuple[Episode, ...]:
-        """The faults in force, in the order in which they began."""
+        """Return the active episodes, in the order in which they started."""
         return tuple(self._active.values())
 
     # --- processes -----------------------------------------------------------------------------
 
     def kill(self, episode: Episode) -> None:
-        """End its process; with an amount its machine too."""
+        """Kill the episode's node. A nonzero `amount` simulates a power failure of its machine."""
         self._hold_down(episode)
         name = episode.subject
         if self._world.host(name).node is not None:
-            self._tell("kill", name)
+            self._emit_injected("kill", name)
             self._world.kill(name, silent=episode.kind == "kill" and bool(episode.amount))
-            self._observe(name, "gone")
+            self._emit_process_state(name, "gone")
 
     def wipe(self, episode: Episode) -> None:
-        """Kill it and replace its disk."""
+        """Kill the episode's node and erase its disk."""
         self.kill(episode)
-        self._empty(episode.subject, "wipe")
+        self._erase_disk(episode.subject, "wipe")
 
-    def _empty(self, name: str, why: FaultKind) -> None:
-        lost = self._world.host(name).disk.epoch
-        self._past[name] = max(lost, self._past.get(name, 0))
+    def _erase_disk(self, name: str, why: FaultKind) -> None:
+        lost_epoch = self._world.host(name).disk.epoch
+        self._previous_epochs[name] = max(lost_epoch, self._previous_epochs.get(name, 0))
         self._world.wipe(name)
         self._restored.pop(name, None)
-        self._disks(name)
-        self._lose(name, why)
+        self._update_disk(name)
+        self._record_loss(name, why)
 
     def back_up(self, episode: Episode) -> None:
         """Copy the node's disk now. After `episode.amount`, kill the node and put the copy in place."""
         backup = self._world.host(episode.subject).disk.backup()
         self._down.setdefault(episode.subject, set())
-        self._world.after(episode.amount, lambda: self._put_back(episode, backup))
+        self._world.after(episode.amount, lambda: self._restore_backup(episode, backup))
 
-    def _put_back(self, episode: Episode, backup: Disk) -> None:
+    def _restore_backup(self, episode: Episode, backup: Disk) -> None:
         if episode.number not in self._active:
             return
         self.kill(episode)
         name = episode.subject
         host = self._world.host(name)
-        self._past[name] = max(host.disk.epoch, self._past.get(name, 0))
+        self._previous_epochs[name] = max(host.disk.epoch, self._previous_epochs.get(name, 0))
         host.disk = backup
-        self._disks(name)
-        self._lose(name, episode.kind)
+        self._update_disk(name)
+        self._record_loss(name, episode.kind)
         if episode.kind == "restore":
             self._restored[name] = backup.commits
 
@@ -334,61 +345,68 @@ class EpisodeInjector:
         self.restart(episode)
 
     def forget(self, episode: Episode) -> None:
-        """Kill it, and tell the others that it is lost for good as soon as one of them takes that.
+        """Kill the episode's node, and ask the other nodes to forget it permanently.
 
-        It returns on its old disk, is refused, and is given an empty one by `_revive`.
+        When the node returns with its old disk, the cluster rejects it and `_revive` erases the
+        disk.
         """
         self.kill(episode)
-        self._tell_lost(episode)
+        self._request_forget(episode)
 
-    def _tell_lost(self, episode: Episode) -> None:
+    def _request_forget(self, episode: Episode) -> None:
         world, name = self._world, NodeId(episode.subject)
         if episode.number not in self._active or world.host(name).node is not None:
             return
         others = [n for n in self.expected if n != name and world.host(n).running]
         if others:
-            told = self._rng.choice(others)
-            world.ask(told, ForgetCommand((name,)), lambda answer: self._was_told(name, answer))
-        world.after(REVIVE_US, lambda: self._tell_lost(episode))
+            recipient = self._rng.choice(others)
+            world.ask(
+                recipient,
+                ForgetCommand((name,)),
+                lambda response: self._on_forget_response(name, response),
+            )
+        world.after(REVIVE_US, lambda: self._request_forget(episode))
 
-    def _was_told(self, name: str, answer: Response | None) -> None:
-        """None: it is done, or nobody knows."""
-        if answer is None:
-            self._lose(name, "forget")
+    def _on_forget_response(self, name: str, response: Response | None) -> None:
+        """Record a data loss if the response is None, which means that the command may have
+        succeeded.
+        """
+        if response is None:
+            self._record_loss(name, "forget")
 
     def leave(self, episode: Episode) -> None:
         self._hold_down(episode)
         name = episode.subject
         if self._world.host(name).node is not None:
-            self._tell("leave", name)
+            self._emit_injected("leave", name)
             self._world.leave(name)
 
     def _hold_down(self, episode: Episode) -> None:
         self._down.setdefault(episode.subject, set()).add(episode.number)
 
     def restart(self, episode: Episode) -> None:
-        """Start it again, unless something else holds it down."""
+        """Restart the episode's node, unless another episode keeps it down."""
         name = episode.subject
         self._down[name].discard(episode.number)
         if not self._down[name] and self._world.host(name).node is None:
             self._start(name)
-        self._heal_told("leave" if episode.kind == "leave" else "kill", name)
+        self._emit_healed("leave" if episode.kind == "leave" else "kill", name)
 
     def _start(self, name: str) -> None:
         host, now = self._world.host(name), self._world.now
-        behind = self._past.get(name, 0) - (now + host.clock.offset_us) // EPOCH_US
+        behind = self._previous_epochs.get(name, 0) - (now + host.clock.offset_us) // EPOCH_US
         if not host.disk.epoch and behind >= 0:
-            # With an empty disk only the clock tells a life from the one before it, and a clock
-            # that was set back behind that life's boot cannot. To replace a disk takes longer than
-            # these clocks are wrong.
+            # With an empty disk, only the clock distinguishes this boot from the previous one, so
+            # wait until the clock passes the previous epoch. Replacing a real disk takes longer
+            # than any simulated skew.
             self._world.after((behind + 1) * EPOCH_US, lambda: self._start_if_down(name))
             return
         others = tuple(other for other in self.expected if other != name)
         if host.halted is not None and host.halted.older_copy:
             self._follow_restore_procedure(name)
         self._world.start(name, others, restored=self._restored.get(name) == host.disk.commits)
-        self._observe(name, "running")
-        self._pauses(name)
+        self._emit_process_state(name, "running")
+        self._update_pause(name)
 
     def _follow_restore_procedure(self, name: str) -> None:
         """Add `--restored` for a node that was rejected as an older copy, as its operator would."""
@@ -405,93 +423,93 @@ class EpisodeInjector:
             self._start(episode.subject)
 
     def part(self, episode: Episode) -> None:
-        """Send a newcomer away for good."""
+        """Make the node that a `join` episode added leave the cluster permanently."""
         name = episode.subject
-        if not self._over and name not in self._parting and self._world.host(name).running:
-            self._parting.append(name)
+        if not self._finished and name not in self._leaving and self._world.host(name).running:
+            self._leaving.append(name)
             self._world.leave(name)
 
     def pause(self, episode: Episode) -> None:
         if self._world.host(episode.subject).running:
-            self._tell("pause", episode.subject)
-        self._pauses(episode.subject)
+            self._emit_injected("pause", episode.subject)
+        self._update_pause(episode.subject)
 
     def resume(self, episode: Episode) -> None:
-        """Let it go on, unless another episode has it stopped."""
-        self._pauses(episode.subject)
-        self._heal_told("pause", episode.subject)
+        """Resume the episode's node, unless another episode keeps it paused."""
+        self._update_pause(episode.subject)
+        self._emit_healed("pause", episode.subject)
 
-    def _pauses(self, name: str) -> None:
+    def _update_pause(self, name: str) -> None:
         host = self._world.host(name)
-        wanted = any(e.kind == "pause" and e.subject == name for e in self._active.values())
-        if host.node is None or wanted == host.paused:
+        should_pause = any(e.kind == "pause" and e.subject == name for e in self._active.values())
+        if host.node is None or should_pause == host.paused:
             return
-        if wanted:
+        if should_pause:
             self._world.pause(name)
         else:
             self._world.resume(name)
-        self._observe(name, "paused" if wanted else "running")
+        self._emit_process_state(name, "paused" if should_pause else "running")
 
     # --- links, disks, clocks ------------------------------------------------------------------
 
     def hurt_links(self, episode: Episode) -> None:
-        """Cut, slow down or make lossy."""
-        self._tell(episode.kind, episode.subject, self._peers(episode))
-        self._links()
+        """Apply the episode's network fault: a cut, a partition, a delay or packet loss."""
+        self._emit_injected(episode.kind, episode.subject, self._peers(episode))
+        self._update_links()
 
     def mend_links(self, episode: Episode) -> None:
-        self._links()
-        self._heal_told(episode.kind, episode.subject, self._peers(episode))
+        self._update_links()
+        self._emit_healed(episode.kind, episode.subject, self._peers(episode))
 
     def _peers(self, episode: Episode) -> tuple[NodeId, ...]:
-        """The peers as facts name them: of a partition the other side."""
+        """Return the peers to list in the episode's fact. For a partition, they are the other side."""
         if episode.kind != "partition":
             return tuple(map(NodeId, episode.peers))
         side = {episode.subject, *episode.peers}
         return tuple(name for name in self._world.hosts if name not in side)
 
     def hurt_disk(self, episode: Episode) -> None:
-        """Fill it or slow it down."""
-        self._tell(episode.kind, episode.subject)
-        self._disks(episode.subject)
+        """Make the disk of the episode's node full or slow."""
+        self._emit_injected(episode.kind, episode.subject)
+        self._update_disk(episode.subject)
 
     def mend_disk(self, episode: Episode) -> None:
-        self._disks(episode.subject)
-        self._heal_told(episode.kind, episode.subject)
+        self._update_disk(episode.subject)
+        self._emit_healed(episode.kind, episode.subject)
 
     def skew_clock(self, episode: Episode) -> None:
-        """Set it wrong, and let it drift."""
-        self._tell("skew", episode.subject)
-        self._clocks(episode.subject)
+        """Apply the episode's clock offset and drift to its node."""
+        self._emit_injected("skew", episode.subject)
+        self._update_clock(episode.subject)
 
     def mend_clock(self, episode: Episode) -> None:
-        """Set it right at the next boot."""
-        self._clocks(episode.subject)
-        self._heal_told("skew", episode.subject)
+        """Remove the episode's clock skew. The correction takes effect at the node's next boot."""
+        self._update_clock(episode.subject)
+        self._emit_healed("skew", episode.subject)
 
     def rot(self, episode: Episode) -> None:
-        """Damage some records on its disk. What is damaged stays so until it is written again."""
+        """Corrupt random records on the node's disk. They stay corrupt until they are rewritten."""
         disk = self._world.host(episode.subject).disk
-        places = disk.places()
-        for partition, key in self._rng.sample(places, min(episode.amount, len(places))):
+        record_keys = disk.places()
+        for partition, key in self._rng.sample(record_keys, min(episode.amount, len(record_keys))):
             if disk.rot(partition, key):
-                self._lose(episode.subject, "rot", key)
-        self._tell("rot", episode.subject)
+                self._record_loss(episode.subject, "rot", key)
+        self._emit_injected("rot", episode.subject)
 
-    def _links(self) -> None:
-        """All links anew, from the episodes in force."""
+    def _update_links(self) -> None:
+        """Recompute the state of all links from the active episodes."""
         network = self._world.network
         network.heal()
-        everybody = list(self._world.hosts)
+        all_names = list(self._world.hosts)
         for episode in self._active.values():
             if not FAULTS[episode.kind].on_links:
                 continue
             subject, peers = NodeId(episode.subject), tuple(NodeId(p) for p in episode.peers)
-            others = [name for name in everybody if name != subject]
+            others = [name for name in all_names if name != subject]
             match episode.kind:
                 case "partition":
                     side = (subject, *peers)
-                    network.partition(side, tuple(n for n in everybody if n not in side))
+                    network.partition(side, tuple(n for n in all_names if n not in side))
                 case "isolate":
                     network.partition((subject,), tuple(others))
                 case "cut":
@@ -503,75 +521,77 @@ class EpisodeInjector:
                 case "delay":
                     for other in others:
                         network.slow(subject, other, episode.amount)
-                case forgotten:
-                    raise NotImplementedError(f"{forgotten!r} does nothing to simulated links yet")
+                case unhandled:
+                    raise NotImplementedError(f"{unhandled!r} does nothing to simulated links yet")
 
-    def _disks(self, name: str) -> None:
-        mine = [e for e in self._active.values() if e.subject == name]
-        slow = max((e.amount for e in mine if e.kind == "slow disk"), default=0)
+    def _update_disk(self, name: str) -> None:
+        episodes = [e for e in self._active.values() if e.subject == name]
+        slow = max((e.amount for e in episodes if e.kind == "slow disk"), default=0)
         disk = self._world.host(name).disk
         disk.sync_us = (slow // 4, slow) if slow else SYNC_US
-        disk.full = any(e.kind == "full disk" for e in mine)
+        disk.full = any(e.kind == "full disk" for e in episodes)
 
-    def _clocks(self, name: str) -> None:
-        mine = [e for e in self._active.values() if e.subject == name and e.kind == "skew"]
-        offset = mine[-1].amount if mine else 0
+    def _update_clock(self, name: str) -> None:
+        episodes = [e for e in self._active.values() if e.subject == name and e.kind == "skew"]
+        offset = episodes[-1].amount if episodes else 0
         drift = max(-5 * SECOND, min(offset, 5 * SECOND)) * DRIFT_PPM_MAX // (5 * SECOND)
         self._world.skew(name, offset, drift)
 
-    # --- telling -------------------------------------------------------------------------------
+    # --- reporting -----------------------------------------------------------------------------
 
-    def _lose(self, name: str, why: FaultKind, key: bytes = b"") -> None:
+    def _record_loss(self, name: str, why: FaultKind, key: bytes = b"") -> None:
         self.losses.append(DiskLoss(NodeId(name), self._world.now, why, key))
 
     def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:
-        """Whether a disk has lost what it had of a key at that time."""
+        """Return whether a node's disk has lost its copy of `key` at or after the time `since`."""
         return any(
             loss.node == node and loss.at >= since and loss.key in (b"", key)
             for loss in self.losses
         )
 
-    def _tell(self, kind: FaultKind, subject: str, peers: tuple[NodeId, ...] = ()) -> None:
+    def _emit_injected(self, kind: FaultKind, subject: str, peers: tuple[NodeId, ...] = ()) -> None:
         self._world.tell(FaultInjected(kind, NodeId(subject), peers))
 
-    def _heal_told(self, kind: FaultKind, subject: str, peers: tuple[NodeId, ...] = ()) -> None:
+    def _emit_healed(self, kind: FaultKind, subject: str, peers: tuple[NodeId, ...] = ()) -> None:
         self._world.tell(FaultHealed(kind, NodeId(subject), peers))
 
-    def _observe(self, name: str, state: ProcessState) -> None:
+    def _emit_process_state(self, name: str, state: ProcessState) -> None:
         host = self._world.host(name)
         self._world.tell(ProcessObserved(host.name, state, host.boots, host.window))
 
 
 class SimulatedFault(Struct, frozen=True):
+    """The functions that generate, inject and heal one kind of fault."""
+
     draw: Callable[[WorldOptions, Random, int], Drawn]
-    """Whom it hits; given the number that a newcomer would have."""
+    """Chooses the target and parameter. The third argument is the number for a new node's name."""
     begin: Callable[[EpisodeInjector, Episode], None]
     end: Callable[[EpisodeInjector, Episode], None]
 
 
-def _stays(_injector: EpisodeInjector, _episode: Episode) -> None:
-    """A fault that cannot be undone."""
+def _no_heal(_injector: EpisodeInjector, _episode: Episode) -> None:
+    """Do nothing. This is the end action of a fault that cannot be healed."""
 
 
-_do = EpisodeInjector
+_Injector = EpisodeInjector
 SIMULATED_FAULTS: Final[dict[LastingFault, SimulatedFault]] = {
-    "kill": SimulatedFault(_kill, _do.kill, _do.restart),
-    "pause": SimulatedFault(_somebody, _do.pause, _do.resume),
-    "partition": SimulatedFault(_partition, _do.hurt_links, _do.mend_links),
-    "cut": SimulatedFault(_cut, _do.hurt_links, _do.mend_links),
-    "isolate": SimulatedFault(_somebody, _do.hurt_links, _do.mend_links),
-    "loss": SimulatedFault(_loss, _do.hurt_links, _do.mend_links),
-    "delay": SimulatedFault(_delay, _do.hurt_links, _do.mend_links),
-    "wipe": SimulatedFault(_victim, _do.wipe, _do.restart),
-    "rot": SimulatedFault(_rot, _do.rot, _stays),
-    "slow disk": SimulatedFault(_slow_disk, _do.hurt_disk, _do.mend_disk),
-    "full disk": SimulatedFault(_somebody, _do.hurt_disk, _do.mend_disk),
-    "skew": SimulatedFault(_skew, _do.skew_clock, _do.mend_clock),
-    "join": SimulatedFault(_newcomer, _do.join, _do.part),
-    "leave": SimulatedFault(_somebody, _do.leave, _do.restart),
-    "forget": SimulatedFault(_victim, _do.forget, _do.restart),
-    "late start": SimulatedFault(_somebody, _do.kill, _do.start_member),
-    "restore": SimulatedFault(_victim, _do.back_up, _do.restart),
-    "rollback": SimulatedFault(_victim, _do.back_up, _do.restart),
-    "misconfigure": SimulatedFault(_somebody, _do.misconfigure, _do.reconfigure),
+    "kill": SimulatedFault(_kill, _Injector.kill, _Injector.restart),
+    "pause": SimulatedFault(_any_node, _Injector.pause, _Injector.resume),
+    "partition": SimulatedFault(_partition, _Injector.hurt_links, _Injector.mend_links),
+    "cut": SimulatedFault(_cut, _Injector.hurt_links, _Injector.mend_links),
+    "isolate": SimulatedFault(_any_node, _Injector.hurt_links, _Injector.mend_links),
+    "loss": SimulatedFault(_loss, _Injector.hurt_links, _Injector.mend_links),
+    "delay": SimulatedFault(_delay, _Injector.hurt_links, _Injector.mend_links),
+    "wipe": SimulatedFault(_victim, _Injector.wipe, _Injector.restart),
+    "rot": SimulatedFault(_rot, _Injector.rot, _no_heal),
+    "slow disk": SimulatedFault(_slow_disk, _Injector.hurt_disk, _Injector.mend_disk),
+    "full disk": SimulatedFault(_any_node, _Injector.hurt_disk, _Injector.mend_disk),
+    "skew": SimulatedFault(_skew, _Injector.skew_clock, _Injector.mend_clock),
+    "join": SimulatedFault(_new_node, _Injector.join, _Injector.part),
+    "leave": SimulatedFault(_any_node, _Injector.leave, _Injector.restart),
+    "forget": SimulatedFault(_victim, _Injector.forget, _Injector.restart),
+    "late start": SimulatedFault(_any_node, _Injector.kill, _Injector.start_member),
+    "restore": SimulatedFault(_victim, _Injector.back_up, _Injector.restart),
+    "rollback": SimulatedFault(_victim, _Injector.back_up, _Injector.restart),
+    "misconfigure": SimulatedFault(_any_node, _Injector.misconfigure, _Injector.reconfigure),
 }

@@ -1,11 +1,12 @@
-"""Invariants: what no fault may ever make untrue of a simulated cluster.
+"""Invariants that must hold in a simulated cluster under any faults.
 
-Each is a class with the hooks that it needs: called with facts, with what nodes write to disk, with
-clients' answers, every second, and for every key in the end, when all is healed. The first that
-finds itself broken raises `InvariantBrokenError` and ends the world. To add one: write the class,
-and name it in `INVARIANTS`. Those of rooms are in `cluster.sim.room_invariants`.
+Each invariant is a class that overrides the hooks it needs. Hooks are called for facts, disk writes
+and client responses, once per second, and for every key after all faults are healed. The first
+violation raises `InvariantBrokenError` and ends the simulation. To add an invariant, write the
+class and list it in `INVARIANTS`. The invariants for rooms are in `cluster.sim.room_invariants`.
 
-While the load runs only what is impossible is judged; what is missing is judged in the end.
+While the workload runs, the checks look only for impossible results. Missing data is checked at the
+end.
 """
 
 from __future__ import annotations
@@ -42,39 +43,40 @@ from cluster.store.versions import Context, Sibling, Versions, has_past
 
 
 class SimConfig(Struct, frozen=True):
-    """The debts of a healed simulated world, and the limits of a search (`cluster.sim.trial`).
+    """Recovery deadlines for a healed simulation, and limits for shrinking (`cluster.sim.trial`).
 
-    The bounds hold for the demo profile and the named fault schedules; raising one hides a slow
-    recovery, lowering it finds one.
+    The deadlines apply to the demo profile and the named fault schedules. Raising a deadline can
+    hide a slow recovery.
     """
 
     agreed_within_us: int = 20 * SECOND
-    """T1: after heal, every node runs and all hold one view and one ring."""
+    """T1: time after healing until all nodes run and agree on the membership and the ring."""
     filled_within_us: int = 30 * SECOND
-    """From then on, every owner is readable."""
+    """Additional time until all partition transfers have finished."""
     hints_within_us: int = 30 * SECOND
-    """T2: from then on, no hint waits anywhere, in memory or on disk."""
+    """T2: additional time until all hints are delivered and removed from disk."""
     named_within_us: int = 20 * SECOND
-    """From then on (and whenever nothing was wrong for this long), every open room runs once, at
-    its home."""
+    """Additional time until every open room runs exactly once, on its home node. The same limit
+    applies to any fault-free period.
+    """
     equal_within_us: int = 60 * SECOND
-    """T3: from then on, all owners of a key hold the same, on disk."""
+    """T3: additional time until all owners of each key have the same versions on disk."""
     closed_within_us: int = 15 * SECOND
-    """From then on, every incident record is closed."""
+    """Additional time until every incident is closed."""
     answered_within_us: int = 20 * SECOND
-    """A client of a healed world has its answer: a stream may still wait for a retransmission."""
+    """Timeout for a request after healing. It allows for pending TCP retransmissions."""
     crash_known_within_us: int = 1_500 * MS
-    """A crash that nothing else obscures is known to every live node."""
+    """Time until every live node detects a process crash that no other fault overlaps."""
     silence_known_within_us: int = 5 * SECOND
-    """So is a machine that is gone with its kernel: nothing but silence tells of it."""
+    """Time until every live node detects a power failure, which causes no connection resets."""
     settled_before_us: int = 4 * SECOND
-    """Nothing obscures a crash if nothing else was in force for this long before it."""
+    """Fault-free time that must precede a crash for its detection time to be checked."""
     look_every_us: int = SECOND
-    """How often the queues are measured."""
+    """Interval between checks of the queue sizes."""
     facts_shown: int = 100
-    """Facts kept to be shown before a broken promise."""
+    """Number of facts to show before a violation."""
     shrink_tries_max: int = 60
-    """Runs that shrinking may cost; more find shorter traces, each costs about a second."""
+    """Maximum number of runs for shrinking a failure. Each takes about a second."""
 
 
 SIM: Final = SimConfig()
@@ -96,7 +98,7 @@ ViolationCode = Literal[
 
 
 class InvariantBrokenError(Exception):
-    """One sentence. `judge` names who found it: a shrunk run must break the same promise."""
+    """An invariant was violated. `judge` names the check, which a shrunk run must also fail."""
 
     def __init__(
         self, judge: str, sentence: str, code: ViolationCode = "other", **numbers: int
@@ -110,43 +112,43 @@ class InvariantBrokenError(Exception):
 
 
 class Injected(Protocol):
-    """The part of the fault injector that invariants ask."""
+    """The part of the fault injector that invariants query."""
 
     def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:
-        """Whether a disk has lost what it had of a key at that time."""
+        """Return whether a node's disk has lost its copy of `key` at or after the time `since`."""
         ...
 
     def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, Episode]]:
-        """Kills that nothing else obscures, and when they were made."""
+        """Return the kills that no other fault overlapped, each with its time."""
         ...
 
 
 class Judged(Struct, frozen=True):
-    """The part of a world that invariants look at."""
+    """The simulation state that invariants inspect."""
 
     world: World
     log: KeyLog
     faults: Injected
     write_quorum: int
     gentle: bool = False
-    """Nothing fails in this world: members come and go, all else works."""
+    """Whether the schedule has only membership changes and no failures."""
     only_kills: bool = False
     bounds: SimConfig = SIM
 
     def lost(self, op: KeyOperation) -> list[NodeId]:
-        """Of the nodes that had a write on disk when it was acknowledged, those that have lost it."""
+        """Return the replicas that acknowledged a write and have since lost it to a disk fault."""
         return [n for n in op.proof if self.faults.lost_since(n, op.invoked, op.key.encode())]
 
     def excused(self, op: KeyOperation) -> bool:
-        """W of the disks that proved a write were lost: the schedule broke the premise."""
+        """Return whether W replicas of a write were lost, so that durability is not guaranteed."""
         return len(self.lost(op)) >= self.write_quorum
 
 
 class Invariant:
-    """One promise. Override the hooks that say something about it."""
+    """Base class for invariants. A subclass overrides the hooks that it needs."""
 
     name = ""
-    """Under which its checks are counted."""
+    """The name under which this invariant's checks are counted."""
 
     def __init__(self, judged: Judged) -> None:
         self.judged = judged
@@ -155,53 +157,53 @@ class Invariant:
         self.checked = 0
 
     def attach(self, clients: KeyClients) -> None:
-        """Have the hooks called that the world and its clients call."""
-        if type(self).on_fact is not Invariant.on_fact:  # there are many: each call costs
+        """Register this invariant's hooks with the simulation and its clients."""
+        if type(self).on_fact is not Invariant.on_fact:  # Facts are frequent, so skip no-op hooks.
             self.world.watchers.append(self.on_fact)
         if type(self).on_persist is not Invariant.on_persist:
             self.world.persist_watchers.append(self.on_persist)
         clients.listeners.append(self)
 
     def on_fact(self, fact: Fact) -> None:
-        """A node or the fault injector tells something."""
+        """Check a fact from a node or from the fault injector."""
 
     def on_persist(self, host: Host, persist: Persist) -> None:
-        """A node asks its disk to store or forget something, which has not been done yet."""
+        """Check a batch of disk writes before it is applied."""
 
     def wrote(self, op: KeyOperation, response: WriteResponse) -> None:
-        """A write was acknowledged."""
+        """Check an acknowledged write."""
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
-        """A read was answered."""
+        """Check a successful read."""
 
     def look(self) -> None:
-        """Another second of load is over."""
+        """Run the periodic check, once per simulated second of the workload."""
 
     def before_heal(self) -> None:
-        """The load and the faults are over; nothing has been healed yet."""
+        """Check the state after the fault phase, before the faults are healed."""
 
     def judge_key(self, key: str, versions: Versions, where: str) -> None:
-        """All is healed, and a node shows this for a key."""
+        """Check the versions that one node returns for a key after all faults are healed."""
 
     def judge_all(self, final: dict[str, Versions]) -> None:
-        """All is healed, and this is what every key holds."""
+        """Check the final versions of all keys after all faults are healed."""
 
     def counts(self) -> dict[str, int]:
         return {self.name: self.checked}
 
 
 def covers(context: Context, other: Context) -> bool:
-    """Whether a context knows everything that another knows."""
+    """Return whether the version vector `context` includes every write in `other`."""
     return all(context.get(actor, 0) >= counter for actor, counter in other.items())
 
 
 class AnswerInvariant(Invariant):
-    """The values that a write's acknowledgement and a read's siblings may have.
+    """Checks that write acknowledgements and read results are valid.
 
-    - An acknowledged write is on W disks at that moment: durable, not only asked for.
-    - What a client was told is not written is never found.
-    - Nobody reads a value that nobody wrote.
-    - Siblings are pairwise concurrent: none was written by a client that had seen another of them.
+    - An acknowledged write is durable on W disks at the time of the acknowledgement.
+    - A rejected write is never visible.
+    - Every value that is read was written by a client.
+    - Siblings are pairwise concurrent: no sibling's writer had seen another sibling.
     """
 
     name = "answers"
@@ -209,7 +211,7 @@ class AnswerInvariant(Invariant):
     def __init__(self, judged: Judged) -> None:
         super().__init__(judged)
         self.found: dict[int, str] = {}
-        """Writes that were read, by number, and where."""
+        """Where each write was first read, by operation number."""
 
     # --- writes --------------------------------------------------------------------------------
 
@@ -227,11 +229,11 @@ class AnswerInvariant(Invariant):
         lost = [n for n in response.replicas if self.judged.faults.lost_since(n, op.invoked, key)]
         needed = self.judged.write_quorum - len(lost)
         if len(holders) < needed:
-            have = f"{len(holders)} ({' '.join(holders)})" if holders else "none"
+            holders_text = f"{len(holders)} ({' '.join(holders)})" if holders else "none"
             raise InvariantBrokenError(
                 "durability",
                 f"write {op.number} of {op.key} was acknowledged for "
-                f"{' '.join(response.replicas)} while {have} of {needed} disks had it",
+                f"{' '.join(response.replicas)} while {holders_text} of {needed} disks had it",
                 "write-not-durable",
                 copies=len(holders),
                 needed=needed,
@@ -240,11 +242,11 @@ class AnswerInvariant(Invariant):
     # --- reads ---------------------------------------------------------------------------------
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
-        """A read was answered: look at its siblings."""
+        """Check the siblings that a read returned."""
         self.judge_key(op.key, response.versions, f"read {op.number}")
 
     def judge_key(self, key: str, versions: Versions, where: str) -> None:
-        """Judge what one replica or read shows of a key. Counters and sets are for `exact`."""
+        """Check the siblings of a plain key. `TypedValueInvariant` checks counters and sets."""
         if self.log.updates(key):
             return
         self.checked += 1
@@ -260,18 +262,18 @@ class AnswerInvariant(Invariant):
                 )
             self.found.setdefault(op.number, where)
             if op.outcome == "failed":
-                self._unwritten(op)
+                self._check_not_rejected(op)
             if len(versions.siblings) > 1:
-                self._concurrent(key, sibling, op, versions, where)
+                self._check_concurrent(key, sibling, op, versions, where)
 
     def judge_all(self, final: dict[str, Versions]) -> None:  # noqa: ARG002
-        """Nothing found earlier was answered with "not written" later."""
+        """Check that no write that was read earlier turned out to be rejected."""
         for number in self.found:
             op = self.log.operations[number]
             if op.outcome == "failed":
-                self._unwritten(op)
+                self._check_not_rejected(op)
 
-    def _unwritten(self, op: KeyOperation) -> None:
+    def _check_not_rejected(self, op: KeyOperation) -> None:
         raise InvariantBrokenError(
             "outcome",
             f'write {op.number} of {op.key} was answered with "not written", '
@@ -279,7 +281,7 @@ class AnswerInvariant(Invariant):
             "rejected-write-visible",
         )
 
-    def _concurrent(
+    def _check_concurrent(
         self, key: str, sibling: Sibling, op: KeyOperation, versions: Versions, where: str
     ) -> None:
         for other in versions.siblings:
@@ -294,11 +296,11 @@ class AnswerInvariant(Invariant):
 
 
 class AbsenceInvariant(Invariant):
-    """Nobody is told that a key was never written while W of its owners have it on disk, or W members of whom
-    the answer names none as out of reach.
+    """Checks that a read never reports a key as absent while a write quorum has it on disk.
 
-    Owners are those of the ring that the answering node follows; members also those that it has yet to put there.
-    Where nothing fails no write may be missed.
+    The quorum is counted among the key's owners on the responding node's ring. If the response
+    lists no unreachable nodes, it is counted among all members, including those not yet on the
+    ring. In a simulation without failures, no write may be missed.
     """
 
     name = "absences"
@@ -318,8 +320,10 @@ class AbsenceInvariant(Invariant):
         for change in changes:
             if change.outcome != "ok" or change.ended >= op.invoked or self.judged.excused(change):
                 continue
-            have = [n for n in change.proof if n in holders and n not in self.judged.lost(change)]
-            if self.judged.gentle or len(have) >= self.judged.write_quorum:
+            durable_owners = [
+                n for n in change.proof if n in holders and n not in self.judged.lost(change)
+            ]
+            if self.judged.gentle or len(durable_owners) >= self.judged.write_quorum:
                 raise InvariantBrokenError(
                     "absences",
                     f"read {op.number} of {op.key} was told by {op.node} that it was never written; "
@@ -330,43 +334,43 @@ class AbsenceInvariant(Invariant):
 
 
 TIMERS_BASE: Final = 64
-"""Periodic timers, probes and retries that do not grow with the cluster."""
+"""Allowance for the timers whose number doesn't depend on the cluster size."""
 TIMERS_PER_MEMBER: Final = 8
 
 
 class QueueInvariant(Invariant):
-    """No queue of a node grows past what its configuration says."""
+    """Checks that no queue in a node exceeds its configured limit."""
 
     name = "bounds"
 
     def look(self) -> None:
         for host in self.world.hosts.values():
             if host.node is not None:
-                self._look_at(host)
+                self._check_host(host)
 
-    def _look_at(self, host: Host) -> None:
+    def _check_host(self, host: Host) -> None:
         node = host.node
         assert node is not None
         self.checked += 1
         data = self.world.config.data
         operations = len(node.coordinator.operations.open)
-        _within(host, "open operations", operations, data.operations_max)
-        # A batch that went home makes room; if the disk then refuses to forget it, it is back.
+        _check_range(host, "open operations", operations, data.operations_max)
+        # A delivered batch frees capacity, but it returns if the disk rejects its deletion.
         hints_max = data.hints_max + data.hint_batch
         for depth in node.hints.depths():
-            _within(host, f"hints for {depth.target}", depth.count, hints_max)
+            _check_range(host, f"hints for {depth.target}", depth.count, hints_max)
         members = len(node.members.claims)
-        asked = sum(len(process.words) for process in node.rooms.running.values())
-        timers_max = TIMERS_BASE + TIMERS_PER_MEMBER * members + asked
-        _within(host, "timers", len(host.timers), timers_max)
+        room_timers = sum(len(process.words) for process in node.rooms.running.values())
+        timers_max = TIMERS_BASE + TIMERS_PER_MEMBER * members + room_timers
+        _check_range(host, "timers", len(host.timers), timers_max)
         rooms = self.world.config.rooms
-        _within(host, "rooms", len(node.rooms.running), rooms.rooms_max)
-        _within(host, "rumours", len(node.members.rumours), members)
+        _check_range(host, "rooms", len(node.rooms.running), rooms.rooms_max)
+        _check_range(host, "rumours", len(node.members.rumours), members)
         ring = node.placement.ring
-        _within(host, "partitions being filled", len(node.transfers.filling), ring.partitions)
+        _check_range(host, "partitions being filled", len(node.transfers.filling), ring.partitions)
 
 
-def _within(host: Host, what: str, count: int, limit: int) -> None:
+def _check_range(host: Host, what: str, count: int, limit: int) -> None:
     if count > limit:
         raise InvariantBrokenError(
             "bounds",
@@ -376,12 +380,11 @@ def _within(host: Host, what: str, count: int, limit: int) -> None:
 
 
 class DeletionInvariant(Invariant):
-    """A record leaves a disk only when another disk has all of it.
+    """Checks that a node deletes a record only when another disk has all its versions.
 
-    Which one may differ where rings differ: an owner's, or that of a keeper, who in turn keeps it
-    until an owner has it. A record of tombstones only may also be reaped; that nothing comes back
-    then is for `SurvivalInvariant` to see, and so is what a drained node forgets as a whole when it
-    starts again.
+    The other disk may belong to an owner or to a fallback node. A record that contains only
+    tombstones may be removed. `SurvivalInvariant` checks that no value reappears afterwards, and
+    also covers a drained node that drops all its data on restart.
     """
 
     name = "deletions"
@@ -389,18 +392,18 @@ class DeletionInvariant(Invariant):
     def on_persist(self, host: Host, persist: Persist) -> None:
         for write in persist.writes:
             if isinstance(write, DropRecord):
-                self._drop(host, write)
+                self._check_drop(host, write)
 
-    def _drop(self, host: Host, drop: DropRecord) -> None:
+    def _check_drop(self, host: Host, drop: DropRecord) -> None:
         partition, key = drop.partition, drop.key
-        held = host.disk.load(partition, key)
-        if held is None:
+        stored = host.disk.load(partition, key)
+        if stored is None:
             return
-        if all(sibling.value is None for sibling in held.versions.siblings):
+        if all(sibling.value is None for sibling in stored.versions.siblings):
             return
         self.checked += 1
         others = [name for name in self.world.hosts if name != host.name]
-        if any(self._has(name, drop, held.versions) for name in others):
+        if any(self._has_versions(name, drop, stored.versions) for name in others):
             return
         raise InvariantBrokenError(
             "deletion",
@@ -409,8 +412,10 @@ class DeletionInvariant(Invariant):
             "last-copy-dropped",
         )
 
-    def _has(self, name: NodeId, drop: DropRecord, versions: Versions) -> bool:
-        """Whether a disk has all of a record, or had before it was lost."""
+    def _has_versions(self, name: NodeId, drop: DropRecord, versions: Versions) -> bool:
+        """Return whether a node's disk has all these versions, or may have had them before a data
+        loss.
+        """
         host = self.world.hosts[name]
         record = host.disk.record(drop.partition, drop.key)
         if record is None or not covers(record.versions.context, versions.context):
@@ -422,22 +427,22 @@ Dot = tuple[str, int]
 
 
 class DotInvariant(Invariant):
-    """No (actor, counter) of a key ever names two different writes, anywhere in the world.
+    """Checks that a dot (actor, counter) of a key never identifies two different writes.
 
-    This is what makes version vectors sound: a replica that lost its disk, restarted or was refused
-    a write must never mint a dot again that somebody may hold (Riak's kv679).
+    Version vectors depend on this. A replica must not reuse a dot after a disk loss, a restart or a
+    rejected write (Riak's kv679).
     """
 
     name = "dots"
 
     def __init__(self, judged: Judged) -> None:
         super().__init__(judged)
-        self._known: dict[bytes, dict[Dot, Sibling]] = {}
+        self._siblings_by_dot: dict[bytes, dict[Dot, Sibling]] = {}
 
     def on_persist(self, host: Host, persist: Persist) -> None:
         for write in persist.writes:
             if isinstance(write, PutRecord):
-                known = self._known.setdefault(write.key, {})
+                known = self._siblings_by_dot.setdefault(write.key, {})
                 for sibling in write.record.versions.siblings:
                     self._check(host, write.key, known, sibling)
 
@@ -446,7 +451,7 @@ class DotInvariant(Invariant):
         dot = (sibling.actor, sibling.counter)
         before = known.setdefault(dot, sibling)
         if before is not sibling and before != sibling:
-            a, b = _text(before), _text(sibling)
+            a, b = _describe_sibling(before), _describe_sibling(sibling)
             raise InvariantBrokenError(
                 "dots",
                 f"{host.name} stores {b} under {sibling.actor}:{sibling.counter} of "
@@ -455,7 +460,7 @@ class DotInvariant(Invariant):
             )
 
 
-def _text(sibling: Sibling) -> str:
+def _describe_sibling(sibling: Sibling) -> str:
     return "a tombstone" if sibling.value is None else text_of(sibling.value[:40])
 
 
@@ -464,71 +469,73 @@ SET: Final = TYPE_OF[SetAdd]
 
 
 class TypedValueInvariant(Invariant):
-    """Counters and sets show what was done to them, no more and no less.
+    """Checks that counters and sets reflect exactly the updates that were applied.
 
-    - A counter shows every acknowledged addition once, and any of those that nobody knows the end
-      of.
-    - An element that was acknowledged is there, unless a removal may have seen it.
-    - Nothing is there that nobody added, nor what an acknowledged removal has seen. (Elements are
-      unique: nobody adds one again.)
+    - A counter includes every acknowledged increment once, and any subset of those with an unknown
+      outcome.
+    - An acknowledged set element is present, unless a removal may have seen it.
+    - A set contains no element that was never added, or that an acknowledged removal had seen.
+      Elements are never added twice.
 
-    A removal has seen an addition if its context covers the addition's, as their acknowledgements
-    told it: a replica's change replaces what its record covered at that moment, and nothing else.
-    Who was not acknowledged may have seen anything. Additions that lost W of the disks that proved
-    them become additions that nobody knows the end of.
+    A removal has seen an addition if the context in its acknowledgement covers the addition's
+    context. An unacknowledged removal may have seen anything. An addition that lost W of its
+    replicas counts as having an unknown outcome.
     """
 
     name = "exact"
 
     def __init__(self, judged: Judged) -> None:
         super().__init__(judged)
-        self._found: dict[int, str] = {}
-        """Additions to sets that were read, by number, and where."""
+        self._first_read_at: dict[int, str] = {}
+        """Where each set addition was first read, by operation number."""
         self.excused = 0
-        """Acknowledged updates that lost W of their disks, once for each time they were judged."""
+        """Number of times that a check skipped an acknowledged update because it lost W replicas.
+        """
 
-    # --- as answers are given ------------------------------------------------------------------
+    # --- checks during the workload ------------------------------------------------------------
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
-        """A read was answered: it shows nothing that cannot be."""
+        """Check that a read of a counter or a set returned a possible value."""
         changes = self.log.updates(op.key)
         if not changes:
             return
         self.checked += 1
         where = f"read {op.number}"
         if changes[0].kind == "count":
-            total = _total(op.key, response.versions, where)
-            self._within(op.key, total, [c for c in changes if c.possible], [], where)
+            total = _counter_value(op.key, response.versions, where)
+            self._check_range(op.key, total, [c for c in changes if c.possible], [], where)
         else:
-            self._only_added(op.key, _elements(op.key, response.versions, where), changes, where)
+            self._check_elements_were_added(
+                op.key, _set_elements(op.key, response.versions, where), changes, where
+            )
 
-    # --- in the end ----------------------------------------------------------------------------
+    # --- final checks --------------------------------------------------------------------------
 
     def judge_key(self, key: str, versions: Versions, where: str) -> None:
         changes = self.log.updates(key)
         if not changes:
             return
         self.checked += 1
-        certain = [op for op in changes if op.outcome == "ok" and not self._lost(op)]
-        sure = {op.number for op in certain}
-        unknown = [op for op in changes if op.possible and op.number not in sure]
+        certain = [op for op in changes if op.outcome == "ok" and not self._is_excused(op)]
+        certain_numbers = {op.number for op in certain}
+        unknown = [op for op in changes if op.possible and op.number not in certain_numbers]
         if changes[0].kind == "count":
-            self._within(key, _total(key, versions, where), unknown, certain, where)
+            self._check_range(key, _counter_value(key, versions, where), unknown, certain, where)
             return
-        present = _elements(key, versions, where)
-        self._only_added(key, present, changes, where)
-        for number, seen_at in self._found.items():
-            self._unwritten(self.log.operations[number], seen_at)
-        self._members(present, changes, sure, where)
+        present = _set_elements(key, versions, where)
+        self._check_elements_were_added(key, present, changes, where)
+        for number, seen_at in self._first_read_at.items():
+            self._check_not_rejected(self.log.operations[number], seen_at)
+        self._check_set_membership(present, changes, certain_numbers, where)
 
-    def _lost(self, op: KeyOperation) -> bool:
+    def _is_excused(self, op: KeyOperation) -> bool:
         excused = self.judged.excused(op)
         self.excused += excused
         return excused
 
     # --- counters ------------------------------------------------------------------------------
 
-    def _within(
+    def _check_range(
         self,
         key: str,
         total: int,
@@ -536,7 +543,7 @@ class TypedValueInvariant(Invariant):
         certain: list[KeyOperation],
         where: str,
     ) -> None:
-        """Amounts may have either sign: those of unknown outcome widen both ends."""
+        """Check a counter against the range that its certain and uncertain increments allow."""
         known = sum(op.amount for op in certain)
         low = known + sum(min(op.amount, 0) for op in unknown)
         high = known + sum(max(op.amount, 0) for op in unknown)
@@ -553,23 +560,23 @@ class TypedValueInvariant(Invariant):
 
     # --- sets ----------------------------------------------------------------------------------
 
-    def _only_added(
+    def _check_elements_were_added(
         self, key: str, present: frozenset[str], changes: list[KeyOperation], where: str
     ) -> None:
-        """All that is there was put there by an addition that may have happened."""
-        by = {e: op for op in changes if op.kind == "add" for e in op.elements}
+        """Check that every element of a set comes from an addition that may have been applied."""
+        adder_by_element = {e: op for op in changes if op.kind == "add" for e in op.elements}
         for element in sorted(present):
-            op = by.get(element)
+            op = adder_by_element.get(element)
             if op is None:
                 raise InvariantBrokenError(
                     "exact",
                     f"{where} shows {element} in the set {key}: nobody added it",
                     "unexplained-element",
                 )
-            self._found.setdefault(op.number, where)
-            self._unwritten(op, where)
+            self._first_read_at.setdefault(op.number, where)
+            self._check_not_rejected(op, where)
 
-    def _unwritten(self, op: KeyOperation, where: str) -> None:
+    def _check_not_rejected(self, op: KeyOperation, where: str) -> None:
         if not op.possible:
             raise InvariantBrokenError(
                 "exact",
@@ -578,21 +585,27 @@ class TypedValueInvariant(Invariant):
                 "rejected-write-visible",
             )
 
-    def _members(
-        self, present: frozenset[str], changes: list[KeyOperation], sure: set[int], where: str
+    def _check_set_membership(
+        self,
+        present: frozenset[str],
+        changes: list[KeyOperation],
+        certain_numbers: set[int],
+        where: str,
     ) -> None:
-        takers: dict[str, list[KeyOperation]] = {}
+        removals: dict[str, list[KeyOperation]] = {}
         for op in changes:
             if op.kind == "remove" and op.possible:
-                takers.setdefault(op.elements[0], []).append(op)
+                removals.setdefault(op.elements[0], []).append(op)
         for op in changes:
             if op.kind != "add":
                 continue
             for element in op.elements:
                 if element in present:
-                    self._stays(op, element, takers.get(element, []), sure, where)
-                elif op.number in sure and not any(
-                    self._may_have_seen(taker, op) for taker in takers.get(element, [])
+                    self._check_not_resurrected(
+                        op, element, removals.get(element, []), certain_numbers, where
+                    )
+                elif op.number in certain_numbers and not any(
+                    self._may_have_seen(removal, op) for removal in removals.get(element, [])
                 ):
                     raise InvariantBrokenError(
                         "exact",
@@ -602,69 +615,78 @@ class TypedValueInvariant(Invariant):
                         "element-lost",
                     )
 
-    def _stays(
-        self, op: KeyOperation, element: str, takers: list[KeyOperation], sure: set[int], where: str
+    def _check_not_resurrected(
+        self,
+        op: KeyOperation,
+        element: str,
+        removals: list[KeyOperation],
+        certain_numbers: set[int],
+        where: str,
     ) -> None:
-        for taker in takers:
-            acknowledged = taker.number in sure and op.after is not None
-            if acknowledged and self._may_have_seen(taker, op):
+        for removal in removals:
+            acknowledged = removal.number in certain_numbers and op.after is not None
+            if acknowledged and self._may_have_seen(removal, op):
                 raise InvariantBrokenError(
                     "exact",
                     f"{element} is back in the set {op.key} at {where}: removal "
-                    f"{taker.number}, which was acknowledged, had seen addition {op.number}",
+                    f"{removal.number}, which was acknowledged, had seen addition {op.number}",
                     "element-resurrected",
                 )
 
-    def _may_have_seen(self, taker: KeyOperation, added: KeyOperation) -> bool:
-        """Certain where both were acknowledged; else yes."""
-        after, before = taker.after, added.after
+    def _may_have_seen(self, removal: KeyOperation, added: KeyOperation) -> bool:
+        """Return whether a removal may have seen an addition. This is true if either is
+        unacknowledged.
+        """
+        after, before = removal.after, added.after
         return after is None or before is None or covers(after, before)
 
 
-# --- what a read shows -----------------------------------------------------------------------------
+# --- decoding typed values -------------------------------------------------------------------------
 
 
-def _total(key: str, versions: Versions, where: str) -> int:
-    value = _value(key, versions, COUNTER, where)
+def _counter_value(key: str, versions: Versions, where: str) -> int:
+    value = _typed_value(key, versions, COUNTER, where)
     assert value is None or isinstance(value, int)
     return value or 0
 
 
-def _elements(key: str, versions: Versions, where: str) -> frozenset[str]:
-    value = _value(key, versions, SET, where)
+def _set_elements(key: str, versions: Versions, where: str) -> frozenset[str]:
+    value = _typed_value(key, versions, SET, where)
     return frozenset(map(str, value)) if isinstance(value, list) else frozenset()
 
 
-def _value(key: str, versions: Versions, wanted: str, where: str) -> Shown | None:
-    found = typed(versions)
-    if found is None and not any(s.value is not None for s in versions.siblings):
+def _typed_value(key: str, versions: Versions, expected_type: str, where: str) -> Shown | None:
+    decoded = typed(versions)
+    if decoded is None and not any(s.value is not None for s in versions.siblings):
         return None
-    if found is None or found[0] != wanted:
-        kind = "values in conflict" if found is None else f"a {found[0]}"
+    if decoded is None or decoded[0] != expected_type:
+        kind = "values in conflict" if decoded is None else f"a {decoded[0]}"
         raise InvariantBrokenError(
             "exact",
-            f"{where} shows {kind} in {key}, which was only ever used as a {wanted}",
+            f"{where} shows {kind} in {key}, which was only ever used as a {expected_type}",
             "wrong-type",
         )
-    return found[1]
+    return decoded[1]
 
 
 Life = tuple[NodeId, int]
 
 
 class FactInvariant(Invariant):
-    """The rule that no node's facts contradict themselves or another's.
+    """Checks that the nodes' facts are consistent with each other.
 
-    Boot epochs rise, facts are numbered without gaps, incarnations of one life never fall, beliefs
-    only move forward, only the accused raises its incarnation, no death is taken from a push/pull,
-    and equal member sets give equal owners.
+    - Boot epochs increase, and facts are numbered without gaps.
+    - A node's incarnation never decreases within a boot, and only that node raises it.
+    - A node's view of a member never moves backwards.
+    - A push/pull exchange never marks a member as dead.
+    - Equal member sets produce equal partition owners.
     """
 
     name = "facts"
     kinds: Final = frozenset(
         {NodeStarted, MemberChanged, PulseReported, SuspicionRefuted, RingChanged}
     )
-    """Facts of which more than the number is judged."""
+    """The fact types that are checked beyond their sequence number."""
 
     def __init__(self, judged: Judged) -> None:
         super().__init__(judged)
@@ -675,7 +697,7 @@ class FactInvariant(Invariant):
         self._rings: dict[tuple[tuple[NodeId, ...], int, int], RingTable] = {}
 
     def own_incarnation(self, name: NodeId, epoch: int) -> int | None:
-        """The incarnation that this life itself claims now; None when it does not run."""
+        """Return a node's own current incarnation, or None if it is not running with this epoch."""
         host = self.world.hosts.get(name)
         if host is None or host.node is None or host.node.epoch != epoch:
             return None
@@ -686,29 +708,29 @@ class FactInvariant(Invariant):
             return
         self.checked += 1
         payload = fact.payload
-        if type(payload) not in self.kinds:  # most facts: no pattern needs to be tried
-            self._number(fact)
+        if type(payload) not in self.kinds:  # Fast path for most facts.
+            self._check_sequence(fact)
             return
         if not isinstance(payload, NodeStarted):
-            self._number(fact)
+            self._check_sequence(fact)
         match payload:
             case NodeStarted():
-                self._started(fact)
+                self._check_start(fact)
             case MemberChanged():
-                self._believed(fact, payload)
+                self._check_member_change(fact, payload)
             case PulseReported():
-                self._incarnation(fact, payload.incarnation)
+                self._check_incarnation(fact, payload.incarnation)
             case SuspicionRefuted():
-                self._incarnation(fact, payload.incarnation)
+                self._check_incarnation(fact, payload.incarnation)
             case RingChanged():
-                self._ring(fact, payload.ring)
+                self._check_ring(fact, payload.ring)
             case _:
                 pass
 
-    def _number(self, fact: Fact) -> None:
-        life = (fact.node, fact.epoch)
-        expected = self._seqs.get(life, 0) + 1
-        self._seqs[life] = fact.seq
+    def _check_sequence(self, fact: Fact) -> None:
+        boot = (fact.node, fact.epoch)
+        expected = self._seqs.get(boot, 0) + 1
+        self._seqs[boot] = fact.seq
         if fact.seq != expected:
             raise InvariantBrokenError(
                 "facts",
@@ -716,7 +738,7 @@ class FactInvariant(Invariant):
                 "fact-gap",
             )
 
-    def _started(self, fact: Fact) -> None:
+    def _check_start(self, fact: Fact) -> None:
         before = self._epochs.get(fact.node, 0)
         self._epochs[fact.node] = fact.epoch
         self._seqs[fact.node, fact.epoch] = fact.seq
@@ -728,10 +750,10 @@ class FactInvariant(Invariant):
                 "epoch-not-rising",
             )
 
-    def _incarnation(self, fact: Fact, incarnation: int) -> None:
-        life = (fact.node, fact.epoch)
-        before = self._incarnations.get(life, 0)
-        self._incarnations[life] = incarnation
+    def _check_incarnation(self, fact: Fact, incarnation: int) -> None:
+        boot = (fact.node, fact.epoch)
+        before = self._incarnations.get(boot, 0)
+        self._incarnations[boot] = incarnation
         if incarnation < before:
             raise InvariantBrokenError(
                 "incarnations",
@@ -739,7 +761,7 @@ class FactInvariant(Invariant):
                 "incarnation-fell",
             )
 
-    def _believed(self, fact: Fact, payload: MemberChanged) -> None:
+    def _check_member_change(self, fact: Fact, payload: MemberChanged) -> None:
         claim = payload.claim
         if claim.state is MemberState.DEAD and payload.via == "pushpull":
             raise InvariantBrokenError(
@@ -767,7 +789,7 @@ class FactInvariant(Invariant):
                 "incarnation-raised-by-peer",
             )
 
-    def _ring(self, fact: Fact, ring: RingTable) -> None:
+    def _check_ring(self, fact: Fact, ring: RingTable) -> None:
         key = (ring.members, ring.partitions, ring.replicas)
         known = self._rings.setdefault(key, ring)
         if known.owners != ring.owners or known.digest != ring.digest:
@@ -779,12 +801,11 @@ class FactInvariant(Invariant):
 
 
 class HistoryInvariant(Invariant):
-    """The whole history, by the judge whose figures are shown live and compared
-    (`cluster.analysis.history`).
+    """Checks the whole history with `cluster.analysis.history`, which live measurements also use.
 
-    Siblings are kept, so every acknowledged write of a plain key must still be there, or have been
-    seen by what is there or was deleted; and nobody found a value from nowhere. Stale reads are
-    counted and no promise: sloppy quorums need not meet.
+    Every acknowledged write of a plain key must still be present, or be superseded by a write or
+    delete that had seen it. Every value that is read must have been written. Stale reads are
+    counted but allowed, because sloppy quorums need not overlap.
     """
 
     name = "judged"
@@ -793,16 +814,16 @@ class HistoryInvariant(Invariant):
         super().__init__(judged)
         self.excused = 0
         self.measures: Measures | None = None
-        """What it found; None: it has not judged yet."""
+        """The result of the check, or None before it has run."""
 
     def judge_all(self, final: dict[str, Versions]) -> None:
         log = self.log
         plain = tuple(op for op in log.operations.values() if not log.updates(op.key))
-        held = {key: values_of(versions) for key, versions in final.items()}
-        found = measure(RunHistory(plain, final=held, siblings=True))
-        self.measures = found
-        self.checked += found.acknowledged + found.reads
-        for loss in found.lost:
+        final_values = {key: values_of(versions) for key, versions in final.items()}
+        measures = measure(RunHistory(plain, final=final_values, siblings=True))
+        self.measures = measures
+        self.checked += measures.acknowledged + measures.reads
+        for loss in measures.lost:
             op = log.operations[loss.write.number]
             if not self.judged.excused(op):
                 raise InvariantBrokenError(
@@ -812,8 +833,8 @@ class HistoryInvariant(Invariant):
                     "write-lost",
                 )
             self.excused += 1
-        if found.nowhere:
-            first = found.nowhere[0]
+        if measures.nowhere:
+            first = measures.nowhere[0]
             raise InvariantBrokenError(
                 "judged",
                 f"{first.value!r} was found in {first.key!r}, but {first.why}",
@@ -822,12 +843,11 @@ class HistoryInvariant(Invariant):
 
 
 class IncidentInvariant(Invariant):
-    """The incidents that the recovery screen draws: folded from the very facts that a dashboard is
-    told, so that picture and test cannot disagree.
+    """Checks the incidents that the recovery screen shows, derived from the same facts.
 
-    A crash that nothing else obscures is noticed within its bound, and once the world is healed
-    every incident ends. Wrong clocks are ignored: facts are judged by the moment at which they were
-    told in this world.
+    A crash that no other fault overlaps must be detected within its deadline, and every incident
+    must close after healing. Timestamps are converted to simulation time, so clock skew has no
+    effect.
     """
 
     name = "incidents"
@@ -846,7 +866,7 @@ class IncidentInvariant(Invariant):
         return [i for i in self.incident_log.incidents if not i.ended]
 
     def trouble(self) -> str:
-        """The reason one has not ended, or nothing."""
+        """Describe the first incident that is still open, or return "" if all are closed."""
         for incident in self.open():
             waits = [f"{s.name} waits for {s.waiting_on}" for s in incident.stages if s.open]
             return (
@@ -856,7 +876,7 @@ class IncidentInvariant(Invariant):
         return ""
 
     def before_heal(self) -> None:
-        """Crashes that nothing obscured were known everywhere in time."""
+        """Check that every isolated crash was detected by all nodes within its deadline."""
         if not self.judged.only_kills:
             return
         bounds = self.judged.bounds
@@ -872,16 +892,16 @@ class IncidentInvariant(Invariant):
         return {"crashes": self.checked, "incidents": len(self.incident_log.incidents)}
 
     def noticed(self, subject: str, killed_at: int, within_us: int) -> None:
-        """A crash was suspected, declared and known to everybody in time."""
-        found = [
+        """Check that every live node marked `subject` as dead within `within_us` of its crash."""
+        incidents = [
             i for i in self.incident_log.incidents if i.subject == subject and i.began == killed_at
         ]
-        if not found:
+        if not incidents:
             raise InvariantBrokenError(
                 "detection", f"the crash of {subject} left no incident", "no-incident"
             )
         self.checked += 1
-        dead = found[-1].stage("dead")
+        dead = incidents[-1].stage("dead")
         took = (dead.ended or killed_at + within_us + 1) - killed_at
         if took > within_us:
             raise InvariantBrokenError(
@@ -893,12 +913,12 @@ class IncidentInvariant(Invariant):
 
 
 class SurvivalInvariant(Invariant):
-    """The rule that acknowledged writes survive, by the final siblings of each key.
+    """Checks that acknowledged writes survive, based on the final siblings of each key.
 
-    - An acknowledged write survives while fewer than W of the disks that proved it were lost: its
-      value is readable, or a write that may have happened had seen it (told by the clients' own
-      reads, not by the nodes' contexts: a context that covers too much is the bug to find).
-    - Nothing that an acknowledged write or delete had seen comes back: no tombstone is outlived.
+    - Unless W of its replicas were lost, an acknowledged write is either readable or superseded by
+      a write that had seen it. "Seen" is based on the clients' reads and not on the nodes'
+      contexts, because an overly broad context is the bug to detect.
+    - A value that an acknowledged write or delete had seen never reappears.
     """
 
     name = "outcomes"
@@ -906,7 +926,7 @@ class SurvivalInvariant(Invariant):
     def __init__(self, judged: Judged) -> None:
         super().__init__(judged)
         self.excused = 0
-        """Acknowledged writes that lost W of their disks: the schedule broke the premise."""
+        """Number of acknowledged writes that were skipped because they lost W replicas."""
 
     def judge_key(self, key: str, versions: Versions, where: str) -> None:
         changes = self.log.changes.get(key, [])
@@ -917,10 +937,10 @@ class SurvivalInvariant(Invariant):
                 continue
             self.checked += 1
             if op.kind == "write" and op.value not in present and op.number not in superseded:
-                self._missing(op, where)
-            self._outlived(op, versions, where)
+                self._report_missing(op, where)
+            self._check_no_resurrection(op, versions, where)
 
-    def _missing(self, op: KeyOperation, where: str) -> None:
+    def _report_missing(self, op: KeyOperation, where: str) -> None:
         lost = self.judged.lost(op)
         if self.judged.excused(op):
             self.excused += 1
@@ -934,7 +954,7 @@ class SurvivalInvariant(Invariant):
             "write-lost",
         )
 
-    def _outlived(self, op: KeyOperation, final: Versions, where: str) -> None:
+    def _check_no_resurrection(self, op: KeyOperation, final: Versions, where: str) -> None:
         for sibling in final.siblings:
             if op.context.get(sibling.actor, 0) >= sibling.counter:
                 what = "a tombstone" if sibling.value is None else text_of(sibling.value)
@@ -948,25 +968,25 @@ class SurvivalInvariant(Invariant):
 
 
 def _superseded(changes: list[KeyOperation]) -> set[int]:
-    """Numbers of all that was seen by a change that may have happened, or by what that had seen."""
-    found: set[int] = set()
-    for op in reversed(changes):  # what an operation saw began before it
-        if op.possible or op.number in found:
-            found.update(op.saw)
-    return found
+    """Return the numbers of the writes that a possibly applied change superseded, transitively."""
+    superseded: set[int] = set()
+    for op in reversed(changes):  # An operation can only have seen earlier ones.
+        if op.possible or op.number in superseded:
+            superseded.update(op.saw)
+    return superseded
 
 
 MOMENT_US: Final = SECOND
-"""The last of the owners is given this long to store an acknowledged write."""
+"""Time for the last owner to store a write after it was acknowledged."""
 
 
 class OwnerInvariant(Invariant):
-    """The rule that a new owner of a partition does not answer for what it does not have yet.
+    """Checks that a new owner doesn't serve a partition before it has the data.
 
-    Only where members come and go and nothing fails: a sloppy quorum may leave an owner without a
-    write while something does, and promises no more. Judged when a node follows a new ring: every
-    key of a partition that it now answers for, and that has an acknowledged write a moment old, is
-    on its disk.
+    When a node adopts a new ring, its disk must contain every key in the partitions that it serves
+    whose write was acknowledged at least `REPLICATION_GRACE_US` ago. The check applies only to
+    schedules without failures, because a sloppy quorum can otherwise leave an owner without a
+    write.
     """
 
     name = "readable"
@@ -1008,4 +1028,4 @@ INVARIANTS: Final[tuple[type[Invariant], ...]] = (
     SurvivalInvariant,
     OwnerInvariant,
 )
-"""In the order in which they are asked."""
+"""All invariants, in the order in which they are checked."""

@@ -23,7 +23,7 @@ READ_SHARE: Final = 0.5
 
 
 class RegisterClients(KeyClients):
-    """Clients that read and overwrite single values. Each operation is tried once."""
+    """Clients that read and overwrite single values. Each operation is attempted once."""
 
     tries_max = 1
 
@@ -53,7 +53,10 @@ class RegisterClients(KeyClients):
 
 
 class LinearizabilityInvariant(Invariant):
-    """The history, followed by a final read of every key, is linearizable. A lost write violates this."""
+    """Checks that the history, followed by a final read of every key, is linearizable.
+
+    A lost write violates this invariant.
+    """
 
     name = "linearizable"
 
@@ -68,7 +71,7 @@ class LinearizabilityInvariant(Invariant):
 
 
 class TermInvariant(Invariant):
-    """Each term has at most one master, and a node follows only a master with the same founders."""
+    """Checks that each term has at most one master, and that its followers have the same founders."""
 
     name = "terms"
 

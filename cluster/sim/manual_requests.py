@@ -64,7 +64,9 @@ def stored_versions(world: World, query: ReplicaQuery) -> dict[NodeId, Versions]
 
 
 class ManualRequests:
-    """Sends the user's requests to one world, and recognises the facts that they cause."""
+    """The sender of a user's requests to a simulation, which also identifies the facts that they
+    cause.
+    """
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -72,7 +74,7 @@ class ManualRequests:
         self._open: dict[int, bool] = {}
         """For each unfinished request, whether its write was sent."""
         self._keys: dict[int, str] = {}
-        """The keys of unfinished and recent requests, as facts spell them."""
+        """The keys of unfinished and recent requests, in the text form that facts use."""
         self._facts: set[FactId] = set()
         self._messages: set[tuple[NodeId, int]] = set()
 

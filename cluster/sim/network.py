@@ -1,9 +1,9 @@
-"""Simulated network: latency, loss, duplicates, reordering and cuts, link by link.
+"""A simulated network with per-link latency, loss, duplication, reordering and cuts.
 
-Datagrams may be lost, doubled and overtake each other. Streams are TCP seen from above: in order,
-never doubled, late where a datagram would be lost (a retransmission), and lost only with their
-connection. A cut is a black hole, one way or both, as `cluster.runtime.transport_faults` makes it:
-nothing is refused or closed.
+Datagrams can be lost, duplicated and reordered. Streams model TCP: packets arrive in order and
+once, loss causes a retransmission delay, and data is lost only with the connection. As in
+`cluster.runtime.transport_faults`, a cut silently drops traffic in one or both directions, without
+refusing or closing connections.
 """
 
 from __future__ import annotations
@@ -21,38 +21,43 @@ if TYPE_CHECKING:
     from cluster.sim.world import Host, World
 
 RETRANSMIT_US: Final = 200_000
-"""What a lost segment costs a stream (TCP's least retransmission timeout on Linux)."""
+"""Delay for a lost TCP segment. This is Linux's minimum retransmission timeout."""
 RETRANSMITS_MAX: Final = 6
 
 Link = tuple[NodeId, NodeId]
-"""(sender, receiver)."""
+"""A directed link, as (sender, receiver)."""
 
 
 class LinkConditions(Struct, frozen=True):
-    """The conditions of every link at all times. Fractions are 0 to 1."""
+    """The baseline behaviour of all links. Fractions range from 0 to 1."""
 
     latency_us: tuple[int, int] = (150, 1_500)
-    """The quickest and the slowest usual delivery, one way."""
+    """Minimum and maximum normal one-way latency."""
     tail: float = 0.002
-    """Of the packets, those that take `tail_us` at most instead (a busy switch)."""
+    """Fraction of packets that get an extra delay of up to `tail_us`, as on a busy switch."""
     tail_us: int = 20_000
     loss: float = 0.0
-    """Of the datagrams; a stream's packet is held up for a retransmission instead."""
+    """Fraction of datagrams that are lost. Stream packets get a retransmission delay instead."""
     duplicate: float = 0.0
-    """Of the datagrams."""
+    """Fraction of datagrams that are duplicated."""
     reorder: float = 0.0
-    """Of the datagrams: late by up to `reorder_us`, so that later ones overtake them."""
+    """Fraction of datagrams that are delayed by up to `reorder_us`, so that later ones overtake
+    them.
+    """
     reorder_us: int = 50_000
     hangs: bool = False
-    """What is sent on a stream into a cut is repeated, and waits or is lost with the connection, instead of
-    vanishing alone."""
+    """Whether stream packets that hit a cut are retransmitted until the connection times out.
+    Otherwise, each is dropped individually.
+    """
 
 
 GOOD_LINKS: Final = LinkConditions()
 
 
 def below(rng: Random, end: int) -> int:
-    """The number that `rng.randrange(end)` draws, from the same bits, in a third of the time."""
+    """Return the same value as `rng.randrange(end)`, using the same random bits, three times as
+    fast.
+    """
     bits = end.bit_length()
     drawn = rng.getrandbits(bits)
     while drawn >= end:
@@ -61,7 +66,7 @@ def below(rng: Random, end: int) -> int:
 
 
 class Network:
-    """All links between the hosts of one world."""
+    """The links between all hosts of one simulation."""
 
     def __init__(self, rng: Random, conditions: LinkConditions = GOOD_LINKS) -> None:
         self._rng = rng
@@ -70,18 +75,18 @@ class Network:
         self._slow: dict[Link, int] = {}
         self._lossy: dict[Link, float] = {}
         self._last: dict[Link, int] = {}
-        """When the last packet of each stream arrives: nothing after it arrives before."""
+        """Arrival time of the latest packet on each stream, which keeps later packets in order."""
 
     # --- faults --------------------------------------------------------------------------------
 
     def cut(self, a: NodeId, b: NodeId, *, both: bool = True) -> None:
-        """Nothing passes from a to b any more (nor back)."""
+        """Drop all traffic from `a` to `b`, and also from `b` to `a` if `both` is true."""
         self._cuts.add((a, b))
         if both:
             self._cuts.add((b, a))
 
     def mend(self, a: NodeId, b: NodeId) -> None:
-        """End all that was done to the links between two hosts."""
+        """Heal all faults on the links between two hosts."""
         for link in ((a, b), (b, a)):
             self._cuts.discard(link)
             self._slow.pop(link, None)
@@ -96,15 +101,17 @@ class Network:
                     self._cuts.add((a, b))
 
     def slow(self, a: NodeId, b: NodeId, late_us: int) -> None:
-        """Delays everything that a sends to b by this much."""
+        """Delay all traffic from `a` to `b` by `late_us` microseconds."""
         self._slow[a, b] = late_us
 
     def lossy(self, a: NodeId, b: NodeId, fraction: float) -> None:
-        """This part of what a sends to b is lost, beside the usual loss."""
+        """Drop this fraction of the traffic from `a` to `b`, or the baseline loss if that is
+        higher.
+        """
         self._lossy[a, b] = fraction
 
     def heal(self) -> None:
-        """End all cuts, slow and lossy links (the usual conditions stay)."""
+        """Remove all cuts, delays and losses. The baseline conditions remain."""
         self._cuts.clear()
         self._slow.clear()
         self._lossy.clear()
@@ -115,7 +122,9 @@ class Network:
     # --- deliveries ----------------------------------------------------------------------------
 
     def datagram(self, a: NodeId, b: NodeId, now: int) -> tuple[int, ...]:
-        """The times at which the copies of one datagram arrive: mostly one, none if it is lost."""
+        """Return the arrival times of a datagram: usually one, none if it is lost, or two if
+        duplicated.
+        """
         link = (a, b)
         if self._cuts and link in self._cuts:
             return ()
@@ -133,7 +142,7 @@ class Network:
         return (due,)
 
     def stream(self, a: NodeId, b: NodeId, now: int) -> int:
-        """The time at which a stream's packet arrives; 0 if a cut swallows it."""
+        """Return the arrival time of a stream packet, or 0 if a cut drops it."""
         link = (a, b)
         if self._cuts and link in self._cuts:
             return 0
@@ -142,13 +151,13 @@ class Network:
         if self._lossy:
             loss = max(loss, self._lossy.get(link, 0.0))
         last = self._last.get(link, 0)
-        if loss and due >= last:  # else it waits behind one that was lost, and is repeated with it
-            held_up = RETRANSMIT_US
+        if loss and due >= last:  # A packet behind a lost one is retransmitted with it.
+            retransmit_delay = RETRANSMIT_US
             for _ in range(RETRANSMITS_MAX):
                 if self._rng.random() >= loss:
                     break
-                due += held_up
-                held_up *= 2
+                due += retransmit_delay
+                retransmit_delay *= 2
         if due < last:
             due = last
         self._last[link] = due
@@ -156,38 +165,38 @@ class Network:
 
     def _latency(self, link: Link) -> int:
         conditions, rng = self.conditions, self._rng
-        quick, usual = conditions.latency_us
-        chance = rng.random()
-        late = quick + int((usual - quick) * chance * chance)
-        if chance < conditions.tail:
-            late += below(rng, conditions.tail_us)
+        fastest, slowest = conditions.latency_us
+        roll = rng.random()
+        latency = fastest + int((slowest - fastest) * roll * roll)
+        if roll < conditions.tail:
+            latency += below(rng, conditions.tail_us)
         if self._slow:
-            late += self._slow.get(link, 0)
-        return late
+            latency += self._slow.get(link, 0)
+        return latency
 
 
 SILENT_US: Final = 3 * SECOND
-"""As in `cluster.runtime.transport`."""
+"""Time without a response after which a connection is closed, as in `cluster.runtime.transport`."""
 DIAL_US: Final = SECOND
 WAITING_MAX: Final = 4_096
 
 
 class HungStreams:
-    """The connections of one world whose packets vanish, as in a switch or a firewall that tells nobody.
+    """A model of TCP connections whose packets are silently dropped, for example by a firewall.
 
-    What was sent is not acknowledged, so TCP repeats it at intervals that double: after a short cut it arrives late,
-    with all that was sent after it. `cluster.runtime.transport` closes a connection on which no answer comes. What
-    waited there is lost then, and so is what waits for a new connection while the cut lasts.
+    TCP retransmits with exponential backoff, so after a short cut the data arrives late, along with
+    everything sent after it. During a long cut, the transport closes the connection. The queued
+    data is then lost, as is data that waits for a new connection while the cut lasts.
     """
 
     def __init__(self, world: World) -> None:
         self._world = world
         self._waiting: dict[Link, list[Received]] = {}
         self._closed: set[Link] = set()
-        """Given up, and not made again since."""
+        """Links whose connection timed out and has not been reestablished."""
 
     def keep(self, host: Host, target: Host, packet: Received) -> bool:
-        """Whether a packet of a stream waits here, because nothing passes or others wait before it."""
+        """Queue a stream packet if its link is cut or has a backlog. Return whether it was queued."""
         link = host.name, target.name
         waiting = self._waiting.get(link)
         if waiting is None:
@@ -195,30 +204,34 @@ class HungStreams:
                 self._closed.discard(link)
                 return False
             waiting = self._waiting[link] = []
-            ends = self._world.now + (DIAL_US if link in self._closed else SILENT_US)
-            self._repeat(host, target, (host.boots, target.boots), RETRANSMIT_US, ends)
+            deadline = self._world.now + (DIAL_US if link in self._closed else SILENT_US)
+            self._schedule_retransmit(
+                host, target, (host.boots, target.boots), RETRANSMIT_US, deadline
+            )
         if len(waiting) < WAITING_MAX:
             waiting.append(packet)
         return True
 
-    def _repeat(
-        self, host: Host, target: Host, boots: tuple[int, int], after: int, ends: int
+    def _schedule_retransmit(
+        self, host: Host, target: Host, boots: tuple[int, int], after: int, deadline: int
     ) -> None:
-        """Send again after a time, then after twice that, until the link is given up."""
+        """Schedule retransmissions with exponential backoff until they succeed or the link times
+        out.
+        """
         world, link = self._world, (host.name, target.name)
-        due = min(world.now + after, ends)
+        due = min(world.now + after, deadline)
 
-        def again() -> None:
+        def retransmit() -> None:
             if (host.boots, target.boots) != boots or host.node is None or target.node is None:
                 del self._waiting[link]
             elif link not in self._closed and world.reachable(host, target):
                 for packet in self._waiting.pop(link):
                     world.deliver(host, target, packet)
-            elif world.now < ends:
-                self._repeat(host, target, boots, 2 * after, ends)
+            elif world.now < deadline:
+                self._schedule_retransmit(host, target, boots, 2 * after, deadline)
             else:
                 del self._waiting[link]
                 self._closed.add(link)
                 world.tell_closed(host, LinkClosed(target.address, "timeout"))
 
-        world.at(due, again)
+        world.at(due, retransmit)

@@ -1,8 +1,8 @@
-"""Everything that is drawn from the seed before a simulated world begins: its size, configuration,
-network, clients and rooms.
+"""The options of a simulation that are derived from its seed: size, configuration, network and
+load.
 
-Whatever the caller fixed stays fixed. The options are values: printed first, and enough to build
-the same world again. What is done to it is in `cluster.sim.faults`.
+Values that the caller specifies are kept. The options are printed before a run, and are sufficient
+to reproduce it. Faults are defined in `cluster.sim.faults`.
 """
 
 from __future__ import annotations
@@ -28,19 +28,19 @@ from cluster.rooms.behaviour import Keep
 from cluster.sim.network import LinkConditions
 from cluster.sim.world import RandomStreams
 
-# --- rooms: from a stream of their own, so that worlds without are what they were before there were any
+# --- rooms, which use their own random stream so that they don't affect other options -----------------
 
 WITHOUT: Final = 0.4
-"""Of the worlds, those without rooms."""
+"""Fraction of simulations that have no rooms."""
 ROOMS: Final = (10, 60)
 HEIRS: Final = 7
-"""Every so manieth room keeps its state for an heir only, another as many in memory only."""
+"""One room in this many uses the `heir` retention mode, and another uses `memory`."""
 CLOSING: Final = 9
-"""Every so manieth room is closed and opened again."""
+"""One room in this many is closed and reopened during the run."""
 
 
 class SimulatedRoom(Struct, frozen=True):
-    """One room of a world: how it is kept, and whether its host closes and reopens it."""
+    """A room in a simulation, with its retention mode and whether its host closes and reopens it."""
 
     name: str
     keep: Keep
@@ -48,11 +48,13 @@ class SimulatedRoom(Struct, frozen=True):
 
     @property
     def lasting(self) -> bool:
-        """Whether everything acknowledged must be there in the end."""
+        """Whether the room must retain every acknowledged update until the end of the run."""
         return self.keep == "checkpoint" and not self.closes
 
 
 class RoomsDrawn(Struct, frozen=True):
+    """The randomly chosen parameters of a simulation's room workload."""
+
     count: int = 0
     hosts: int = 0
     players: int = 0
@@ -62,14 +64,14 @@ class RoomsDrawn(Struct, frozen=True):
     moves_parallel: int = 0
 
     def rooms(self) -> list[SimulatedRoom]:
-        """All of them. Which is kept how follows from its number."""
-        found: list[SimulatedRoom] = []
+        """Return all rooms. Each room's number determines its retention mode."""
+        rooms: list[SimulatedRoom] = []
         for number in range(1, self.count + 1):
             special: dict[int, Keep] = {HEIRS - 2: "heir", HEIRS - 1: "memory"}
-            kept = special.get(number % HEIRS, "checkpoint")
+            retention = special.get(number % HEIRS, "checkpoint")
             closes = number % CLOSING == CLOSING - 1
-            found.append(SimulatedRoom(f"room-{number}", kept, closes))
-        return found
+            rooms.append(SimulatedRoom(f"room-{number}", retention, closes))
+        return rooms
 
     def config(self, usual: RoomsConfig) -> RoomsConfig:
         if not self.count:
@@ -93,11 +95,14 @@ NO_ROOMS: Final = RoomsDrawn()
 
 
 def draw_rooms(seed: int, count: int | None, *, always: bool) -> RoomsDrawn:
-    """The rooms of a seed; `count` fixes how many, `always` draws no world without."""
+    """Derive the room workload from a seed.
+
+    `count` overrides the number of rooms. If `always` is true, the random number is never 0.
+    """
     rng = RandomStreams(seed).stream("rooms")
     without, drawn = rng.random() < WITHOUT, rng.randint(*ROOMS)
     count = (0 if without and not always else drawn) if count is None else count
-    found = RoomsDrawn(
+    workload = RoomsDrawn(
         count=count,
         hosts=min(count, rng.randint(2, 4)),
         players=rng.randint(4, 9),
@@ -106,10 +111,10 @@ def draw_rooms(seed: int, count: int | None, *, always: bool) -> RoomsDrawn:
         claims_parallel=rng.choice((32, 32, 2)),
         moves_parallel=rng.choice((8, 8, 1)),
     )
-    return found if count else NO_ROOMS
+    return workload if count else NO_ROOMS
 
 
-# --- the world
+# --- simulation options
 
 FaultsName = Literal[
     "calm",
@@ -141,27 +146,28 @@ REPORTED_FAILURE_NODES: Final[dict[FaultsName, int]] = {
     "stuck": 8,
     "twins": 4,
 }
-"""Schedules that retell what befell others (`cluster.sim.faults`), and how many nodes each
-needs. There are always rooms in them."""
+"""Number of nodes for each schedule that reproduces a failure reported for another system. These
+schedules always include rooms.
+"""
 NODES: Final = (5, 9)
-"""How many nodes a world has when nobody said."""
+"""Range of the default number of nodes."""
 VOTER_NODES: Final = (3, 3, 5)
-"""The cluster sizes from which the `voters` schedule draws."""
+"""The cluster sizes that the `voters` schedule chooses from."""
 QUORUMS: Final = ((3, 2, 2),) * 6 + ((3, 1, 3), (3, 3, 1), (5, 3, 3))
-"""(N, R, W), drawn from these: mostly the default. R + W > N always."""
+"""The (N, R, W) settings to choose from, weighted towards the default. All have R + W > N."""
 ROUGH: Final[frozenset[FaultsName]] = frozenset({"lossy", "hell"})
 
 
 class WorldOptions(Struct, frozen=True):
-    """One world. Times are microseconds."""
+    """The options of one simulation. Times are in microseconds."""
 
     seed: int
     faults: FaultsName
     nodes: int
     lasting_us: int
-    """Of the safety phase, in which anything may fail."""
+    """Duration of the phase in which faults are injected."""
     only: tuple[int, ...] | None
-    """The numbers of the episodes that are played; None plays all."""
+    """Numbers of the episodes to run, or None to run all of them."""
     replicas: int
     read_quorum: int
     write_quorum: int
@@ -172,17 +178,17 @@ class WorldOptions(Struct, frozen=True):
     page_bytes: int
     clients: int
     keys: int
-    """Of plain values."""
+    """Number of keys with plain values."""
     counters: int
     sets: int
     think_us: int
-    """A client waits this long on average between two operations."""
+    """Average pause between two operations of one client."""
     conditions: LinkConditions
     rooms: RoomsDrawn = NO_ROOMS
 
     @property
     def gentle(self) -> bool:
-        """Nothing fails in this world: members come and go, all else works."""
+        """Whether the schedule has only membership changes and no failures."""
         return self.faults in ("calm", "churn", "multiply")
 
     @property
@@ -207,12 +213,13 @@ class WorldOptions(Struct, frozen=True):
             data=data,
             architecture=self.architecture,
             rooms=self.rooms.config(DEMO.rooms),
-            # Messages one by one would cost more than the messages; pulses state all totals.
+            # Tracing each message would cost more than sending it, and the pulses report the
+            # totals.
             observe=ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0),
         )
 
     def lines(self) -> list[str]:
-        """Every option, for people: printed before anything happens."""
+        """Format all options as lines of text, which are printed before the run."""
         conditions = self.conditions
         return [
             f"seed {self.seed}, faults {self.faults}, {self.nodes} nodes, "
@@ -240,12 +247,15 @@ def draw_options(
     only: tuple[int, ...] | None = None,
     rooms: int | None = None,
 ) -> WorldOptions:
-    """The options of a seed. Equal arguments give equal options. `rooms`: how many, if not drawn."""
+    """Derive a simulation's options from its seed. The same arguments always give the same options.
+
+    `nodes` and `rooms` override the randomly chosen numbers.
+    """
     rng = RandomStreams(seed).stream("options")
     drawn_nodes = rng.randint(*NODES)
     size = nodes or REPORTED_FAILURE_NODES.get(faults, drawn_nodes)
     replicas, read_quorum, write_quorum = rng.choice(QUORUMS)
-    if size < replicas + 2:  # somebody must be left to stand in
+    if size < replicas + 2:  # Leave enough nodes to act as fallbacks.
         replicas, read_quorum, write_quorum = 3, 2, 2
     options = WorldOptions(
         seed=seed,

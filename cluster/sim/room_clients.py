@@ -1,4 +1,6 @@
-"""Clients that play in rooms: hosts open quiz rooms and ask, players answer, and some of it crashes or closes."""
+"""Simulated clients of quiz rooms: hosts that manage rooms and pose questions, and players that
+answer.
+"""
 
 from __future__ import annotations
 
@@ -18,45 +20,46 @@ from cluster.sim.world import World
 
 RoomWish = Literal["open", "ask", "join", "answer", "cheer", "scores", "crash", "close"]
 CHOICES: Final = 4
-"""Of every question; the right one and the points follow from room and number."""
+"""Number of choices per question. The room and question number determine the correct one."""
 POINTS: Final = 9
 assert CHOICES <= CHOICES_MAX
 
 ROOM_PATIENCE_US: Final = 6 * SECOND
-"""A client waits this long for one node: longer than the node lets it wait."""
+"""Client timeout for one attempt. It is longer than the node's own request deadline."""
 HURRY_US: Final = SECOND
-"""And this long, if it may ask another node for the same."""
+"""Shorter client timeout for a request that can be retried on another node."""
 RIGHT: Final = 0.8
-"""Of the answers."""
+"""Fraction of answers that are correct."""
 CHEERS: Final = 0.15
 LOOKS: Final = 0.1
-"""Of what players do: asking for the scores."""
+"""Fraction of player actions that request the scores."""
 JOINS: Final = 0.05
 CRASHES: Final = 0.01
-"""Of what hosts do."""
+"""Fraction of host actions that crash the room."""
 CLOSES: Final = 0.1
-"""Of what hosts do with a room that closes."""
+"""Fraction of host actions that close the room, for rooms that may be closed."""
 OPENING_EASE: Final = 10
-"""A host that still has rooms to open thinks so much less."""
+"""Divisor of a host's think time while it still has rooms to open."""
 
 
 class RoomOperation(TriedOperation):
-    """One thing that one client wanted of a room (its `key`)."""
+    """One client operation on a room. `key` is the room's name."""
 
     who: str = ""
-    """The client, as the room knows it."""
+    """Name of the host or player that sent the operation."""
     wish: RoomWish = "scores"
+    """The kind of operation."""
     question: int = 0
     points: int = 0
-    """What an answer is worth: 0 if it is wrong."""
+    """Points for the answer, or 0 if the answer is wrong."""
     counted: bool = False
-    """An answer that the room says it counted, now or before."""
+    """Whether the room reported that it counted the answer, in this attempt or an earlier one."""
     token: Token = NO_TOKEN
-    """Of the process that answered."""
+    """Fencing token of the room process that responded."""
 
 
 def right(room: str, number: int) -> int:
-    """The right choice of a question: the same whoever asks it, and however often."""
+    """Return the correct choice for a question, which depends only on the room and the number."""
     return (len(room) + number) % CHOICES
 
 
@@ -65,10 +68,10 @@ def points(room: str, number: int) -> int:
 
 
 class RoomListener(Protocol):
-    """A listener that gets every try and every answer."""
+    """A listener for every request to a room and its response."""
 
     def asks(self, node: str, room: str) -> object:
-        """A client asks a node; what is returned comes back with the answer."""
+        """Record the start of an attempt. The return value is passed to `told` with the response."""
         ...
 
     def told(self, asked: object, op: RoomOperation, response: RoomResponse) -> None: ...
@@ -78,12 +81,13 @@ Done = Callable[[RoomOperation], None]
 
 
 class RoomClients(Clients[RoomOperation]):
-    """Hosts open rooms, ask questions in them, close and crash some; players answer.
+    """Simulated hosts, which open, close and crash rooms and pose questions, and players that
+    answer.
 
-    Each does one thing at a time, at any node. A room has one host, so the numbers of its questions
-    rise; a player answers a question at most once. Every other player asks once and takes "nobody
-    knows" for an answer, so that what it may have scored is known to the point; the rest say that twice
-    is the same as once, and ask on, other nodes too, until they are told.
+    Each client runs one operation at a time on a random node. A room has one host, so its question
+    numbers increase, and a player answers each question at most once. Half of the players never
+    retry after an unknown outcome, which bounds their scores exactly. The others mark their answers
+    as idempotent and retry on other nodes.
     """
 
     keeps_trying = True
@@ -97,33 +101,33 @@ class RoomClients(Clients[RoomOperation]):
         self._listener = listener
         self.rooms: dict[str, SimulatedRoom] = {room.name: room for room in drawn.rooms()}
         self.opened: dict[str, None] = {}
-        """Rooms of which a client was told that they are open."""
+        """The rooms whose opening was acknowledged."""
         self._numbers: dict[str, int] = {}
-        """Of each client."""
-        self._asked: dict[str, int] = {}
-        """The highest number that was asked in a room, perhaps in vain."""
+        """The client number of each host and player."""
+        self._latest_question: dict[str, int] = {}
+        """The highest question number that was sent to each room, whether or not it arrived."""
         self._answered: dict[str, dict[str, int]] = {}
-        """By player and room: the last question it has tried to answer."""
-        self._shut: dict[str, None] = {}
-        """Rooms that their host has to open (again)."""
+        """The last question that each player tried to answer, by player and room."""
+        self._to_open: dict[str, None] = {}
+        """The rooms that their host must open or reopen."""
 
     def start(self) -> None:
-        self._shut = dict.fromkeys(self.rooms)
+        self._to_open = dict.fromkeys(self.rooms)
         for number in range(1, self._drawn.hosts + 1):
-            self._begin(f"host{number}", lambda rng, n=number: self._host(n, rng))
+            self._start_client(f"host{number}", lambda rng, n=number: self._run_host(n, rng))
         for number in range(1, self._drawn.players + 1):
-            self._begin(f"p{number}", lambda rng, n=number: self._player(n, rng))
+            self._start_client(f"p{number}", lambda rng, n=number: self._run_player(n, rng))
 
-    def _begin(self, name: str, then: Callable[[Random], None]) -> None:
+    def _start_client(self, name: str, then: Callable[[Random], None]) -> None:
         self._numbers[name] = len(self._numbers) + 1
         rng = self._world.random.stream(f"rooms/{name}")
         self.nodes.after(rng.randrange(SECOND), lambda: then(rng))
 
-    def _later(self, rng: Random, ease: int, then: Callable[[Random], None]) -> None:
-        think = int(rng.expovariate(1) * self._drawn.think_us) // ease
+    def _after_think_time(self, rng: Random, speedup: int, then: Callable[[Random], None]) -> None:
+        think = int(rng.expovariate(1) * self._drawn.think_us) // speedup
         self.nodes.after(think + 1, lambda: then(rng))
 
-    def _do(
+    def _start_operation(
         self,
         who: str,
         wish: RoomWish,
@@ -135,7 +139,7 @@ class RoomClients(Clients[RoomOperation]):
         question: int = 0,
         points: int = 0,
     ) -> None:
-        """`again`: asked again until it is answered, for twice is the same as once."""
+        """Start an operation. If `again` is true, it is idempotent and can be retried."""
         op = RoomOperation(
             number=0,
             client=self._numbers[who],
@@ -152,43 +156,45 @@ class RoomClients(Clients[RoomOperation]):
 
     # --- hosts ----------------------------------------------------------------------------------
 
-    def _host(self, number: int, rng: Random) -> None:
+    def _run_host(self, number: int, rng: Random) -> None:
         if self.stopped:
             return
-        mine = list(self.rooms.values())[number - 1 :: self._drawn.hosts]
-        closed = [room for room in mine if room.name in self._shut]
-        ease = OPENING_EASE if closed else 1
-        go_on: Done = lambda _op: self._later(rng, ease, lambda r: self._host(number, r))  # noqa: E731
+        own_rooms = list(self.rooms.values())[number - 1 :: self._drawn.hosts]
+        closed = [room for room in own_rooms if room.name in self._to_open]
+        speedup = OPENING_EASE if closed else 1
+        on_done: Done = lambda _op: self._after_think_time(  # noqa: E731
+            rng, speedup, lambda r: self._run_host(number, r)
+        )
         name = f"host{number}"
         if closed:
-            self._open(name, closed[0], rng, go_on)
+            self._open_room(name, closed[0], rng, on_done)
             return
-        if not mine:
+        if not own_rooms:
             return
-        room = rng.choice(mine)
-        chance = rng.random()
-        if room.closes and chance > 1 - CLOSES:
-            self._shut[room.name] = None
-            self._do(name, "close", RoomRequest(room.name, "close"), rng, go_on)
-        elif chance < CRASHES:
-            self._do(name, "crash", room_call(room.name, {"crash": {}}), rng, go_on)
+        room = rng.choice(own_rooms)
+        roll = rng.random()
+        if room.closes and roll > 1 - CLOSES:
+            self._to_open[room.name] = None
+            self._start_operation(name, "close", RoomRequest(room.name, "close"), rng, on_done)
+        elif roll < CRASHES:
+            self._start_operation(name, "crash", room_call(room.name, {"crash": {}}), rng, on_done)
         else:
-            self._ask(name, room.name, rng, go_on)
+            self._pose_question(name, room.name, rng, on_done)
 
-    def _open(self, host: str, room: SimulatedRoom, rng: Random, go_on: Done) -> None:
+    def _open_room(self, host: str, room: SimulatedRoom, rng: Random, on_done: Done) -> None:
         def opened(op: RoomOperation) -> None:
             if op.outcome == "ok":
-                self._shut.pop(room.name, None)
-            else:  # the next one first: this one may be out of reach
-                self._shut[room.name] = self._shut.pop(room.name, None)
-            go_on(op)
+                self._to_open.pop(room.name, None)
+            else:  # Try the other rooms first, because this one may be unreachable.
+                self._to_open[room.name] = self._to_open.pop(room.name, None)
+            on_done(op)
 
         request = RoomRequest(room.name, "open", b"{}", "quiz", room.keep)
-        self._do(host, "open", request, rng, opened, again=True)
+        self._start_operation(host, "open", request, rng, opened, again=True)
 
-    def _ask(self, host: str, room: str, rng: Random, go_on: Done) -> None:
-        number = self._asked.get(room, 0) + 1
-        self._asked[room] = number
+    def _pose_question(self, host: str, room: str, rng: Random, on_done: Done) -> None:
+        number = self._latest_question.get(room, 0) + 1
+        self._latest_question[room] = number
         question: dict[str, Any] = {
             "number": number,
             "question": "?",
@@ -199,36 +205,42 @@ class RoomClients(Clients[RoomOperation]):
         if rng.random() < 1 / 2:
             question["closes_ms"] = rng.randint(200, 20_000)
         request = room_call(room, {"ask": question}, again=True)
-        self._do(host, "ask", request, rng, go_on, again=True, question=number)
+        self._start_operation(host, "ask", request, rng, on_done, again=True, question=number)
 
     # --- players --------------------------------------------------------------------------------
 
-    def _player(self, number: int, rng: Random) -> None:
+    def _run_player(self, number: int, rng: Random) -> None:
         if self.stopped:
             return
         name = f"p{number}"
-        go_on: Done = lambda _op: self._later(rng, 1, lambda r: self._player(number, r))  # noqa: E731
-        asked = list(self._asked)
-        if not asked:
-            self._later(rng, 1, lambda r: self._player(number, r))
+        on_done: Done = lambda _op: self._after_think_time(  # noqa: E731
+            rng, 1, lambda r: self._run_player(number, r)
+        )
+        active_rooms = list(self._latest_question)
+        if not active_rooms:
+            self._after_think_time(rng, 1, lambda r: self._run_player(number, r))
             return
-        room = rng.choice(asked)
+        room = rng.choice(active_rooms)
         answered = self._answered.setdefault(name, {})
-        question = self._asked[room]
-        chance = rng.random()
-        if chance < CHEERS:
+        question = self._latest_question[room]
+        roll = rng.random()
+        if roll < CHEERS:
             request = RoomRequest(room, "cast", json.dumps({"cheer": {"player": name}}).encode())
-            self._do(name, "cheer", request, rng, go_on)
-        elif chance < CHEERS + JOINS:
-            self._do(name, "join", room_call(room, {"join": {"player": name}}), rng, go_on)
-        elif chance < CHEERS + JOINS + LOOKS or answered.get(room, 0) >= question:
-            self._do(name, "scores", room_call(room, {"scores": {}}, again=True), rng, go_on)
+            self._start_operation(name, "cheer", request, rng, on_done)
+        elif roll < CHEERS + JOINS:
+            self._start_operation(
+                name, "join", room_call(room, {"join": {"player": name}}), rng, on_done
+            )
+        elif roll < CHEERS + JOINS + LOOKS or answered.get(room, 0) >= question:
+            self._start_operation(
+                name, "scores", room_call(room, {"scores": {}}, again=True), rng, on_done
+            )
         else:
             answered[room] = question
-            self._answer(name, room, question, rng, go_on, again=number % 2 == 0)
+            self._submit_answer(name, room, question, rng, on_done, again=number % 2 == 0)
 
-    def _answer(
-        self, player: str, room: str, number: int, rng: Random, go_on: Done, *, again: bool
+    def _submit_answer(
+        self, player: str, room: str, number: int, rng: Random, on_done: Done, *, again: bool
     ) -> None:
         choice = right(room, number)
         worth = points(room, number)
@@ -236,17 +248,19 @@ class RoomClients(Clients[RoomOperation]):
             choice, worth = (choice + 1) % CHOICES, 0
         body = {"answer": {"player": player, "question": number, "choice": choice}}
         request = room_call(room, body, again=again)
-        self._do(player, "answer", request, rng, go_on, again=again, question=number, points=worth)
+        self._start_operation(
+            player, "answer", request, rng, on_done, again=again, question=number, points=worth
+        )
 
-    # --- answers --------------------------------------------------------------------------------
+    # --- responses ------------------------------------------------------------------------------
 
     def patience_us(self, operation: RoomOperation) -> int:
-        """Shorter while another node may still be asked for the same."""
+        """Return the timeout for an attempt, which is shorter if the request can still be retried."""
         hurried = operation.repeatable and operation.tries < self.tries_max
         return HURRY_US if hurried else ROOM_PATIENCE_US
 
     def asking(self, name: str, operation: RoomOperation) -> object:
-        """The room's state as that node knows it before it is asked."""
+        """Notify the listener of an attempt, and return the listener's state for that attempt."""
         return self._listener.asks(name, operation.key)
 
     def answered(self, operation: RoomOperation, response: Response | None, asked: object) -> None:
@@ -259,18 +273,18 @@ class RoomClients(Clients[RoomOperation]):
                 if op.wish == "open":
                     self.opened[op.key] = None
                 elif op.wish == "answer":
-                    said = json.loads(response.reply)
-                    op.counted = op.counted or "right" in said
+                    reply = json.loads(response.reply)
+                    op.counted = op.counted or "right" in reply
                 self._listener.told(asked, op, response)
             case Refusal(status=status):
                 if status != 504:
                     op.unsure -= 1
                 if status in (404, 409) and not self.rooms[op.key].closes:
-                    self._shut[op.key] = None  # its host sees to it
+                    self._to_open[op.key] = None  # The room's host will reopen it.
                 if op.ended and op.outcome == "maybe" and not op.unsure:
                     op.outcome = "failed"
             case _:
-                pass  # the node died before it answered
+                pass  # The node died before it responded.
 
 
 def room_call(room: str, body: dict[str, Any], *, again: bool = False) -> RoomRequest:

@@ -1,6 +1,6 @@
-"""Invariants of rooms: fencing tokens, one process a name at its home, scores that lose nothing.
+"""Invariants for rooms: unique fencing tokens, one process per room, and no lost scores.
 
-`RoomsUnderTest` has them checked while a trial runs and when all is healed.
+`RoomsUnderTest` checks them during a trial and again after all faults are healed.
 """
 
 from __future__ import annotations
@@ -32,44 +32,44 @@ Life = tuple[NodeId, int]
 
 
 ROOM_KINDS: Final = frozenset({RoomStarted, NameWon, NameClaimed, SupervisorEscalated})
-"""Facts that tell of tokens."""
+"""The fact types that affect the token checks."""
 
 
 class RoomTry(Struct, frozen=True):
-    """A try: through which life of which node, and the highest token that had answered through it."""
+    """The state at the start of an attempt: the node's boot, and the highest token it had returned."""
 
     life: Life
     before: Token
 
 
 class TokenInvariant:
-    """Fencing tokens: nobody gets one twice, and who has seen a higher one is not served under a
-    lower.
+    """Checks that fencing tokens are unique and never go backwards.
 
-    - A process announces a token of its own making: its node's name and life are part of it.
-    - No token is ever announced by two processes, in one life or two.
-    - Of all processes that are alive at any moment no two of one name hold the same.
-    - An answer of a room, given through one life of a node, bears no lower token than any answer
-      that this life had given of that room before it was asked: split or not, a node that has seen
-      a successor is not served by its predecessor. (A room that was closed begins anew.)
+    - A token contains the name and the boot epoch of the node that announces it.
+    - No token is announced twice.
+    - No two live processes of a room have the same token.
+    - Within one boot, a node never returns a response with a lower token than one it returned for
+      that room before the request started, even during a partition. Rooms that are closed and
+      reopened are exempt.
 
-    Where members only come and go, more is promised: a room that begins to serve is the only one of
-    its name that does.
+    In a schedule without failures, a room process must also be the only one when it starts serving.
     """
 
     def __init__(self, world: World, *, gentle: bool) -> None:
         self._world = world
         self._gentle = gentle
         self.closing: frozenset[str] = frozenset()
-        """Rooms that begin anew (set by who makes the clients)."""
-        self._told: dict[tuple[Life, str], Token] = {}
-        """By life and room: the highest token of an answer."""
-        self._had: dict[tuple[str, str, Token], None] = {}
-        """What was announced: the kind of fact, the room, the token."""
+        """Rooms that are closed and reopened, which resets their tokens. `RoomsUnderTest` sets
+        this.
+        """
+        self._highest_token: dict[tuple[Life, str], Token] = {}
+        """The highest token in a response, by node boot and room."""
+        self._announcements: dict[tuple[str, str, Token], None] = {}
+        """The announcements so far, as (event, room, token)."""
         self.processes: dict[str, int] = {}
         """How many tokens each room has had."""
         self.given_up: dict[str, None] = {}
-        """Rooms whose supervisor has had enough of them."""
+        """Rooms that their supervisor has stopped restarting."""
         self.checked = 0
 
     # --- facts ----------------------------------------------------------------------------------
@@ -79,16 +79,16 @@ class TokenInvariant:
             return
         match fact.payload:
             case RoomStarted(room, _, token):
-                self._announced(fact, "started", room, token)
+                self._check_announcement(fact, "started", room, token)
                 self.given_up.pop(room, None)
                 self.alive(room)
                 if self._gentle:
-                    self._alone(fact, room)
+                    self._check_sole_server(fact, room)
             case NameWon(room, token):
-                self._announced(fact, "won", room, token)
+                self._check_announcement(fact, "won", room, token)
                 self.alive(room)
             case NameClaimed(room, token, over):
-                self._announced(fact, "claimed", room, token)
+                self._check_announcement(fact, "claimed", room, token)
                 self.processes[room] = self.processes.get(room, 0) + 1
                 if over >= token:
                     raise InvariantBrokenError(
@@ -101,7 +101,7 @@ class TokenInvariant:
             case _:
                 pass
 
-    def _announced(self, fact: Fact, how: str, room: str, token: Token) -> None:
+    def _check_announcement(self, fact: Fact, how: str, room: str, token: Token) -> None:
         self.checked += 1
         if (token.node, token.epoch) != (fact.node, fact.epoch):
             raise InvariantBrokenError(
@@ -109,13 +109,13 @@ class TokenInvariant:
                 f"{fact.node} has {how} {room} under a token of another life, {token}",
                 "token-of-other-epoch",
             )
-        if (how, room, token) in self._had:
+        if (how, room, token) in self._announcements:
             raise InvariantBrokenError(
                 "tokens",
                 f"{fact.node} has {how} {room} under {token} for the second time",
                 "token-reused",
             )
-        self._had[how, room, token] = None
+        self._announcements[how, room, token] = None
 
     # --- processes ------------------------------------------------------------------------------
 
@@ -124,11 +124,11 @@ class TokenInvariant:
             self.alive(room)
 
     def alive(self, room: str) -> None:
-        """No two processes of a name hold one token, whichever of them are paused or cut off."""
+        """Check that no two processes of a room have the same token, even if paused or partitioned."""
         self.checked += 1
-        held: dict[Token, NodeId] = {}
+        node_by_token: dict[Token, NodeId] = {}
         for node, process in running(self._world, room):
-            other = held.setdefault(process.token, node)
+            other = node_by_token.setdefault(process.token, node)
             if other != node:
                 raise InvariantBrokenError(
                     "tokens",
@@ -136,7 +136,7 @@ class TokenInvariant:
                     "token-shared",
                 )
 
-    def _alone(self, fact: Fact, room: str) -> None:
+    def _check_sole_server(self, fact: Fact, room: str) -> None:
         serving = [n for n, process in running(self._world, room) if process.status == "serving"]
         others = [node for node in serving if node != fact.node]
         if others:
@@ -147,13 +147,13 @@ class TokenInvariant:
                 "room-served-twice",
             )
 
-    # --- answers --------------------------------------------------------------------------------
+    # --- responses ------------------------------------------------------------------------------
 
     def asks(self, node: str, room: str) -> RoomTry:
-        """A client asks a node about a room."""
+        """Return the highest token that a node has returned for a room, at the start of an attempt."""
         host = self._world.host(node)
-        life = (host.name, host.boots)
-        return RoomTry(life, self._told.get((life, room), NO_TOKEN))
+        boot = (host.name, host.boots)
+        return RoomTry(boot, self._highest_token.get((boot, room), NO_TOKEN))
 
     def told(self, asked: object, op: RoomOperation, response: RoomResponse) -> None:
         assert isinstance(asked, RoomTry)
@@ -169,11 +169,11 @@ class TokenInvariant:
                 "stale-token-answered",
             )
         at = (asked.life, op.key)
-        self._told[at] = max(self._told.get(at, NO_TOKEN), response.token)
+        self._highest_token[at] = max(self._highest_token.get(at, NO_TOKEN), response.token)
 
 
 def running(world: World, room: str) -> list[tuple[NodeId, RoomProcess]]:
-    """Every process of a name, of nodes that run or are paused."""
+    """Return all processes of a room on running or paused nodes, each with its node's name."""
     return [
         (name, host.node.rooms.running[room])
         for name, host in world.hosts.items()
@@ -182,16 +182,16 @@ def running(world: World, room: str) -> list[tuple[NodeId, RoomProcess]]:
 
 
 ROLLS_US: Final = 100 * MS
-"""Nodes that do not say the same yet are asked again after this."""
+"""Interval between queries while the nodes' room lists differ."""
 
 
 class RoomPlacementInvariant:
-    """In a healed world every open room runs once, at its home, all nodes say so, and its questions will close.
+    """Checks that after healing, every open room runs once on its home node and all nodes agree.
 
-    Open is what a client was told is open and whose host did not close it since; given up by its
-    supervisor it may rest. No room has two processes, whether or not it should be there. While the
-    schedule leaves a cluster alone for long enough that all of it agrees, no name has two that
-    serve. Mailboxes stay within their bound.
+    A room counts as open if its opening was acknowledged, its host never closes it, and its
+    supervisor has not given up. No room may have two processes, and every timed question must have
+    a timer. During the run, mailboxes must stay within their limit, and no room may be served twice
+    after a long enough fault-free period.
     """
 
     def __init__(
@@ -204,23 +204,23 @@ class RoomPlacementInvariant:
         self._calm_since = -1
         self.checked = 0
 
-    # --- while it runs --------------------------------------------------------------------------
+    # --- checks during the workload -------------------------------------------------------------
 
     def look(self, *, calm: bool) -> None:
-        """Now; `calm`: nothing is being done to the cluster and all of it agrees."""
+        """Run the periodic check. `calm` means that no fault is active and all nodes agree."""
         if not calm:
             self._calm_since = -1
         elif self._calm_since < 0:
             self._calm_since = self._world.now
         elif self._world.now - self._calm_since >= self._twins_within_us:
-            self._no_twins()
-        self._mailboxes()
+            self._check_no_duplicates()
+        self._check_mailboxes()
 
-    def _no_twins(self) -> None:
+    def _check_no_duplicates(self) -> None:
         for room in self._clients.rooms:
             self.checked += 1
-            found = running(self._world, room)
-            serving = [node for node, process in found if process.status == "serving"]
+            processes = running(self._world, room)
+            serving = [node for node, process in processes if process.status == "serving"]
             if len(serving) > 1:
                 raise InvariantBrokenError(
                     "twins",
@@ -229,7 +229,7 @@ class RoomPlacementInvariant:
                     "room-served-twice",
                 )
 
-    def _mailboxes(self) -> None:
+    def _check_mailboxes(self) -> None:
         limit = self._world.config.rooms.mailbox_max
         for host in self._world.hosts.values():
             if host.node is None:
@@ -246,7 +246,7 @@ class RoomPlacementInvariant:
                         "limit-exceeded",
                     )
 
-    # --- in the end -----------------------------------------------------------------------------
+    # --- final checks ---------------------------------------------------------------------------
 
     @property
     def open(self) -> list[str]:
@@ -258,43 +258,45 @@ class RoomPlacementInvariant:
         ]
 
     def settled(self, nodes: list[Node]) -> bool:
-        """Every room that is open has one process, which serves at its home; none has two."""
+        """Return whether every open room has exactly one process, which serves on its home node."""
         return not self.trouble(nodes)
 
     def trouble(self, nodes: list[Node]) -> str:
-        """The first of what is not as it should be, or nothing."""
-        must = set(self.open)
+        """Describe the first room that has not settled, or return "" if all have."""
+        open_rooms = set(self.open)
         for room in self._clients.rooms:
-            found = running(self._world, room)
-            where = [f"{node} ({process.status} under {process.token})" for node, process in found]
+            processes = running(self._world, room)
+            where = [
+                f"{node} ({process.status} under {process.token})" for node, process in processes
+            ]
             if any(room in node.rooms.claims.open for node in nodes):
-                return f"{room} is not settled: {_claims(nodes, room)}"
-            if len(found) > 1:
-                return f"{room} has {len(found)} processes: {', '.join(where)}"
-            if not found:
-                if room in must:
-                    return f"{room} runs nowhere; {_claims(nodes, room)}"
+                return f"{room} is not settled: {_describe_claims(nodes, room)}"
+            if len(processes) > 1:
+                return f"{room} has {len(processes)} processes: {', '.join(where)}"
+            if not processes:
+                if room in open_rooms:
+                    return f"{room} runs nowhere; {_describe_claims(nodes, room)}"
                 continue
-            ((runs, process),) = found
+            ((host_name, process),) = processes
             if process.status != "serving":
                 return f"{room} does not serve: {where[0]}"
             question = process.state.question
             closes = question is not None and not question.closed and question.closes_at >= 0
-            if closes and ("room", room, CLOSE) not in self._world.hosts[runs].timers:
-                return f"nothing will close question {question.number} of {room} at {runs}"
+            if closes and ("room", room, CLOSE) not in self._world.hosts[host_name].timers:
+                return f"nothing will close question {question.number} of {room} at {host_name}"
             homes = sorted({str(node.rooms.homes.home(room)) for node in nodes})
-            if homes != [runs]:
-                return f"{room} runs at {runs}, and its home is {' or '.join(homes)}"
+            if homes != [host_name]:
+                return f"{room} runs at {host_name}, and its home is {' or '.join(homes)}"
         return ""
 
     def rolls(self, nodes: list[Node], within_us: int) -> None:
-        """Every node comes to say the same of all rooms.
+        """Check that all nodes list the same rooms within `within_us`.
 
-        Within a time, not at once: a message that a lost segment held up may be the last word of a
-        client that has long gone, and have a room crash or be looked for while they are asked.
+        The check retries, because a delayed client message can still crash or look up a room while
+        the nodes are queried.
         """
         end = self._world.now + within_us
-        while trouble := self._differing(nodes, end):
+        while trouble := self._describe_difference(nodes, end):
             if self._world.now >= end:
                 raise InvariantBrokenError(
                     "names",
@@ -303,43 +305,45 @@ class RoomPlacementInvariant:
                 )
             self._world.run(self._world.now + ROLLS_US)
 
-    def _differing(self, nodes: list[Node], end: int) -> str:
-        """The difference between the nodes' lists of all rooms, if there is one."""
-        asked: list[str] = [node.name for node in nodes]
-        heard: dict[str, Response | None] = {}
-        for name in asked:
-            self._ask(name, heard)
-        self._world.until(partial(_all_in, asked, heard), max(0, end - self._world.now))
-        said: dict[str, list[tuple[str, str]]] = {}
-        for name in asked:
-            roll = heard.get(name)
-            if not isinstance(roll, ClusterRooms) or roll.silent:
+    def _describe_difference(self, nodes: list[Node], end: int) -> str:
+        """Describe a difference between the nodes' room lists, or return "" if they agree."""
+        names: list[str] = [node.name for node in nodes]
+        responses: dict[str, Response | None] = {}
+        for name in names:
+            self._ask(name, responses)
+        self._world.until(partial(_all_responded, names, responses), max(0, end - self._world.now))
+        rooms_by_node: dict[str, list[tuple[str, str]]] = {}
+        for name in names:
+            room_list = responses.get(name)
+            if not isinstance(room_list, ClusterRooms) or room_list.silent:
                 return f"{name} cannot tell all rooms"
-            said[name] = [(row.room, f"{at} under {row.token}") for at, row in roll.rooms]
-        first = asked[0]
-        for name, rows in said.items():
+            rooms_by_node[name] = [
+                (row.room, f"{at} under {row.token}") for at, row in room_list.rooms
+            ]
+        first = names[0]
+        for name, rows in rooms_by_node.items():
             self.checked += len(rows)
-            if rows != said[first]:
-                odd = min(set(rows) ^ set(said[first]))
-                return f"{first} and {name} differ about {odd[0]}: {odd[1]}"
-        listed = [room for room, _ in said[first]]
+            if rows != rooms_by_node[first]:
+                difference = min(set(rows) ^ set(rooms_by_node[first]))
+                return f"{first} and {name} differ about {difference[0]}: {difference[1]}"
+        listed = [room for room, _ in rooms_by_node[first]]
         for room in self.open:
             if listed.count(room) != 1:
                 return f"all nodes list {room} {listed.count(room)} times"
         return ""
 
-    def _ask(self, name: str, heard: dict[str, Response | None]) -> None:
-        def told(response: Response | None) -> None:
-            heard[name] = response
+    def _ask(self, name: str, responses: dict[str, Response | None]) -> None:
+        def on_response(response: Response | None) -> None:
+            responses[name] = response
 
-        self._world.ask(name, RoomsQuery(), told)
-
-
-def _all_in(asked: list[str], heard: dict[str, Response | None]) -> bool:
-    return len(heard) == len(asked)
+        self._world.ask(name, RoomsQuery(), on_response)
 
 
-def _claims(nodes: list[Node], room: str) -> str:
+def _all_responded(names: list[str], responses: dict[str, Response | None]) -> bool:
+    return len(responses) == len(names)
+
+
+def _describe_claims(nodes: list[Node], room: str) -> str:
     claims = [
         f"{node.name} is {node.rooms.claims.open[room].step}"
         for node in nodes
@@ -353,7 +357,7 @@ Tally = Annotated[int, Meta(ge=0)]
 
 
 class QuizState(Struct, frozen=True):
-    """A quiz room's own figures."""
+    """The scores and totals that a quiz room reports."""
 
     scores: dict[str, Tally]
     answers: Tally
@@ -362,25 +366,23 @@ class QuizState(Struct, frozen=True):
 
 
 class AllowedRange(Struct):
-    """The least and the greatest value that a figure may have."""
+    """The inclusive range of values that a count may have."""
 
     least: int = 0
     most: int = 0
 
 
 class ScoreInvariant:
-    """The rule that a healed room shows exactly what its clients were told.
+    """Checks that a room's final scores match the responses that its clients received.
 
-    - A player has every point that an acknowledged answer brought, and of the others only those
-      whose end nobody knows. Who asked once may have been counted once; who asked again until it
-      was told, in a split at two sides, may have been counted by each process that its room has
-      had.
-    - The same holds for the number of answers. Whoever was told that it takes part does.
-    - There are no more cheers than were sent and not refused.
+    - A player has the points of every acknowledged answer, and may have those of answers with an
+      unknown outcome. An answer that was sent once counts at most once. A retried answer may count
+      once for each process that the room has had.
+    - The same bounds apply to the number of answers, and every acknowledged player is counted.
+    - The number of cheers doesn't exceed those that were sent and not rejected.
 
-    Rooms that keep nothing (or for an heir only), and those that are closed and opened again, may
-    show less, never more. Judged once, when all is healed; each room is asked through one node
-    after another.
+    Rooms without checkpoints, and rooms that are reopened, may report less but never more. The
+    check runs once after healing, and queries the rooms through the nodes in turn.
     """
 
     def __init__(self, log: OperationLog[RoomOperation], processes: dict[str, int]) -> None:
@@ -390,73 +392,73 @@ class ScoreInvariant:
         self.checked = 0
 
     def judge(self, room: SimulatedRoom, reply: bytes, where: str) -> None:
-        shown = msgspec.json.decode(reply, type=QuizState)
+        state = msgspec.json.decode(reply, type=QuizState)
         answers = AllowedRange()
         points: dict[str, AllowedRange] = {}
-        asked = self._log.changes.get(room.name, [])
-        for op in (op for op in asked if op.wish == "answer"):
+        operations = self._log.changes.get(room.name, [])
+        for op in (op for op in operations if op.wish == "answer"):
             self.checked += 1
-            count = self._counted(room, op)
+            count = self._count_range(room, op)
             answers.least += count.least
             answers.most += count.most
-            mine = points.setdefault(op.who, AllowedRange())
-            mine.least += count.least * op.points
-            mine.most += count.most * op.points
-        for player in sorted({*points, *shown.scores}):
+            player_range = points.setdefault(op.who, AllowedRange())
+            player_range.least += count.least * op.points
+            player_range.most += count.most * op.points
+        for player in sorted({*points, *state.scores}):
             allowed = points.get(player, AllowedRange())
-            self._within(room, where, f"{player} with", shown.scores.get(player, 0), allowed)
-        self._within(room, where, "answers:", shown.answers, answers)
-        cheers = sum(op.wish == "cheer" and op.possible for op in asked)
-        self._within(room, where, "cheers:", shown.cheers, AllowedRange(0, cheers))
-        self._takes_part(room, where, shown)
+            self._check_range(room, where, f"{player} with", state.scores.get(player, 0), allowed)
+        self._check_range(room, where, "answers:", state.answers, answers)
+        cheers = sum(op.wish == "cheer" and op.possible for op in operations)
+        self._check_range(room, where, "cheers:", state.cheers, AllowedRange(0, cheers))
+        self._check_player_count(room, where, state)
 
-    def _counted(self, room: SimulatedRoom, op: RoomOperation) -> AllowedRange:
-        """The number of times that an answer was counted."""
+    def _count_range(self, room: SimulatedRoom, op: RoomOperation) -> AllowedRange:
+        """Return the range of how many times an answer may have been counted."""
         sure = room.lasting and op.outcome == "ok" and op.counted
         tries = self._processes.get(room.name, 0) if op.repeatable else 1
         if op.outcome == "ok" and not op.counted:
-            # Too late for its question. Another try may still have been in time: the client's, or one of the node
-            # that it asked, which asks a second process where the first seems lost.
+            # This attempt arrived after the question closed. An earlier attempt may have been
+            # counted, either the client's own or a node's retry on another process.
             return AllowedRange(0, tries if op.repeatable or op.unsure > 1 else 0)
         if op.outcome == "failed":
             return AllowedRange(0, tries if op.unsure > 1 else 0)
         return AllowedRange(int(sure), max(tries, 1))
 
-    def _takes_part(self, room: SimulatedRoom, where: str, shown: QuizState) -> None:
+    def _check_player_count(self, room: SimulatedRoom, where: str, state: QuizState) -> None:
         if not room.lasting:
             return
-        told = {
+        acknowledged_players = {
             op.who
             for op in self._log.changes.get(room.name, [])
             if op.outcome == "ok" and (op.wish == "join" or (op.wish == "answer" and op.counted))
         }
-        if shown.players < len(told):
+        if state.players < len(acknowledged_players):
             raise InvariantBrokenError(
                 "scores",
-                f"{room.name} has {shown.players} players at {where}, and {len(told)} were told "
-                f"that they take part: {' '.join(sorted(told))}",
+                f"{room.name} has {state.players} players at {where}, and {len(acknowledged_players)} were told "
+                f"that they take part: {' '.join(sorted(acknowledged_players))}",
                 "wrong-player-count",
             )
 
-    def _within(
-        self, room: SimulatedRoom, where: str, what: str, found: int, allowed: AllowedRange
+    def _check_range(
+        self, room: SimulatedRoom, where: str, what: str, value: int, allowed: AllowedRange
     ) -> None:
-        if not allowed.least <= found <= allowed.most:
+        if not allowed.least <= value <= allowed.most:
             raise InvariantBrokenError(
                 "scores",
-                f"{room.name} shows {what} {found} at {where}, where clients were told of "
+                f"{room.name} shows {what} {value} at {where}, where clients were told of "
                 f"{allowed.least}, and {allowed.most} are possible",
                 "score-out-of-range",
             )
 
 
 def ask_for_scores() -> bytes:
-    """The message that is answered by `Shown`."""
+    """Return the room message that requests a `QuizState`."""
     return json.dumps({"scores": {}}).encode()
 
 
 class RoomsUnderTest:
-    """Rooms in a world that is judged. Does nothing in one that has none."""
+    """The room workload and invariants of a trial. It does nothing in a simulation without rooms."""
 
     def __init__(
         self, world: World, options: WorldOptions, nodes: list[str], bounds: SimConfig
@@ -481,7 +483,7 @@ class RoomsUnderTest:
         self.tokens.on_fact(fact)
 
     def trouble(self, nodes: list[Node]) -> str:
-        """The first thing that is not as it should be once all is healed, or nothing."""
+        """Describe the first room that has not settled, or return "" if all have."""
         return self.names.trouble(nodes)
 
     def look(self, *, calm: bool) -> None:
@@ -490,7 +492,9 @@ class RoomsUnderTest:
             self.names.look(calm=calm)
 
     def judge(self, nodes: list[Node]) -> None:
-        """All is healed and every name has its process: what do they say, and what do they know?"""
+        """Check the room lists and the scores, after all faults are healed and all rooms have
+        settled.
+        """
         if not self.any:
             return
         self.names.rolls(nodes, self._bounds.answered_within_us)
@@ -500,20 +504,22 @@ class RoomsUnderTest:
             self.scores.judge(self.clients.rooms[room], reply, node)
 
     def _ask(self, node: str, room: str) -> bytes:
-        """The scores. A room may still be taking a checkpoint; its node says so within its time."""
-        heard: list[Response | None] = []
-        self._world.ask(node, RoomRequest(room, "call", ask_for_scores()), heard.append)
-        self._world.until(lambda: bool(heard), self._bounds.answered_within_us)
-        if not heard or not isinstance(heard[0], RoomResponse):
+        """Request a room's scores and return the reply. Raise `InvariantBrokenError` if there is
+        none.
+        """
+        responses: list[Response | None] = []
+        self._world.ask(node, RoomRequest(room, "call", ask_for_scores()), responses.append)
+        self._world.until(lambda: bool(responses), self._bounds.answered_within_us)
+        if not responses or not isinstance(responses[0], RoomResponse):
             raise InvariantBrokenError(
                 "names",
-                f"{node} has no answer from {room} although all is healed: {heard}",
+                f"{node} has no answer from {room} although all is healed: {responses}",
                 "room-unresponsive",
             )
-        return heard[0].reply
+        return responses[0].reply
 
     def checked(self) -> dict[str, int]:
-        """The number of times that each judge judged; empty where there are no rooms."""
+        """Return the number of checks per invariant, or an empty dictionary if there are no rooms."""
         if not self.any:
             return {}
         return {

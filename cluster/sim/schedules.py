@@ -1,7 +1,8 @@
-"""Schedules of faults: the episodes that a seed draws for a simulated world.
+"""Fault schedules: the episodes that each seed generates for a simulation.
 
-Each kind of fault draws from a stream of its own, so that a schedule with one more keeps the others' episodes. `hell` is
-all kinds at once. Five schedules retell what befell the users of other process registries.
+Each kind of fault uses its own random stream, so adding a kind doesn't change the other episodes.
+The `hell` schedule combines the kinds of all rate-based schedules. Five schedules reproduce
+failures that users reported for other process registries.
 """
 
 from __future__ import annotations
@@ -22,67 +23,82 @@ from cluster.sim.world import RandomStreams
 
 
 def _outages(options: WorldOptions, rng: Random) -> list[Episode]:
-    """The power fails for everybody at once. Some machines are back soon, the others much later."""
-    found: list[Episode] = []
+    """Generate outages that kill all nodes at once. Some nodes restart quickly, and the rest much
+    later.
+    """
+    episodes: list[Episode] = []
     at = rng.randint(2 * SECOND, 5 * SECOND)
     while at < options.lasting_us:
         names = node_names(options.nodes)
         early = rng.sample(names, rng.randint(2, options.nodes - 1))
-        away = rng.randint(3 * SECOND, 12 * SECOND)
+        downtime = rng.randint(3 * SECOND, 12 * SECOND)
         for name in names:
-            lasts = rng.randint(100 * MS, SECOND) if name in early else away
-            found.append(Episode(0, "kill", at, lasts, name))
-        at += away + rng.randint(2 * SECOND, 5 * SECOND)
-    return found
+            lasts = rng.randint(100 * MS, SECOND) if name in early else downtime
+            episodes.append(Episode(0, "kill", at, lasts, name))
+        at += downtime + rng.randint(2 * SECOND, 5 * SECOND)
+    return episodes
 
 
 STEP_US: Final = (60 * SECOND, 40 * 86_400 * SECOND)
 BACK_US: Final = -10 * 86_400 * SECOND
-"""Worlds begin in the twelfth day of 1970, and nodes know no time before that year."""
+"""Largest backward clock step. Simulations start 11.6 days after the Unix epoch, and times must not
+be negative.
+"""
 
 
 def _steps(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Clocks step by minutes to weeks, either way, and computers sleep. A node takes the time of its computer
-    when it starts: with the wrong one, and again when it is right."""
-    found: list[Episode] = []
+    """Generate clock steps of minutes to weeks in either direction, and pauses that model suspend.
+
+    A node reads the system clock only at startup, so it is restarted after each step and after each
+    correction.
+    """
+    episodes: list[Episode] = []
     at = rng.randint(SECOND, 3 * SECOND)
     while at < options.lasting_us:
         name = anybody(options, rng)
-        least, most = STEP_US
-        step = int(least * (most / least) ** rng.random()) * rng.choice((-1, 1))
-        wrong = rng.randint(4 * SECOND, 15 * SECOND)
+        min_step, max_step = STEP_US
+        step = int(min_step * (max_step / min_step) ** rng.random()) * rng.choice((-1, 1))
+        skew_duration = rng.randint(4 * SECOND, 15 * SECOND)
         step = max(step, BACK_US)
-        found.append(Episode(0, "skew", at, wrong, name, (), step))
-        found += [
+        episodes.append(Episode(0, "skew", at, skew_duration, name, (), step))
+        episodes += [
             _episode(
                 "kill", begins + rng.randint(0, SECOND), rng.randint(100 * MS, 3 * SECOND), name
             )
-            for begins in (at, at + wrong)
+            for begins in (at, at + skew_duration)
         ]
-        asleep = rng.randint(SECOND, 10 * SECOND)
-        found.append(_episode("pause", at + rng.randint(0, wrong), asleep, anybody(options, rng)))
+        pause_duration = rng.randint(SECOND, 10 * SECOND)
+        episodes.append(
+            _episode(
+                "pause", at + rng.randint(0, skew_duration), pause_duration, anybody(options, rng)
+            )
+        )
         at += rng.randint(2 * SECOND, 8 * SECOND)
-    return found
+    return episodes
 
 
-# --- what befell the users of other process registries, retold ---------------------------------------
+# Schedules that reproduce failures of other process registries.
 #
-# The same conditions, our cluster: faults come in the order that a report described, again and again, with
-# only nodes and moments drawn. Our worlds keep two nodes on each side of a split, where the reports had one:
-# a room acknowledges what two disks have, so a lone node would not even try.
+# Faults repeat in the order that the report describes, with random nodes and times. Each side of a
+# partition has at least two nodes, even where the report had one, because a room needs two disks to
+# acknowledge a message.
 
 SPLIT_US: Final = (4 * SECOND, 9 * SECOND)
-"""Longer than it takes to declare the other side dead, so that both sides run every room."""
+"""Range of partition durations. They exceed the failure detection time, so both sides run every
+room.
+"""
 BETWEEN_US: Final = (2 * SECOND, 5 * SECOND)
-"""Whole again, before it goes on."""
+"""Range of the fault-free time between two faults."""
 
 
 class ReportedFailure(Struct, frozen=True):
-    """A report, and the faults that retell it."""
+    """A failure that was reported for another system, and the schedule that reproduces its
+    conditions.
+    """
 
     reports: tuple[str, ...]
     there: str
-    """What happened there, in a sentence."""
+    """Summary of the reported failure."""
     play: Callable[[WorldOptions, Random], list[Episode]]
 
 
@@ -95,59 +111,63 @@ def _halves(options: WorldOptions, rng: Random) -> tuple[str, ...]:
 
 
 def _splits(options: WorldOptions, rng: Random) -> list[Episode]:
-    """The cluster falls into two halves and heals, and often into others before it is whole."""
-    found: list[Episode] = []
+    """Generate partitions into two halves, often starting before the previous one is fully
+    repaired.
+    """
+    episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.lasting_us:
         lasts = rng.randint(*SPLIT_US)
-        found.append(_episode("partition", at, lasts, *_halves(options, rng)))
+        episodes.append(_episode("partition", at, lasts, *_halves(options, rng)))
         at += lasts + rng.choice((rng.randint(10 * MS, SECOND), rng.randint(*BETWEEN_US)))
-    return found
+    return episodes
 
 
 def _long_splits(options: WorldOptions, rng: Random) -> list[Episode]:
-    """One long split, so that each half has settled; then a long time whole."""
-    found: list[Episode] = []
+    """Generate long partitions that let each half stabilize, separated by long fault-free periods."""
+    episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.lasting_us:
         lasts = rng.randint(10 * SECOND, 16 * SECOND)
-        found.append(_episode("partition", at, lasts, *_halves(options, rng)))
+        episodes.append(_episode("partition", at, lasts, *_halves(options, rng)))
         at += lasts + rng.randint(8 * SECOND, 12 * SECOND)
-    return found
+    return episodes
 
 
 def _removals(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Two nodes are removed one after the other, later they return; nothing else ever fails."""
-    found: list[Episode] = []
+    """Generate episodes in which two nodes leave one after the other and later rejoin."""
+    episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.lasting_us:
         first, second = rng.sample(node_names(options.nodes), 2)
-        away = rng.randint(8 * SECOND, 12 * SECOND)
+        downtime = rng.randint(8 * SECOND, 12 * SECOND)
         later = rng.randint(SECOND, 4 * SECOND)
-        found.append(_episode("leave", at, away, first))
-        found.append(_episode("leave", at + later, away, second))
-        at += later + away + rng.randint(*BETWEEN_US)
-    return found
+        episodes.append(_episode("leave", at, downtime, first))
+        episodes.append(_episode("leave", at + later, downtime, second))
+        at += later + downtime + rng.randint(*BETWEEN_US)
+    return episodes
 
 
-def _losers(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Both halves count; they heal, and a moment later somebody dies, who may have been the winner.
-    He returns with what is on his disk, older than what was counted meanwhile."""
-    found: list[Episode] = []
+def _splits_with_crashes(options: WorldOptions, rng: Random) -> list[Episode]:
+    """Generate partitions that are each followed by the crash of a random node just after the heal.
+
+    The node may host the surviving room process, and it restarts with stale data on its disk.
+    """
+    episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.lasting_us:
         lasts = rng.randint(*SPLIT_US)
-        found.append(_episode("partition", at, lasts, *_halves(options, rng)))
+        episodes.append(_episode("partition", at, lasts, *_halves(options, rng)))
         at += lasts + rng.randint(0, SECOND)
-        away = rng.randint(SECOND, 6 * SECOND)
-        found.append(_episode("kill", at, away, rng.choice(node_names(options.nodes))))
-        at += away + rng.randint(*BETWEEN_US)
-    return found
+        downtime = rng.randint(SECOND, 6 * SECOND)
+        episodes.append(_episode("kill", at, downtime, rng.choice(node_names(options.nodes))))
+        at += downtime + rng.randint(*BETWEEN_US)
+    return episodes
 
 
 def _crashes(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Storms in which most nodes crash and start again, some of them in the middle of joining."""
-    found: list[Episode] = []
+    """Generate bursts in which most nodes crash and restart, some of them while they are joining."""
+    episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.lasting_us:
         storm = rng.randint(3 * SECOND, 6 * SECOND)
@@ -155,10 +175,10 @@ def _crashes(options: WorldOptions, rng: Random) -> list[Episode]:
             moment = at + rng.randrange(storm)
             for _ in range(rng.randint(1, 3)):
                 lasts = rng.randint(100 * MS, SECOND)
-                found.append(_episode("kill", moment, lasts, name))
+                episodes.append(_episode("kill", moment, lasts, name))
                 moment += lasts + rng.randint(50 * MS, 600 * MS)
         at += storm + rng.randint(*BETWEEN_US)
-    return found
+    return episodes
 
 
 _HORDE: Final = "https://github.com/elixir-horde/horde/issues/"
@@ -181,7 +201,7 @@ REPORTED_FAILURES: Final[dict[FaultsName, ReportedFailure]] = {
         "counters went on on both sides of a split, and the one that lost its name was killed with "
         "what it had counted; a process whose node died started elsewhere without its state, and "
         "an old state came back with the old node",
-        _losers,
+        _splits_with_crashes,
     ),
     "stuck": ReportedFailure(
         (f"{_SWARM}130",),
@@ -199,11 +219,11 @@ REPORTED_FAILURES: Final[dict[FaultsName, ReportedFailure]] = {
 # --- schedules ---------------------------------------------------------------------------------------
 
 EPISODES_MAX: Final = 400
-"""Of one schedule; longer runs repeat nothing, they just stop being hurt."""
+"""Maximum number of episodes in a schedule. A longer run continues without further faults."""
 
 
 class FaultRate(Struct, frozen=True):
-    """The average time between two faults of a kind, and the time that each lasts."""
+    """The average interval between faults of one kind, and the range of their durations."""
 
     kind: LastingFault
     every_us: int
@@ -257,72 +277,74 @@ _RATES: Final[dict[FaultsName, tuple[FaultRate, ...]]] = {
 }
 _SWIZZLES: Final[dict[FaultsName, int]] = {"swizzle": 10 * SECOND, "hell": 25 * SECOND}
 JOINS_MAX: Final = 3
-"""Newcomers of one world: more would make it another world."""
+"""Maximum number of nodes that join, which keeps the cluster close to its configured size."""
 HELL_EASE: Final = 2
-"""In hell each rate comes this many times less often than alone: there are a dozen of them."""
+"""Factor by which the `hell` schedule lengthens each fault's interval, because it combines so many.
+"""
 
 
 def fault_rates(name: FaultsName) -> tuple[FaultRate, ...]:
     if name != "hell":
         return _RATES[name]
-    found: dict[LastingFault, FaultRate] = {}
+    rates_by_kind: dict[LastingFault, FaultRate] = {}
     for other, rates in _RATES.items():
         if other != "hell":
             for rate in rates:
-                found.setdefault(rate.kind, rate)
-    return tuple(replace(f, every_us=f.every_us * HELL_EASE) for f in found.values())
+                rates_by_kind.setdefault(rate.kind, rate)
+    return tuple(replace(f, every_us=f.every_us * HELL_EASE) for f in rates_by_kind.values())
 
 
 def draw_episodes(options: WorldOptions) -> tuple[Episode, ...]:
-    """The episodes of a world in order of time; `options.only` picks some of them."""
+    """Return a simulation's episodes in time order, restricted to `options.only` if that is set."""
     streams = RandomStreams(options.seed)
-    found: list[Episode] = []
+    episodes: list[Episode] = []
     for rate in fault_rates(options.faults):
-        found += _episodes(options, rate, streams.stream(f"faults/{rate.kind}"))
+        episodes += _episodes(options, rate, streams.stream(f"faults/{rate.kind}"))
     every = _SWIZZLES.get(options.faults)
     if every is not None:
-        found += _swizzles(options, every, streams.stream("faults/swizzle"))
+        episodes += _swizzles(options, every, streams.stream("faults/swizzle"))
     if options.faults == "outage":
-        found += _outages(options, streams.stream("faults/outage"))
+        episodes += _outages(options, streams.stream("faults/outage"))
     if options.faults == "steps":
-        found += _steps(options, streams.stream("faults/steps"))
+        episodes += _steps(options, streams.stream("faults/steps"))
     if options.faults == "voters":
-        found += draw_voter_episodes(options, streams.stream("faults/voters"))
+        episodes += draw_voter_episodes(options, streams.stream("faults/voters"))
     if options.faults in REPORTED_FAILURES:
-        found += REPORTED_FAILURES[options.faults].play(options, streams.stream("faults/story"))
-    found.sort(key=lambda e: (e.at, e.kind, e.subject))
-    numbered = [replace(e, number=i) for i, e in enumerate(found[:EPISODES_MAX], 1)]
-    wanted = None if options.only is None else set(options.only)
-    return tuple(e for e in numbered if wanted is None or e.number in wanted)
+        episodes += REPORTED_FAILURES[options.faults].play(options, streams.stream("faults/story"))
+    episodes.sort(key=lambda e: (e.at, e.kind, e.subject))
+    numbered = [replace(e, number=i) for i, e in enumerate(episodes[:EPISODES_MAX], 1)]
+    selected = None if options.only is None else set(options.only)
+    return tuple(e for e in numbered if selected is None or e.number in selected)
 
 
 def _episodes(options: WorldOptions, rate: FaultRate, rng: Random) -> list[Episode]:
-    found: list[Episode] = []
+    episodes: list[Episode] = []
     at = int(rng.expovariate(1) * rate.every_us)
-    fresh = options.nodes
+    next_node_number = options.nodes
     limit = JOINS_MAX if rate.kind == "join" else EPISODES_MAX
-    while at < options.lasting_us and len(found) < limit:
-        # Short more often than long: both a flicker and an absence past eviction are wanted.
+    while at < options.lasting_us and len(episodes) < limit:
+        # Favour short durations, but include some that exceed the eviction timeout.
         share = rng.random() ** 2
         lasts = rate.least_us + int((rate.most_us - rate.least_us) * share)
-        fresh += 1
-        subject, peers, amount = SIMULATED_FAULTS[rate.kind].draw(options, rng, fresh)
+        next_node_number += 1
+        subject, peers, amount = SIMULATED_FAULTS[rate.kind].draw(options, rng, next_node_number)
         if subject:
-            found.append(Episode(0, rate.kind, at, lasts, subject, peers, amount))
+            episodes.append(Episode(0, rate.kind, at, lasts, subject, peers, amount))
         at += int(rng.expovariate(1) * rate.every_us)
-    return found
+    return episodes
 
 
 def _swizzles(options: WorldOptions, every_us: int, rng: Random) -> list[Episode]:
-    """FoundationDB's swizzle-clog: the links of some nodes are stopped one by one, and let go in
-    another order."""
-    found: list[Episode] = []
+    """Generate FoundationDB's "swizzle-clog": isolate nodes one by one, then reconnect them in
+    random order.
+    """
+    episodes: list[Episode] = []
     at = int(rng.expovariate(1) * every_us)
-    while at < options.lasting_us and len(found) < EPISODES_MAX:
+    while at < options.lasting_us and len(episodes) < EPISODES_MAX:
         chosen = rng.sample(node_names(options.nodes), rng.randint(1, options.nodes))
         begins = sorted(rng.randrange(2 * SECOND) for _ in chosen)
         ends = [3 * SECOND + rng.randrange(4 * SECOND) for _ in chosen]
         for name, begin, end in zip(chosen, begins, ends, strict=True):
-            found.append(Episode(0, "isolate", at + begin, end - begin, name))
+            episodes.append(Episode(0, "isolate", at + begin, end - begin, name))
         at += int(rng.expovariate(1) * every_us) + 7 * SECOND
-    return found
+    return episodes

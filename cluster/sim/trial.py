@@ -1,12 +1,14 @@
-"""A trial: the world of one seed under faults and load, judged in two phases (TigerBeetle's VOPR).
+"""Trials: seeded simulations under faults and load, checked in two phases like TigerBeetle's VOPR.
 
-Safety: anything fails, and no invariant may break. Liveness: everything is healed, the load stops, and
-progress is demanded in order, each step within its bound of `SimConfig`: one view, every owner readable,
-every room at its home, no hint waiting, equal replicas, every key readable from every node, all incidents
-ended. The first broken invariant ends the world. The result is a function of the options (and of the code).
+In the safety phase, faults are injected and no invariant may be violated. In the liveness phase,
+the load stops, all faults are healed, and the cluster must recover step by step within the
+deadlines in `SimConfig`: the nodes agree on the membership, partition transfers finish, rooms run
+on their home nodes, hints are delivered, replicas converge, every key is readable from every node,
+and all incidents close. The first violation ends the trial. The result depends only on the options
+and the code.
 
-`Sweep` plays many seeds over several processes, each twice to prove that a seed always gives one world;
-`Shrink` looks for a shorter schedule that fails alike.
+`Sweep` runs many seeds in several processes, and can run each twice to verify determinism. `Shrink`
+searches for a shorter schedule that fails in the same way.
 """
 
 from __future__ import annotations
@@ -46,20 +48,24 @@ from cluster.sim.world import World
 from cluster.store.versions import Versions
 
 FORMED_WITHIN_US = 20 * SECOND
-"""The first nodes find each other before anything is hurt."""
+"""Deadline for the initial nodes to form a cluster, before any fault is injected."""
 
 
 class Broken(Struct, frozen=True):
+    """An invariant violation. `judge` names the check that failed, and `sentence` is the message."""
+
     judge: str
     sentence: str
     at_us: int
-    """Since the world began."""
+    """Time of the violation since the start of the simulation."""
     facts: tuple[Fact, ...]
-    """The last facts before it."""
+    """The facts that immediately preceded the violation."""
     code: ViolationCode = "other"
 
 
 class Result(Struct, frozen=True):
+    """The outcome and statistics of one trial."""
+
     options: WorldOptions
     digest: str
     virtual_us: int
@@ -67,28 +73,28 @@ class Result(Struct, frozen=True):
     inputs: int
     episodes: tuple[Episode, ...]
     operations: dict[str, int]
-    """How many ended how."""
+    """Number of key operations, by outcome."""
     checked: dict[str, int]
-    """How many times each judge judged."""
+    """Number of checks, by invariant."""
     recovered_us: dict[str, int]
-    """How long each demand of the liveness phase took."""
+    """Duration of each step of the liveness phase."""
     spoken: dict[str, int] = {}
-    """How many calls of rooms ended how."""
+    """Number of room operations, by outcome."""
     broken: Broken | None = None
 
 
 Progress = Callable[[int, int, int], None]
-"""(virtual microseconds so far, of how many about, messages)."""
+"""Callback that receives the simulated time, the approximate total time and the message count."""
 
 
 LOOK_US: Final = 100 * MS
-"""A demand is looked at this often: each look costs a step for every key."""
+"""Simulated time between checks of a recovery step. Some checks visit every key."""
 Place = tuple[NodeId, str]
-"""A node that is asked for a key."""
+"""A (node, key) pair for the final reads."""
 
 
 class LivenessPhase:
-    """Heals one world and waits for it."""
+    """The phase of a trial that heals all faults and checks that the cluster recovers."""
 
     def __init__(
         self,
@@ -106,50 +112,52 @@ class LivenessPhase:
         self._invariants = invariants
         self._bounds = bounds
         self.took: dict[str, int] = {}
-        """How long each demand took."""
+        """Duration of each recovery step, in microseconds."""
 
     def judge(self) -> None:
-        """Heal everything, then demand one thing after the other. Raises InvariantBrokenError."""
+        """Heal all faults and wait for each recovery step. Raise `InvariantBrokenError` on failure."""
         bounds, cluster = self._bounds, self._cluster
         self._clients.stop()
         self._rooms.clients.stop()
         self._faults.heal()
-        self._demand("answered", self._unanswered, bounds.answered_within_us)
-        self._demand("one view", self._disagreement, bounds.agreed_within_us)
+        self._await_step("answered", self._pending_requests, bounds.answered_within_us)
+        self._await_step("one view", self._disagreement, bounds.agreed_within_us)
         if cluster.world.config.architecture.kind == "majority":
-            self._demand("one master", self._missing_master, bounds.agreed_within_us)
-        self._demand("readable", self._filling, bounds.filled_within_us)
-        self._demand(
+            self._await_step("one master", self._missing_master, bounds.agreed_within_us)
+        self._await_step("readable", self._pending_transfers, bounds.filled_within_us)
+        self._await_step(
             "named", lambda: self._rooms.trouble(cluster.running()), bounds.named_within_us
         )
         self._rooms.judge(cluster.running())
-        self._demand("no hints", self._hints, bounds.hints_within_us)
-        self._demand("equal", self._differing, bounds.equal_within_us)
+        self._await_step("no hints", self._pending_hints, bounds.hints_within_us)
+        self._await_step("equal", self._divergent_keys, bounds.equal_within_us)
         self._read_all()
         for invariant in self._invariants:
             if isinstance(invariant, IncidentInvariant):
                 within = bounds.closed_within_us
-                self._demand("closed", invariant.trouble, within, invariant.name)
+                self._await_step("closed", invariant.trouble, within, invariant.name)
 
-    def _demand(
-        self, what: str, trouble: Callable[[], str], within_us: int, judge: str = "liveness"
+    def _await_step(
+        self, step: str, problem: Callable[[], str], within_us: int, judge: str = "liveness"
     ) -> None:
-        """Wait until there is no trouble of a kind."""
+        """Run the simulation until `problem` returns "". Raise `InvariantBrokenError` after
+        `within_us`.
+        """
         world = self._cluster.world
         start = world.now
-        while why := trouble():
+        while description := problem():
             if world.now - start >= within_us:
                 done = list(self.took)
                 after = f"the cluster had reached {done[-1]!r}" if done else "everything was healed"
                 raise InvariantBrokenError(
-                    judge, f"{within_us / SECOND:g} s after {after}: {why}", "recovery-late"
+                    judge, f"{within_us / SECOND:g} s after {after}: {description}", "recovery-late"
                 )
             world.run(world.now + LOOK_US)
-        self.took[what] = world.now - start
+        self.took[step] = world.now - start
 
-    # --- what may be wrong; each a sentence, or nothing --------------------------------------------
+    # --- recovery checks, which describe a problem or return "" ------------------------------------
 
-    def _unanswered(self) -> str:
+    def _pending_requests(self) -> str:
         keys, rooms = self._clients.unanswered, self._rooms.clients.unanswered
         return f"{keys} requests and {rooms} calls of rooms have no answer" if keys or rooms else ""
 
@@ -169,7 +177,7 @@ class LivenessPhase:
     def _missing_master(self) -> str:
         return "" if self._cluster.one_master() else "the nodes don't follow one serving master"
 
-    def _filling(self) -> str:
+    def _pending_transfers(self) -> str:
         filling = [
             f"{node.name} still fills {len(node.transfers.filling)} partitions"
             for node in self._cluster.running()
@@ -177,16 +185,16 @@ class LivenessPhase:
         ]
         return self._disagreement() or "; ".join(filling)
 
-    def _hints(self) -> str:
+    def _pending_hints(self) -> str:
         rows: list[str] = []
         for node in self._cluster.running():
             on_disk = self._cluster.world.hosts[node.name].disk.durable.hints
-            kept = {depth.target: depth.count for depth in node.hints.depths()}
-            if kept or on_disk:
-                rows.append(f"{node.name} keeps {kept or 0}, {len(on_disk)} on disk")
+            in_memory = {depth.target: depth.count for depth in node.hints.depths()}
+            if in_memory or on_disk:
+                rows.append(f"{node.name} keeps {in_memory or 0}, {len(on_disk)} on disk")
         return f"hints wait: {'; '.join(rows)}" if rows else ""
 
-    def _differing(self) -> str:
+    def _divergent_keys(self) -> str:
         keys = [key.encode() for key in self._clients.log.changes]
         keys += [room_key(room) for room in self._rooms.clients.rooms]
         different = self._cluster.differing(keys)
@@ -199,20 +207,22 @@ class LivenessPhase:
         first = different[0].decode("latin-1")
         return f"{len(different)} keys differ between their owners, as {first}: {'; '.join(rows)}"
 
-    # --- reading everything --------------------------------------------------------------------
+    # --- final reads ---------------------------------------------------------------------------
 
     def _read_all(self) -> None:
-        """Every key from every node; the answers are judged. Who cannot answer is asked again."""
+        """Read every key from every node, retrying failed reads, and check the results."""
         world = self._cluster.world
         start = world.now
-        told: dict[Place, Response | None] = {}
+        responses: dict[Place, Response | None] = {}
         names = [node.name for node in self._cluster.running()]
-        wanted = [(name, key) for name in names for key in self._clients.log.changes]
-        while wanted and world.now - start < self._bounds.answered_within_us:
-            told.update(self._read(wanted))
-            wanted = [place for place in wanted if not isinstance(told.get(place), ReadResponse)]
+        pending = [(name, key) for name in names for key in self._clients.log.changes]
+        while pending and world.now - start < self._bounds.answered_within_us:
+            responses.update(self._read(pending))
+            pending = [
+                target for target in pending if not isinstance(responses.get(target), ReadResponse)
+            ]
         final: dict[str, Versions] = {}
-        for (name, key), response in told.items():
+        for (name, key), response in responses.items():
             if not isinstance(response, ReadResponse):
                 raise InvariantBrokenError(
                     "liveness",
@@ -226,23 +236,23 @@ class LivenessPhase:
             invariant.judge_all(final)
         self.took["read"] = world.now - start
 
-    def _read(self, wanted: list[Place]) -> dict[Place, Response | None]:
-        """Ask for all of them at once, and wait until every one is answered."""
+    def _read(self, pending: list[Place]) -> dict[Place, Response | None]:
+        """Send all reads concurrently, and return the responses that arrive before the timeout."""
         world = self._cluster.world
-        heard: dict[Place, Response | None] = {}
+        responses: dict[Place, Response | None] = {}
 
-        def ask(place: Place) -> None:
-            request = GetRequest(place[1].encode())
-            world.ask(place[0], request, lambda response: heard.update({place: response}))
+        def ask(target: Place) -> None:
+            request = GetRequest(target[1].encode())
+            world.ask(target[0], request, lambda response: responses.update({target: response}))
 
-        for place in wanted:
-            ask(place)
-        world.until(lambda: len(heard) == len(wanted), self._bounds.answered_within_us)
-        return heard
+        for target in pending:
+            ask(target)
+        world.until(lambda: len(responses) == len(pending), self._bounds.answered_within_us)
+        return responses
 
 
 class Trial:
-    """One world under judgement."""
+    """One simulation with its faults, clients and invariants."""
 
     def __init__(self, options: WorldOptions, bounds: SimConfig = SIM) -> None:
         self.options = options
@@ -256,7 +266,7 @@ class Trial:
         clients = RegisterClients if majority else MixedClients
         self.clients = clients(self.world, options, self.faults.expected)
         self.rooms = RoomsUnderTest(self.world, options, self.faults.expected, bounds)
-        judged = Judged(
+        context = Judged(
             self.world,
             self.clients.history,
             self.faults,
@@ -266,7 +276,8 @@ class Trial:
             bounds=bounds,
         )
         self.invariants = [
-            make(judged) for make in (MAJORITY_INVARIANTS if majority else INVARIANTS)
+            invariant_class(context)
+            for invariant_class in (MAJORITY_INVARIANTS if majority else INVARIANTS)
         ]
         for invariant in self.invariants:
             invariant.attach(self.clients)
@@ -282,17 +293,17 @@ class Trial:
         return self.clients.history
 
     def run(self, progress: Progress | None = None) -> Result:
-        """Play it to its end, or to the first broken promise."""
+        """Run the trial until it finishes or an invariant is violated, and return the result."""
         broken: Broken | None = None
         try:
-            self._safety(progress)
+            self._run_safety_phase(progress)
             self.liveness.judge()
         except InvariantBrokenError as error:
             at = self.world.now - self._start
             broken = Broken(error.judge, error.sentence, at, tuple(self.recent), error.code)
         return self._result(broken)
 
-    def _safety(self, progress: Progress | None) -> None:
+    def _run_safety_phase(self, progress: Progress | None) -> None:
         world, options, agreed = self.world, self.options, self.cluster.agreed
         self.faults.found(node_names(options.nodes))
         if not world.until(agreed, FORMED_WITHIN_US):
@@ -333,12 +344,12 @@ class Trial:
 
 
 def run_trial(options: WorldOptions, progress: Progress | None = None) -> Result:
-    """One seed, from its options to its verdict."""
+    """Run one trial with the given options, and return its result."""
     return Trial(options).run(progress)
 
 
 class TrialOrder(Struct, frozen=True):
-    """One seed to play."""
+    """A request to run the trial for one seed."""
 
     seed: int
     faults: FaultsName
@@ -346,15 +357,15 @@ class TrialOrder(Struct, frozen=True):
     nodes: int | None = None
     only: tuple[int, ...] | None = None
     rooms: int | None = None
-    """How many rooms; None: drawn."""
+    """Number of rooms, or None to derive it from the seed."""
     between: tuple[int, int] = (0, 0)
-    """The inputs to write down, from and to; none when equal."""
+    """Start and end index of the inputs to record in the journal. An empty range records none."""
 
 
 class TrialAnswer(Struct, frozen=True):
     result: Result
     marks: tuple[int, ...]
-    """The state of the digest after every thousand inputs."""
+    """The running hash after every thousand inputs."""
     journal: tuple[str, ...] = ()
 
 
@@ -378,15 +389,15 @@ NODES_LEAST = 3
 
 Run = Callable[[TrialOrder], Result]
 Told = Callable[[int, Result], None]
-"""(tries so far, the shortest failing run so far)."""
+"""Callback that receives the number of runs so far and the shortest failing result."""
 
 
 class Shrink:
-    """Looks for the shortest schedule that still breaks the same invariant.
+    """A search for a shorter schedule that violates the same invariant.
 
-    Delta debugging (Zeller and Hildebrandt 2002) over the episodes, after shortening the time and trying
-    fewer nodes (which draws another world, so it comes first). Bounded by a number of runs: the result is
-    short, not minimal.
+    The search first tries fewer nodes, because that generates a different simulation, and then
+    fewer rooms and a shorter time. It then applies delta debugging (Zeller and Hildebrandt 2002) to
+    the episodes. The number of runs is limited, so the result may not be minimal.
     """
 
     def __init__(
@@ -400,12 +411,12 @@ class Shrink:
         self.order = order
         self.best = failed
         self._run = run
-        self._told = told
-        self._left = tries_max
+        self._on_progress = told
+        self._tries_left = tries_max
         self.tries = 0
 
     def search(self) -> tuple[TrialOrder, Result]:
-        """The shortest order found, and what it comes to."""
+        """Run the search, and return the smallest failing order with its result."""
         self._fewer_nodes()
         self._fewer_rooms()
         self._less_time()
@@ -414,16 +425,16 @@ class Shrink:
         return self.order, self.best
 
     def _fails(self, order: TrialOrder) -> bool:
-        """Try it; keep it if the same judge still finds a broken promise."""
-        if self._left <= 0 or self.best.broken is None:
+        """Run a candidate order. If it violates the same invariant, keep it and return True."""
+        if self._tries_left <= 0 or self.best.broken is None:
             return False
-        self._left -= 1
+        self._tries_left -= 1
         self.tries += 1
         result = self._run(order)
         same = result.broken is not None and result.broken.judge == self.best.broken.judge
         if same:
             self.order, self.best = order, result
-        self._told(self.tries, self.best)
+        self._on_progress(self.tries, self.best)
         return same
 
     def _fewer_nodes(self) -> None:
@@ -453,7 +464,7 @@ class Shrink:
         if kept and self._fails(replace(self.order, only=())):
             return
         size = len(kept) // 2
-        while size and self._left > 0:
+        while size and self._tries_left > 0:
             start = 0
             while start < len(kept):
                 fewer = kept[:start] + kept[start + size :]
@@ -470,12 +481,12 @@ TrialWorker = WorkerProcess[TrialOrder, TrialAnswer]
 
 
 def trial_worker(hash_seed: str) -> TrialWorker:
-    """A worker that plays trials under this hash seed."""
+    """Start a worker process that runs trials with the given `PYTHONHASHSEED`."""
     return WorkerProcess(FUNCTION, TrialAnswer, env={"PYTHONHASHSEED": hash_seed})
 
 
 class RunDifference(Struct, frozen=True):
-    """Two runs of one seed that differ."""
+    """The first difference between two runs of the same seed."""
 
     digests: tuple[str, str]
     index: int
@@ -489,28 +500,31 @@ Play = Callable[[TrialOrder], TrialAnswer]
 def first_difference(
     order: TrialOrder, first: TrialAnswer, second: TrialAnswer, again: tuple[Play, Play]
 ) -> RunDifference | None:
-    """The place where two answers to one order differ; plays both again to find the very input."""
+    """Return the first difference between two runs of one order, or None if they are identical.
+
+    Both runs are repeated with a journal to identify the exact input.
+    """
     if first.result.digest == second.result.digest and first.marks == second.marks:
         return None
     pairs = enumerate(zip(first.marks, second.marks, strict=False))
     block = next((i for i, (a, b) in pairs if a != b), min(len(first.marks), len(second.marks)))
-    window = replace(order, between=(block * 1_000, (block + 1) * 1_000))
-    told = (again[0](window).journal, again[1](window).journal)
-    for offset, (a, b) in enumerate(zip(*told, strict=False)):
+    journal_order = replace(order, between=(block * 1_000, (block + 1) * 1_000))
+    journals = (again[0](journal_order).journal, again[1](journal_order).journal)
+    for offset, (a, b) in enumerate(zip(*journals, strict=False)):
         if a != b:
             return RunDifference(
                 (first.result.digest, second.result.digest), block * 1_000 + offset + 1, (a, b)
             )
-    nothing = "the same inputs, and other effects or another disk"
+    explanation = "the same inputs, and other effects or another disk"
     digests = (first.result.digest, second.result.digest)
-    return RunDifference(digests, (block + 1) * 1_000, (nothing, nothing))
+    return RunDifference(digests, (block + 1) * 1_000, (explanation, explanation))
 
 
 class Sweep:
-    """Many orders over several workers. Use as a context: the workers end with it.
+    """A context manager that runs many trials on a pool of worker processes.
 
-    The two runs of a seed go to processes that differ in `PYTHONHASHSEED`, so that an order taken from a set
-    or a hash shows. Different digests are a failure that names the first input at which the two runs parted.
+    The two runs of a seed use different `PYTHONHASHSEED` values, which exposes any dependence on
+    hash order. If their digests differ, the sweep reports the first input at which they diverge.
     """
 
     def __init__(self, jobs: int, *, twice: bool) -> None:
@@ -528,7 +542,9 @@ class Sweep:
     def play(
         self, orders: list[TrialOrder]
     ) -> Iterator[tuple[TrialOrder, TrialAnswer, RunDifference | None]]:
-        """Answers as they come; each order twice if asked for, compared."""
+        """Run the orders, and yield each as it finishes with its result and any difference between
+        runs.
+        """
         first: dict[int, TrialAnswer] = {}
         for order, answer in self._pool.play(*[orders] * self._runs):
             if self._runs == 1:
@@ -541,9 +557,9 @@ class Sweep:
     def _compare(self, order: TrialOrder, a: TrialAnswer, b: TrialAnswer) -> RunDifference | None:
         if a.result.digest == b.result.digest and a.marks == b.marks:
             return None
-        pair = [trial_worker(seed) for seed in HASH_SEEDS]
+        workers = [trial_worker(seed) for seed in HASH_SEEDS]
         try:
-            return first_difference(order, a, b, (pair[0].ask, pair[1].ask))
+            return first_difference(order, a, b, (workers[0].ask, workers[1].ask))
         finally:
-            for worker in pair:
+            for worker in workers:
                 worker.stop()

@@ -20,9 +20,9 @@ from cluster.sim.faults import Episode, node_names
 from cluster.sim.options import WorldOptions
 
 BEGINS_US: Final = (1_500 * MS, 2 * SECOND)
-"""The range in which a scenario begins. The first master serves by then."""
+"""Range of a scenario's start time. The first master is serving by then."""
 AWAY_US: Final = (2_500 * MS, 3_500 * MS)
-"""The range of time for which nodes are away. It is long enough for the other nodes to hold an election."""
+"""Range of the nodes' downtime, which is long enough for the other nodes to hold an election."""
 CATCH_UP_US: Final = 3 * SECOND
 """The time that the victim of an undeclared restore gets to catch up before random faults begin."""
 RANDOM_KINDS: Final[tuple[LastingFault, ...]] = ("kill", "pause", "isolate", "restore", "wipe")
@@ -99,7 +99,7 @@ SCENARIOS: Final[tuple[Callable[[_Roles, int, Random], list[Episode]], ...]] = (
     _roll_back_beside_witnesses,
     _change_founders,
 )
-"""Consecutive seeds take turns among these."""
+"""The scenarios, which consecutive seeds use in rotation."""
 
 
 def draw_voter_episodes(options: WorldOptions, rng: Random) -> list[Episode]:

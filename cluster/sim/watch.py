@@ -1,20 +1,17 @@
-"""A simulated world that is watched, and hurt by hand, while it plays (`masterless sim`).
+"""An interactive simulation that the user watches and injects faults into (`masterless sim`).
 
-`WatchSession` answers one order after another: `Setup` first, then `Play`, `StepOnce`,
-`ManualFault` or `Rewind`. What is told is a function of the setup and of the manual faults with
-their moments, however the time between was cut into orders; so going back is playing again, and no copies
-of the world are kept. A manual fault first lets everything due in its microsecond happen, so that it does
-not matter by which steps that moment was reached.
+`WatchSession` handles one command at a time: first `Setup`, then `Play`, `StepOnce`, `ManualFault`
+or `Rewind`. The facts depend only on the setup and on the manual faults with their times, not on
+how the time was divided into commands. A rewind therefore replays from the start instead of storing
+snapshots. Before a manual fault, all events that are due in the same microsecond run first.
 
-Small worlds are founded as people do it, by a node that invites the others. In large ones everybody
-remembers everybody, as after a power cut, because a thousand introductions are not what is to be
-seen.
+In a small cluster, the nodes join through the first node. In a large one, they start with a saved
+member list, as after a power failure, to avoid simulating a thousand joins.
 
-Its load is quiz answers as plain keys, and a few rooms that are played in. As in the demonstration on real
-nodes (`cluster.lab.quiz_load`): an open loop at a steady rate, any node, another one when it does not answer,
-totals told every quarter of a second. Memory is bounded: the same keys come round again, written with the
-context of their last acknowledged write. Acknowledged answers are read back now and then, when nothing is
-hurt and nothing is owed: "none lost" is only ever said of those.
+The workload resembles `cluster.lab.quiz_load`: quiz answers are written to plain keys in an open
+loop at a steady rate, a few rooms are active, and totals are emitted four times per second. Keys
+are reused to bound memory. While the cluster is healthy, a periodic audit reads acknowledged
+answers back, and "none lost" refers only to those.
 """
 
 from __future__ import annotations
@@ -74,31 +71,31 @@ from cluster.store.versions import Context, Versions
 
 READS: Final = 0.2
 REFUSED_PAUSE_US: Final = 20 * MS
-"""Before another node is asked; after silence it is asked at once."""
+"""Pause before retrying after a rejection. After a timeout, the client retries immediately."""
 PLAYERS_PATIENCE_US: Final = 1_500 * MS
 KEYS_MAX: Final = 1_200
-"""Answers that the ledger holds; then the quiz begins again. About 1 kB of each world's memory."""
+"""Number of keys in the ledger, which the quiz reuses in rotation."""
 COUNT_US: Final = 250 * MS
 AUDIT_US: Final = 10 * SECOND
 AUDIT_MAX: Final = 200
-"""Answers read back in one audit."""
+"""Number of answers that one audit reads back."""
 ROOM_EVERY_US: Final = 400 * MS
-"""Between two answers in each room."""
+"""Interval between two messages to each room."""
 
 
 class AnswerEntry:
-    """One key of the ledger."""
+    """The expected state of one key."""
 
     def __init__(self) -> None:
         self.context: Context = {}
         self.acknowledged: str | None = None
         self.possible: set[str] = set()
-        """What may be there instead: written since, and nobody knows whether."""
+        """Values of later writes with an unknown outcome, which a read may also return."""
         self.busy = False
 
 
 class QuizClients(KeyClients):
-    """All players of one world."""
+    """The quiz workload of an interactive simulation."""
 
     late_counts = False
 
@@ -123,26 +120,26 @@ class QuizClients(KeyClients):
         self.audited, self._unreadable = 0, -1
         self._audits = 0
         self.audits = 0
-        """Audits that came to an end."""
+        """Number of completed audits."""
         self.counts = 0
-        """Rooms that were counted."""
+        """Number of completed room counts."""
 
     def start(self) -> None:
         if self._every_us:
-            self._world.after(self._every_us, self._next)
-        self._world.after(COUNT_US, self._count)
+            self._world.after(self._every_us, self._tick)
+        self._world.after(COUNT_US, self._emit_totals)
         self._world.after(AUDIT_US, self._audit)
         for number in range(1, self._rooms + 1):
             self._world.after(number * 50 * MS, lambda n=number: self._open(f"room-{n}", n))
 
     # --- answers ---------------------------------------------------------------------------------
 
-    def _next(self) -> None:
-        self._world.after(self._every_us, self._next)
+    def _tick(self) -> None:
+        self._world.after(self._every_us, self._tick)
         self.turn()
 
     def turn(self) -> None:
-        """One operation of some player."""
+        """Start one random read or write."""
         self._turn += 1
         rng = self._rng
         if rng.random() < READS:
@@ -151,23 +148,23 @@ class QuizClients(KeyClients):
             self._write(self._turn % KEYS_MAX)
 
     def write(self) -> None:
-        """One answer more, to a key that nobody writes now."""
+        """Write one additional answer to a key that has no write in progress."""
         for _ in range(KEYS_MAX):
             self._turn += 1
             if not self._ledger[self._turn % KEYS_MAX].busy:
                 self._write(self._turn % KEYS_MAX)
                 return
 
-    def _write(self, place: int) -> None:
-        entry = self._ledger[place]
+    def _write(self, index: int) -> None:
+        entry = self._ledger[index]
         if entry.busy:
             return
         entry.busy = True
         value = f"{'ABCD'[self._rng.randrange(4)]} answer {self._turn}"  # verbatim
         entry.possible.add(value)
-        op = self.history.ask(place, "write", _key(place), self.now, value=value)
+        op = self.history.ask(index, "write", _key(index), self.now, value=value)
 
-        def ended(op: KeyOperation) -> None:
+        def on_done(op: KeyOperation) -> None:
             entry.busy = False
             self._attempts += 1
             if op.outcome == "ok":
@@ -181,29 +178,29 @@ class QuizClients(KeyClients):
             else:
                 self.maybe += 1
 
-        request = PutRequest(_key(place).encode(), value.encode(), "text/plain", entry.context)
-        self.attempt(op, request, self._rng, ended)
+        request = PutRequest(_key(index).encode(), value.encode(), "text/plain", entry.context)
+        self.attempt(op, request, self._rng, on_done)
 
-    def _read(self, place: int) -> None:
-        def ended(op: KeyOperation) -> None:
+    def _read(self, index: int) -> None:
+        def on_done(op: KeyOperation) -> None:
             self._attempts += 1
             if op.outcome == "ok":
                 self._successes += 1
             else:
                 self.failed += 1
 
-        self._look_up(place, ended)
+        self._look_up(index, on_done)
 
-    def _look_up(self, place: int, then: Callable[[KeyOperation], None]) -> None:
-        op = self.history.ask(place, "read", _key(place), self.now)
-        self.attempt(op, GetRequest(_key(place).encode()), self._rng, then)
+    def _look_up(self, index: int, then: Callable[[KeyOperation], None]) -> None:
+        op = self.history.ask(index, "read", _key(index), self.now)
+        self.attempt(op, GetRequest(_key(index).encode()), self._rng, then)
 
     def pause_us(self, rng: Random, operation: KeyOperation) -> int:  # noqa: ARG002
-        """Only after a refusal."""
+        """Return the pause before a retry, which is nonzero only after a rejection."""
         return REFUSED_PAUSE_US if operation.refused else 0
 
-    def _count(self) -> None:
-        self._world.after(COUNT_US, self._count)
+    def _emit_totals(self) -> None:
+        self._world.after(COUNT_US, self._emit_totals)
         self._world.tell(
             WorkloadCounted(
                 acknowledged=self.acknowledged,
@@ -227,70 +224,72 @@ class QuizClients(KeyClients):
             self.audit()
 
     def audit(self) -> None:
-        """Read acknowledged answers back, now."""
-        places = [
+        """Start reading back a sample of the acknowledged answers."""
+        indexes = [
             i for i, e in enumerate(self._ledger) if e.acknowledged is not None and not e.busy
         ]
-        self._rng.shuffle(places)
-        # One more each time: whoever folds the counts can tell a new audit from the last.
+        self._rng.shuffle(indexes)
+        # Vary the sample size, so that consumers of the counts can distinguish successive audits.
         self._audits += 1
-        chosen = places[: AUDIT_MAX + self._audits % 2]
-        left = len(chosen)
+        chosen = indexes[: AUDIT_MAX + self._audits % 2]
+        remaining = len(chosen)
         missing = 0
 
-        def ended(op: KeyOperation) -> None:
-            nonlocal left, missing
-            left -= 1
+        def on_done(op: KeyOperation) -> None:
+            nonlocal remaining, missing
+            remaining -= 1
             entry = self._ledger[op.client]
-            wanted = {entry.acknowledged, *entry.possible}
-            missing += op.outcome == "ok" and not wanted & set(op.told)
-            if not left and self._calm():
+            acceptable = {entry.acknowledged, *entry.possible}
+            missing += op.outcome == "ok" and not acceptable & set(op.told)
+            if not remaining and self._calm():
                 self.audited, self._unreadable = len(chosen), missing
                 self.audits += 1
 
-        for place in chosen:
-            self._look_up(place, ended)
+        for index in chosen:
+            self._look_up(index, on_done)
 
     # --- rooms -----------------------------------------------------------------------------------
 
     def crash(self, room: str) -> None:
-        """Make a room's process fail; what comes of it is told by facts."""
-        self._tell_room(RoomRequest(room, "call", b'{"crash": {}}'), lambda _response: None)
+        """Make a room's process crash."""
+        self._send_to_room(RoomRequest(room, "call", b'{"crash": {}}'), lambda _response: None)
 
     def quiz(self, room: str, keep: Keep, then: Callable[[int], None]) -> None:
-        """Open a room that keeps its state so, and have some players answer one question in it;
-        `then` hears how many answers it acknowledged."""
+        """Open a quiz room with the retention mode `keep`, and submit answers to it.
+
+        `then` receives the number of acknowledged answers.
+        """
         requests = short.short_quiz(room, keep)
         replies: list[bytes] = []
 
-        def heard(reply: bytes) -> None:
+        def on_reply(reply: bytes) -> None:
             replies.append(reply)
             if len(replies) < len(requests):
-                self._insist(requests[len(replies)], heard)
+                self._request_with_retries(requests[len(replies)], on_reply)
             else:
                 then(sum(map(short.counted, replies)))
 
-        self._insist(requests[0], heard)
+        self._request_with_retries(requests[0], on_reply)
 
     def count(self, room: str, keep: Keep, acknowledged: int) -> None:
-        """Ask such a room how many answers it has; a fact tells it."""
+        """Query the number of answers in a room that `quiz` opened, and emit it as `RoomCounted`."""
 
-        def heard(reply: bytes) -> None:
+        def on_reply(reply: bytes) -> None:
             self._world.tell(RoomCounted(room, keep, acknowledged, short.held(reply)))
             self.counts += 1
 
-        self._insist(RoomRequest(room, "call", short.COUNT, again=True), heard)
+        self._request_with_retries(RoomRequest(room, "call", short.COUNT, again=True), on_reply)
 
-    def _insist(self, request: RoomRequest, then: Callable[[bytes], None]) -> None:
-        """Ask until the room answers."""
+    def _request_with_retries(self, request: RoomRequest, then: Callable[[bytes], None]) -> None:
+        """Retry a request until the room replies, and pass the reply to `then`."""
 
-        def heard(response: Response | None) -> None:
+        def on_reply(response: Response | None) -> None:
             if isinstance(response, RoomResponse):
                 then(response.reply)
             else:
-                self._world.after(200 * MS, lambda: self._insist(request, then))
+                self._world.after(200 * MS, lambda: self._request_with_retries(request, then))
 
-        self._tell_room(request, heard)
+        self._send_to_room(request, on_reply)
 
     def _open(self, room: str, number: int) -> None:
         def opened(response: Response | None) -> None:
@@ -300,99 +299,102 @@ class QuizClients(KeyClients):
                 self._world.after(SECOND, lambda: self._open(room, number))
 
         argument = b'{"title": "Question %d"}' % number
-        self._tell_room(RoomRequest(room, "open", argument, "quiz"), opened)
+        self._send_to_room(RoomRequest(room, "open", argument, "quiz"), opened)
 
     def _join(self, room: str, turn: int) -> None:
-        """Players come one by one, then clap and look at the scores for as long as the world lasts."""
+        """Send a room its next message: players join one by one, and then cheer and request scores."""
 
-        def heard(_response: Response | None) -> None:
+        def on_reply(_response: Response | None) -> None:
             self._world.after(ROOM_EVERY_US, lambda: self._join(room, turn + 1))
 
         player = turn % 24 + 1
-        word = b'{"join": {"player": "player %d"}}' % player
+        message = b'{"join": {"player": "player %d"}}' % player
         if turn > 24:
-            word = b'{"scores": {}}'
+            message = b'{"scores": {}}'
         if turn > 24 and turn % 3 == 0:
             request = RoomRequest(room, "cast", b'{"cheer": {"player": "player %d"}}' % player)
         else:
-            request = RoomRequest(room, "call", word, again=True)
-        self._tell_room(request, heard)
+            request = RoomRequest(room, "call", message, again=True)
+        self._send_to_room(request, on_reply)
 
-    def _tell_room(self, request: RoomRequest, then: Callable[[Response | None], None]) -> None:
+    def _send_to_room(self, request: RoomRequest, then: Callable[[Response | None], None]) -> None:
         name = self._rng.choice(self.names)
-        over = False
+        finished = False
 
         def once(response: Response | None) -> None:
-            nonlocal over
-            if not over:
-                over = True
+            nonlocal finished
+            if not finished:
+                finished = True
                 then(response)
 
         self._world.after(2 * PLAYERS_PATIENCE_US, lambda: once(None))
         self._world.ask(name, request, once)
 
 
-def _key(place: int) -> str:
-    return f"quiz/answer{place}"
+def _key(index: int) -> str:
+    return f"quiz/answer{index}"
 
 
-# --- the world: orders, and faults by hand --------------------------------------------------------
+# --- commands and manual faults -------------------------------------------------------------------
 
 STILL_REWINDING: Final = "the past is still being played again: wait for it"
-"""Why nothing is done to a world that goes back, nor its time turned, until it is there."""
+"""The rejection message for a fault or a step that is requested while a rewind is in progress."""
 FACTS_MAX: Final = 1_500
-"""Facts of one answer, about: past it the world waits until it is asked again. More would let it
-run ahead of the fold that draws it."""
+"""Approximate maximum number of facts per response, which keeps the simulation from outrunning the
+dashboard.
+"""
 
 
 class Setup(Struct, frozen=True, tag="setup"):
-    """The parameters of one world. Equal setups give equal worlds."""
+    """The parameters of an interactive simulation. Equal parameters produce identical simulations."""
 
     seed: int
     nodes: int
     faults: FaultsName = "calm"
     lasting_us: int = 0
-    """How long faults are drawn for, from the moment the cluster stands."""
+    """Duration of the fault schedule, counted from when the cluster has formed."""
     rooms: int = 8
-    """How many are opened and played in; a cluster with masters has none."""
+    """Number of rooms to open. It applies only to the masterless and single architectures."""
     architecture: ArchitectureName = "masterless"
     answers_per_s: float = 40.0
-    """Operations of all players together; 0: nobody plays."""
+    """Total operations per second. A value of 0 disables the key workload."""
 
 
 class Play(Struct, frozen=True, tag="play"):
-    """Let time pass."""
+    """A command that advances the simulation."""
 
     until: int
-    """World time in microseconds; a past one changes nothing."""
+    """Target simulated time in microseconds. A time in the past has no effect."""
     within_us: int
-    """Stop after about so much real time, even if it is not reached."""
+    """Approximate limit on real time, after which the command returns even before the target."""
     thin: int = 1
-    """Tell one of so many traced messages (both its ends, or neither)."""
+    """Sampling interval for traced messages. One in this many is reported, with its send and
+    receive.
+    """
 
 
 class StepOnce(Struct, frozen=True, tag="step"):
-    """Let the least happen: up to the next fact, or one event of the world."""
+    """A command that advances the simulation to the next fact or by one event."""
 
     by: Literal["fact", "event"]
     within_us: int
 
 
 class ManualFault(Struct, frozen=True, tag="act"):
-    """A fault by hand, or its end."""
+    """A command from the user that injects or heals a fault."""
 
     verb: FaultOrder
     subject: str = ""
-    """A node's name; of a cut two of them, of a partition one side, with commas between; of `lose`
-    how many of a hundred packets, 0: no more; of `slow` a node and by how many milliseconds, 0:
-    no longer."""
+    """The comma-separated arguments: usually one node, two nodes for `cut`, one side for
+    `partition`, a percentage for `lose`, or a node and milliseconds for `slow`. An amount of 0 ends
+    the fault.
+    """
 
 
 class Rewind(Struct, frozen=True, tag="rewind"):
-    """Begin again from the seed, with the acts made until then, up to this moment of world time.
+    """A command that restarts the simulation and replays the user's actions up to the time `to`.
 
-    Answered like `Play`: it goes on with `Play` until it is reached. What happened after it never
-    did.
+    Subsequent `Play` commands advance the replay. Later actions are discarded.
     """
 
     to: int
@@ -410,31 +412,31 @@ RejectionCode = Literal[
 
 
 class WatchAnswer(Struct, frozen=True):
-    """The reply to an order."""
+    """The response to a command."""
 
     now: int
-    """World time."""
+    """Current simulated time, in microseconds."""
     facts: list[Fact] = []
     said: str = ""
-    """Of an act: what was done, in one sentence."""
+    """Status message for a manual fault that was applied."""
     refused: str = ""
-    """Of an act or a step: why it was not."""
+    """Error message for a manual fault or a step that was rejected."""
     again: bool = False
-    """The world begins anew with this answer: whatever was told before is not to be believed."""
+    """Whether the simulation has restarted, so that all earlier facts must be discarded."""
     behind: bool = False
-    """There was no time, or no room, to come to the moment asked for."""
+    """Whether the time limit or the fact limit stopped the simulation before the requested time."""
     events: int = 0
-    """Inputs that nodes took since the world began."""
+    """Number of inputs that the nodes have handled since the start."""
     rejection: RejectionCode = ""
     """The code for the text in `refused`."""
     results: list[RequestResult] = []
-    """The user's reads and writes that have finished since the previous answer."""
+    """The user's reads and writes that have finished since the previous response."""
     stored: dict[NodeId, Versions] = {}
-    """The answer to a `ReplicaQuery`."""
+    """The result of a `ReplicaQuery`."""
 
 
 FIRST_NUMBER: Final = 1_000_000
-"""Episodes by hand are numbered from here: a schedule has `EPISODES_MAX`."""
+"""First number for manual episodes, which is far above the numbers of scheduled ones."""
 CUTS: Final[frozenset[LastingFault]] = frozenset({"cut", "partition", "isolate"})
 HELD_DOWN: Final[frozenset[LastingFault]] = frozenset({"kill", "wipe", "leave"})
 NEEDS_A_PROCESS: Final[frozenset[FaultOrder]] = frozenset(
@@ -445,7 +447,7 @@ NODES_MAX: Final = 1_000
 
 
 class FaultRefusedError(Exception):
-    """It cannot be done now. One sentence."""
+    """A manual fault cannot be applied in the current state."""
 
     def __init__(self, message: str = "", code: RejectionCode = "other") -> None:
         super().__init__(message)
@@ -453,22 +455,24 @@ class FaultRefusedError(Exception):
 
 
 class ManualFaults:
-    """Faults by hand on one world: the same orders as on real nodes.
+    """The manual faults of one simulation, which supports the same commands as a real cluster.
 
-    Each is an episode without an end of its own; its inverse ends it. Undo takes back the latest
-    that still stands. Nothing is decided by chance, so that the same faults at the same moments
-    give the same world. Starting, resuming or mending a node also ends what the schedule did to it.
+    Each fault is an episode that lasts until its inverse command, and undo ends the latest active
+    one. Nothing is random, so the same faults at the same times produce the same simulation.
+    Starting, resuming or reconnecting a node also ends any scheduled fault of that kind on it.
     """
 
     def __init__(self, world: World, faults: EpisodeInjector) -> None:
         self._world = world
         self._faults = faults
-        self._number = FIRST_NUMBER
-        self._done: list[Episode] = []
-        """What undo would end, the latest last."""
+        self._last_number = FIRST_NUMBER
+        self._undo_stack: list[Episode] = []
+        """The episodes that undo can end, oldest first."""
 
     def perform(self, act: ManualFault) -> str:
-        """Do it now; returns what was done. Raises FaultRefusedError."""
+        """Apply a fault command and return a status message. Raise `FaultRefusedError` if it is
+        invalid.
+        """
         match act.verb:
             case "add":
                 return self._add()
@@ -477,18 +481,18 @@ class ManualFaults:
             case "heal":
                 return self._heal()
             case "lose":
-                return self._lose(_number(act.subject))
+                return self._lose(_parse_number(act.subject))
             case "slow":
                 name, _, late_ms = act.subject.partition(",")
-                return self._slow(name, _number(late_ms))
+                return self._slow(name, _parse_number(late_ms))
             case verb:
-                named = tuple(act.subject.split(","))
-                for name in named:
+                names = tuple(act.subject.split(","))
+                for name in names:
                     if name not in self._world.hosts:
                         raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
                 if verb in ("cut", "partition"):
-                    return self._split(verb, named)
-                return self._on(verb, act.subject)
+                    return self._split(verb, names)
+                return self._apply_to_node(verb, act.subject)
 
     def _heal(self) -> str:
         cuts = [e for e in self._faults.in_force() if e.kind in CUTS]
@@ -513,7 +517,7 @@ class ManualFaults:
         return f"{percent} % of all packets are lost"
 
     def _end_loss(self) -> bool:
-        """It is one act, though every node has an episode of it; whether there was one."""
+        """End the packet loss episodes of all nodes, and return whether there were any."""
         numbers = [e.number for e in self._faults.in_force() if e.kind == "loss"]
         for number in numbers:
             self._faults.end(number)
@@ -534,25 +538,25 @@ class ManualFaults:
         self._begin("delay", name, amount=late_ms * MS)
         return f"what {name} sends leaves {late_ms:,} ms later"
 
-    def _split(self, verb: FaultOrder, named: tuple[str, ...]) -> str:
+    def _split(self, verb: FaultOrder, names: tuple[str, ...]) -> str:
         if verb == "cut":
-            if len(set(named)) != 2:
+            if len(set(names)) != 2:
                 raise FaultRefusedError("a link has two ends: name two nodes", "invalid-link")
-            self._begin("cut", *named, amount=1)
-            return f"cut the link between {named[0]} and {named[1]}"
-        if len(set(named)) >= len(self._faults.expected):
+            self._begin("cut", *names, amount=1)
+            return f"cut the link between {names[0]} and {names[1]}"
+        if len(set(names)) >= len(self._faults.expected):
             raise FaultRefusedError("a partition needs nodes on both sides", "one-sided-partition")
-        self._begin("partition", *named)
-        return f"cut {' '.join(named)} off from all others"
+        self._begin("partition", *names)
+        return f"cut {' '.join(names)} off from all others"
 
     def _drain(self, name: str) -> str:
-        def answered(response: Response | None) -> None:
-            """Facts tell what comes of it."""
+        def on_response(response: Response | None) -> None:
+            """Ignore the response, because facts report the progress of the drain."""
 
-        self._world.ask(name, DrainCommand(on=True), answered)
+        self._world.ask(name, DrainCommand(on=True), on_response)
         return f"{name} gives up its places"
 
-    def _on(self, verb: FaultOrder, name: str) -> str:
+    def _apply_to_node(self, verb: FaultOrder, name: str) -> str:
         host = self._world.host(name)
         if verb == "start":
             if host.node is not None:
@@ -598,8 +602,8 @@ class ManualFaults:
         return f"added n{number}"
 
     def _undo(self) -> str:
-        while self._done:
-            episode = self._done.pop()
+        while self._undo_stack:
+            episode = self._undo_stack.pop()
             if episode.kind == "loss" and self._end_loss():
                 return "took back: loss"
             if self._faults.end(episode.number):
@@ -607,13 +611,13 @@ class ManualFaults:
         raise FaultRefusedError("nothing to take back", "nothing-to-undo")
 
     def _begin(self, kind: LastingFault, name: str, *peers: str, amount: int = 0) -> None:
-        self._number += 1
-        episode = Episode(self._number, kind, 0, 0, name, peers, amount)
-        self._done = [*self._done, episode][-UNDO_MAX:]
+        self._last_number += 1
+        episode = Episode(self._last_number, kind, 0, 0, name, peers, amount)
+        self._undo_stack = [*self._undo_stack, episode][-UNDO_MAX:]
         self._faults.begin(episode)
 
     def _end(self, name: str, kinds: frozenset[LastingFault]) -> bool:
-        """End everything of these kinds that is in force on a node; whether there was anything."""
+        """End a node's active episodes of the given kinds, and return whether there were any."""
         numbers = [
             e.number for e in self._faults.in_force() if e.subject == name and e.kind in kinds
         ]
@@ -623,25 +627,26 @@ class ManualFaults:
 
 
 STANDS_US: Final = 4 * SECOND
-"""From the beginning until clients come; faults come a second later."""
+"""Time from the start until the workload begins. Faults begin one second later."""
 INVITED_MAX: Final = 30
-"""Worlds up to here are founded by introductions."""
+"""Largest cluster whose nodes join normally instead of starting with a saved member list."""
 LARGE: Final = 100
-"""From here on nodes keep the LAN's time and tell their totals once a second."""
+"""Cluster size from which nodes use the LAN profile instead of the demo profile."""
 PARTITIONS: Final = ((20, 64), (100, 256), (1_000, 512))
-"""(up to so many nodes, partitions)."""
+"""Partition counts by cluster size, as (maximum number of nodes, partitions)."""
 WATCHED_ALL: Final = 40
-"""In worlds up to here every node is watched."""
+"""Largest cluster in which every node's facts are reported."""
 WATCHED: Final = 32
-"""In larger ones so many, evenly chosen: the beliefs of each about a thousand others are folded and
-judged several times a second, which costs a core what 32 x 1,000 cells cost."""
+"""Number of evenly spaced nodes to report in a larger cluster. Processing their views of a thousand
+members several times per second uses about one core.
+"""
 TRACED_PER_S: Final = 300
-"""Traced messages of all nodes together, about."""
+"""Approximate total number of traced messages per second across all nodes."""
 HARMLESS: Final[frozenset[LastingFault]] = frozenset({"join", "leave"})
 SLICE_US: Final = (1 * MS, 250 * MS)
-"""How much virtual time passes, least and most, between two looks at the clock on the wall."""
+"""Minimum and maximum simulated time between two checks of the real clock."""
 STEP_MAX_US: Final = 2 * SECOND
-"""No step is longer: a world that says nothing for so long moves on."""
+"""Maximum simulated time for one step, in case no fact occurs."""
 
 
 class WatchedWorld:
@@ -659,27 +664,28 @@ class WatchedWorld:
             self.world, self.faults.expected, rooms, self.calm, setup.answers_per_s
         )
         self.done: list[tuple[int, ManualFault | ManualRequest]] = []
-        """Every act that was done, and when (world time)."""
+        """Every action that the user has performed, with its simulated time."""
         self.facts: list[Fact] = []
-        everybody = node_names(setup.nodes)
-        self.watched = everybody if setup.nodes <= WATCHED_ALL else spread(everybody, WATCHED)
-        self._known = frozenset(self.watched) if setup.nodes > WATCHED_ALL else None
-        """Who is watched; None: everybody, newcomers too."""
+        all_names = node_names(setup.nodes)
+        self.watched = all_names if setup.nodes <= WATCHED_ALL else spread(all_names, WATCHED)
+        self._sampled_nodes = frozenset(self.watched) if setup.nodes > WATCHED_ALL else None
+        """The nodes whose facts are reported, or None for all nodes, including those added later.
+        """
         self._views: dict[NodeId, str] = {}
-        """What each node last said that it holds of the members, in a digest."""
+        """The membership digest that each node reported last."""
         self._thin = 1
         self._slice_us = SLICE_US[0]
-        self.world.watchers.append(self._hear)
-        found(self.world, self.faults, everybody)
-        if self._known is not None:
-            self.world.after(0, self._sampled)
+        self.world.watchers.append(self._on_fact)
+        found(self.world, self.faults, all_names)
+        if self._sampled_nodes is not None:
+            self.world.after(0, self._emit_sample)
         self.world.at(START + STANDS_US, self.players.start)
         self.world.at(START + STANDS_US + SECOND, self.faults.play)
 
     # --- time ------------------------------------------------------------------------------------
 
     def play(self, order: Play) -> bool:
-        """Go on; whether the moment asked for was reached."""
+        """Advance the simulation, and return whether it reached the requested time."""
         self._thin = max(1, order.thin)
         world, began = self.world, perf_counter_ns()
         while world.now < order.until:
@@ -694,74 +700,79 @@ class WatchedWorld:
         return True
 
     def _pace(self, took_ns: int, within_ns: int) -> None:
-        """Longer slices while they are quick: a look at the clock is not free either."""
-        least, most = SLICE_US
+        """Adapt the slice length to the real time that the last slice took, to limit clock reads."""
+        least, largest = SLICE_US
         if took_ns * 8 > within_ns:
             self._slice_us = max(least, self._slice_us // 2)
         elif took_ns * 32 < within_ns:
-            self._slice_us = min(most, self._slice_us * 2)
+            self._slice_us = min(largest, self._slice_us * 2)
 
     def step(self, order: StepOnce) -> None:
-        """The least that can happen."""
+        """Advance the simulation to the next fact or by one event."""
         self._thin = 1
         until = perf_counter_ns() + order.within_us * 1_000
-        asked = 0
+        checks = 0
 
-        def enough() -> bool:
-            nonlocal asked
-            asked += 1
-            told = len(self.facts) > 0 if order.by == "fact" else asked > 1
-            return told or perf_counter_ns() > until
+        def is_done() -> bool:
+            nonlocal checks
+            checks += 1
+            has_progress = len(self.facts) > 0 if order.by == "fact" else checks > 1
+            return has_progress or perf_counter_ns() > until
 
-        self.world.until(enough, STEP_MAX_US)
+        self.world.until(is_done, STEP_MAX_US)
 
     def act(self, act: ManualFault | ManualRequest) -> str:
-        """Do something to it, now. Raises RefusedError."""
-        # All that is due in this very microsecond comes first: else it would matter by which steps
-        # this moment was reached.
+        """Apply a manual fault or request now. Raise `FaultRefusedError` if it is invalid."""
+        # Run all events that are due now first, so that the result doesn't depend on the steps by
+        # which this time was reached.
         self.world.run(self.world.now)
-        said = ""
+        message = ""
         if isinstance(act, ManualRequest):
             self.requests.send(act)
         else:
-            said = self.acts.perform(act)
+            message = self.acts.perform(act)
         self.done.append((self.world.now, act))
-        return said
+        return message
 
     def take(self) -> list[Fact]:
-        """The facts told since this was last asked."""
+        """Return the facts that were collected since the last call."""
         facts, self.facts = self.facts, []
         return facts
 
-    # --- what is told ----------------------------------------------------------------------------
+    # --- reporting -------------------------------------------------------------------------------
 
     def calm(self) -> bool:
-        """Nothing is hurt and nothing is owed: known from above, for the audit. To come is no harm,
-        and neither is to have left."""
+        """Return whether no fault is active and no transfers or hints are pending, so an audit is
+        valid.
+
+        Joins and completed leaves don't count as faults.
+        """
         nodes = {name: self.world.host(name).node for name in self.faults.expected}
         episodes = self.faults.in_force()
-        left = {e.subject for e in episodes if e.kind == "leave" and nodes.get(e.subject) is None}
+        departed = {
+            e.subject for e in episodes if e.kind == "leave" and nodes.get(e.subject) is None
+        }
         return all(e.kind in HARMLESS for e in episodes) and all(
             node is not None and not node.transfers.filling and not node.hints.depths()
             for name, node in nodes.items()
-            if name not in left
+            if name not in departed
         )
 
-    def _sampled(self) -> None:
-        """Say of whom it is told, and what can be counted over all of them."""
-        self.world.after(SECOND, self._sampled)
+    def _emit_sample(self) -> None:
+        """Emit the list of sampled nodes and cluster-wide counts, once per second."""
+        self.world.after(SECOND, self._emit_sample)
         running = [host.name for host in self.world.hosts.values() if host.running]
         views = Counter(self._views[name] for name in running if name in self._views)
-        most = max(views.values(), default=0)
+        largest = max(views.values(), default=0)
         watched = tuple(NodeId(name) for name in self.watched)
-        self.world.tell(WatchSampled(len(running), watched, len(views), most))
+        self.world.tell(WatchSampled(len(running), watched, len(views), largest))
 
-    def _hear(self, fact: Fact) -> None:
+    def _on_fact(self, fact: Fact) -> None:
         payload = fact.payload
         if self.requests.claims(fact):
             self.facts.append(fact)
             return
-        if self._known is not None and self._ignored(fact):
+        if self._sampled_nodes is not None and self._should_omit(fact):
             return
         if isinstance(payload, MessageSent | MessageReceived):
             if payload.number % self._thin == 0:
@@ -769,52 +780,54 @@ class WatchedWorld:
             return
         self.facts.append(fact)
         if isinstance(payload, ProcessObserved) and payload.state == "running":
-            if self._known is not None and payload.subject not in self._known:
+            if self._sampled_nodes is not None and payload.subject not in self._sampled_nodes:
                 return
-            self.world.after(0, lambda: self._look(payload.subject))
+            self.world.after(0, lambda: self._request_snapshot(payload.subject))
 
-    def _ignored(self, fact: Fact) -> bool:
-        """Whether a fact is not told, because its node is not watched or somebody else says it."""
-        payload, known = fact.payload, self._known
-        assert known is not None
+    def _should_omit(self, fact: Fact) -> bool:
+        """Return whether to omit a fact because it is redundant or concerns a node that is not
+        sampled.
+        """
+        payload, sampled_nodes = fact.payload, self._sampled_nodes
+        assert sampled_nodes is not None
         if isinstance(payload, PulseReported):
             self._views[fact.node] = payload.view
         if isinstance(payload, ProcessObserved):
-            # At the beginning everybody runs; who is not watched is told of when that ends.
-            return self.world.now == START and payload.subject not in known
-        if fact.node != FAULT_TELLER and fact.node not in known:
+            # Omit only the initial start of a node that is not sampled.
+            return self.world.now == START and payload.subject not in sampled_nodes
+        if fact.node != FAULT_TELLER and fact.node not in sampled_nodes:
             return True
         match payload:
             case MessageSent(to=to):
-                return to not in known
+                return to not in sampled_nodes
             case MessageReceived(sender=sender):
-                return sender not in known
+                return sender not in sampled_nodes
             case MemberChanged(via=via):
-                return via == "boot"  # the snapshot that follows says it all at once
+                return via == "boot"  # The snapshot that follows contains all members.
             case _:
                 return False
 
-    def _look(self, name: str) -> None:
-        """Begin to watch a process: its whole state, as the window of a real node tells it."""
+    def _request_snapshot(self, name: str) -> None:
+        """Request a snapshot from a newly started node, as a dashboard does from a real node."""
 
-        def told(response: Response | None) -> None:
+        def on_snapshot(response: Response | None) -> None:
             if isinstance(response, Fact):
                 self.facts.append(response)
 
         if self.world.host(name).running:
-            self.world.ask(name, SnapshotQuery(), told)
+            self.world.ask(name, SnapshotQuery(), on_snapshot)
 
 
 def spread(names: Sequence[str], count: int) -> list[str]:
-    """So many of them, evenly, the first and the last included."""
+    """Return `count` evenly spaced names, including the first and the last."""
     last = len(names) - 1
-    return [names[place * last // (count - 1)] for place in range(count)]
+    return [names[index * last // (count - 1)] for index in range(count)]
 
 
 def config(nodes: int, kind: ArchitectureName = "masterless") -> Config:
-    """The nodes' configuration in a world of this size."""
+    """Return the node configuration for a simulated cluster of this size."""
     profile = DEMO if nodes < LARGE else LAN
-    partitions = next(count for most, count in PARTITIONS if nodes <= most)
+    partitions = next(count for largest, count in PARTITIONS if nodes <= largest)
     observe = ObserveConfig(
         pulse_period_us=250 * MS if nodes <= 20 else SECOND,
         traced_messages_per_s=max(2, TRACED_PER_S // nodes),
@@ -830,38 +843,38 @@ def config(nodes: int, kind: ArchitectureName = "masterless") -> Config:
 
 def found(world: World, faults: EpisodeInjector, nodes: list[str]) -> None:
     if len(nodes) > INVITED_MAX:
-        _acquaint(world, nodes)
+        _seed_member_lists(world, nodes)
     faults.found(nodes)
 
 
-def _acquaint(world: World, nodes: list[str]) -> None:
-    """Everybody remembers everybody, in the very life that begins now: nobody has to be met."""
+def _seed_member_lists(world: World, nodes: list[str]) -> None:
+    """Store the full member list on every node's disk, so that no node has to join."""
     epoch = START // EPOCH_US + 1
     hosts = sorted((world.host(name) for name in nodes), key=lambda host: host.name)
     claims = tuple(Claim(h.name, epoch, 0, MemberState.ALIVE, h.address, h.window) for h in hosts)
     members = tuple(claim.name for claim in claims)
-    everything = tuple(range(world.config.ring.partitions))
-    for place, host in enumerate(hosts):
-        memory = SavedState((*claims[:place], *claims[place + 1 :]), members, everything)
+    all_partitions = tuple(range(world.config.ring.partitions))
+    for index, host in enumerate(hosts):
+        memory = SavedState((*claims[:index], *claims[index + 1 :]), members, all_partitions)
         host.disk.epoch = epoch - 1
         host.disk.durable.metas[SAVED_STATE] = memory.blob()
 
 
 class WatchSession:
-    """Answers whoever watches a world, as the function of a worker (`cluster.sim.workers`).
+    """The command handler of an interactive simulation, which runs in a worker process.
 
-    Going back is a new world that plays the old acts at their moments, a part of it with each
-    order, so that the watcher can show how far it is.
+    A rewind creates a new simulation that replays the user's actions at their original times. Each
+    command advances the replay by one part, so the dashboard can show progress.
     """
 
     def __init__(self, setup: Setup | None = None) -> None:
         self._world = WatchedWorld(setup) if setup is not None else None
-        """None until there is a setup."""
-        self._due: list[tuple[int, ManualFault | ManualRequest]] = []
-        """Acts of the past that are still to be done again, after a rewind."""
-        self._back_to = 0
-        """The moment a rewind goes to: until then this is the past, and nothing is done in it."""
-        self._again = True
+        """The simulation, or None before the first `Setup`."""
+        self._replay_queue: list[tuple[int, ManualFault | ManualRequest]] = []
+        """The actions that remain to be replayed after a rewind."""
+        self._rewind_target = 0
+        """Target time of the rewind. New actions are rejected until it is reached."""
+        self._restarted = True
 
     @property
     def watched(self) -> WatchedWorld:
@@ -875,52 +888,54 @@ class WatchSession:
             case Play():
                 return self._play(order)
             case StepOnce():
-                if self._past():
-                    return self._told(refused=STILL_REWINDING, code="rewinding")
+                if self._is_rewinding():
+                    return self._build_response(refused=STILL_REWINDING, code="rewinding")
                 self.watched.step(order)
             case ManualFault() | ManualRequest():
                 return self._act(order)
             case ReplicaQuery():
-                return replace(self._told(), stored=stored_versions(self.watched.world, order))
+                return replace(
+                    self._build_response(), stored=stored_versions(self.watched.world, order)
+                )
             case Rewind(to):
                 done = [(at, act) for at, act in self.watched.done if at <= to]
                 self._world = WatchedWorld(self.watched.setup)
-                self._due, self._back_to, self._again = done, to, True
-        return self._told()
+                self._replay_queue, self._rewind_target, self._restarted = done, to, True
+        return self._build_response()
 
-    def _told(
+    def _build_response(
         self, *, behind: bool = False, said: str = "", refused: str = "", code: RejectionCode = ""
     ) -> WatchAnswer:
-        again, self._again = self._again, False
+        restarted, self._restarted = self._restarted, False
         world = self.watched.world
         facts = self.watched.take()
         results = self.watched.requests.take_results()
         return WatchAnswer(
-            world.now, facts, said, refused, again, behind, world.handled, code, results
+            world.now, facts, said, refused, restarted, behind, world.handled, code, results
         )
 
     def _play(self, order: Play) -> WatchAnswer:
-        while self._due and self._due[0][0] <= order.until:
-            at, act = self._due[0]
+        while self._replay_queue and self._replay_queue[0][0] <= order.until:
+            at, act = self._replay_queue[0]
             if not self.watched.play(Play(at, order.within_us, order.thin)):
-                return self._told(behind=True)
-            self._due.pop(0)
+                return self._build_response(behind=True)
+            self._replay_queue.pop(0)
             self.watched.act(act)
-        return self._told(behind=not self.watched.play(order))
+        return self._build_response(behind=not self.watched.play(order))
 
-    def _past(self) -> bool:
-        return bool(self._due) or self.watched.world.now < self._back_to
+    def _is_rewinding(self) -> bool:
+        return bool(self._replay_queue) or self.watched.world.now < self._rewind_target
 
     def _act(self, act: ManualFault | ManualRequest) -> WatchAnswer:
-        if self._past():
-            return self._told(refused=STILL_REWINDING, code="rewinding")
+        if self._is_rewinding():
+            return self._build_response(refused=STILL_REWINDING, code="rewinding")
         try:
-            return self._told(said=self.watched.act(act))
+            return self._build_response(said=self.watched.act(act))
         except FaultRefusedError as error:
-            return self._told(refused=str(error), code=error.code)
+            return self._build_response(refused=str(error), code=error.code)
 
 
-def _number(text: str) -> int:
+def _parse_number(text: str) -> int:
     if not text.isdecimal():
         raise FaultRefusedError(f"{text!r} is no whole number", "not-a-number")
     return int(text)

@@ -1,12 +1,11 @@
-"""Worker processes that play worlds for another process: started, asked, heard and ended here.
+"""Worker processes that run simulations for a parent process.
 
-A worker is a Python process that runs `serve` with the name of a function. For each request it
-calls the function and sends back what that returns. Worlds are played beside whoever wants them for
-three reasons: there are several cores, a screen must not stand still for seconds, and a run is only
-proved deterministic when another `PYTHONHASHSEED` repeats it.
+A worker runs `serve` with the name of a function, calls that function for each request, and sends
+back the result. Separate processes use several cores, keep the dashboard responsive, and allow a
+run to be repeated with another `PYTHONHASHSEED` to verify determinism.
 
-Messages are frames: four bytes of length, big endian, a byte that says what it is, and a body. A
-worker ends when its input does, also in the middle of a world, so that none outlives its parent.
+Each frame consists of a four-byte big-endian length, a type byte and a body. A worker exits as soon
+as its standard input closes, even during a simulation, so it never outlives its parent.
 """
 
 from __future__ import annotations
@@ -31,10 +30,10 @@ ROOT: Final = Path(__file__).resolve().parents[2]
 SERVE: Final = "from cluster.sim.workers import serve; serve"  # verbatim
 ENDS_WITHIN_S: Final = 5.0
 ORPHANED: Final = 3
-"""The exit code of a worker whose parent has gone."""
+"""Exit status of a worker whose parent has exited."""
 
 FRAME_MAX: Final = 256 * 1_048_576
-"""Bytes; the facts of a slice of a world are some hundred thousand."""
+"""Maximum frame size in bytes. A typical batch of facts has a few hundred kilobytes."""
 HEAD: Final = 5
 REQUEST: Final = b"q"
 PROGRESS: Final = b"p"
@@ -44,22 +43,22 @@ FAILED: Final = b"f"
 Request = TypeVar("Request")
 Reply = TypeVar("Reply")
 Tell = Callable[[str], None]
-"""Told of progress, in words."""
+"""Callback that receives progress messages."""
 
 
 class WorkerDiedError(Exception):
-    """A worker ended before it answered: its own message is on standard error."""
+    """A worker exited before it responded. Its own error message is on standard error."""
 
 
 class WorkFailedError(Exception):
-    """Raised by a worker's function, and again by whoever asked it: one sentence says why."""
+    """An expected failure in a worker's function, which is raised again in the parent process."""
 
 
-# --- whoever asks ----------------------------------------------------------------------------------
+# --- parent side -----------------------------------------------------------------------------------
 
 
 class WorkerProcess(Generic[Request, Reply]):
-    """One process that answers one request at a time."""
+    """A worker process that handles one request at a time."""
 
     def __init__(
         self,
@@ -71,9 +70,11 @@ class WorkerProcess(Generic[Request, Reply]):
         quiet: bool = False,
         seconds: int = 0,
     ) -> None:
-        """`function`: as MODULE:FUNCTION. `nice`: how far it stands behind us in the queue for a
-        processor. `quiet`: drop what it says on standard error, which would spoil a full screen.
-        `seconds`: of the processor's time, after which it is ended; 0: no limit."""
+        """Start a worker that runs `function`, given as MODULE:FUNCTION.
+
+        `nice` is its scheduling niceness. `quiet` discards its standard error, which would corrupt
+        a full-screen display. `seconds` limits its CPU time, and 0 means no limit.
+        """
         path = os.pathsep.join(filter(None, (str(ROOT), os.environ.get("PYTHONPATH", ""))))
         self._decode = msgspec.msgpack.Decoder(reply).decode
         self._process = subprocess.Popen(
@@ -82,29 +83,32 @@ class WorkerProcess(Generic[Request, Reply]):
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL if quiet else None,
-            start_new_session=True,  # Ctrl-C is for us
+            start_new_session=True,  # Ctrl-C must reach only the parent.
         )
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._requests = self._process.stdin
         self.answers = self._process.stdout
-        """To wait on; read by `take`."""
+        """The worker's output pipe, for use with a selector. `take` reads from it."""
         if nice:
             try:
                 os.setpriority(os.PRIO_PROCESS, self._process.pid, nice)
             except OSError:
-                pass  # it plays as quickly as it may, then
+                pass  # Keep the default priority.
 
     def give(self, request: Request) -> None:
-        """Let it begin. Raises WorkerDiedError."""
+        """Send a request without waiting. Raise `WorkerDiedError` if the worker has exited."""
         try:
-            _write(self._requests, REQUEST, msgspec.msgpack.encode(request))
+            _write_frame(self._requests, REQUEST, msgspec.msgpack.encode(request))
         except OSError:
             raise WorkerDiedError from None
 
     def take(self, tell: Tell | None = None) -> Reply:
-        """Its answer; waits for it. Raises WorkerDiedError and WorkFailedError."""
-        while (frame := _read(self.answers)) is not None:
+        """Wait for the response, passing progress messages to `tell`.
+
+        Raise `WorkFailedError` if the request failed, or `WorkerDiedError` if the worker exited.
+        """
+        while (frame := _read_frame(self.answers)) is not None:
             kind, body = frame
             if kind == ANSWER:
                 return self._decode(body)
@@ -115,51 +119,53 @@ class WorkerProcess(Generic[Request, Reply]):
         raise WorkerDiedError
 
     def ask(self, request: Request, tell: Tell | None = None) -> Reply:
-        """Give it a request and wait for the answer."""
+        """Send a request and wait for the response."""
         self.give(request)
         return self.take(tell)
 
     async def answer(self, request: Request, tell: Tell | None = None) -> Reply:
-        """The same for an event loop. Cancelled, it must be followed by `end`."""
+        """Send a request and await the response. After a cancellation, the caller must call `end`."""
         import asyncio
 
         loop = asyncio.get_running_loop()
 
-        def told(words: str) -> None:
+        def forward_progress(text: str) -> None:
             if tell is not None:
-                loop.call_soon_threadsafe(tell, words)
+                loop.call_soon_threadsafe(tell, text)
 
-        return await asyncio.to_thread(self.ask, request, told)
+        return await asyncio.to_thread(self.ask, request, forward_progress)
 
     @property
     def exit_code(self) -> int | None:
-        """None while it runs; below 0: the signal that ended it."""
+        """The worker's exit status, or None while it runs. A negative value is a signal number."""
         return self._process.returncode
 
     def stop(self) -> None:
-        """End it, whatever it does. May be called twice."""
+        """Kill the worker and close its pipes. This method is idempotent."""
         self._process.kill()
         self._process.wait(ENDS_WITHIN_S)
         try:
             self._requests.close()
         except OSError:
-            pass  # a request that it did not read any more
+            pass  # An unread request could not be flushed.
         self.answers.close()
 
     async def end(self) -> None:
-        """The same for an event loop."""
+        """Kill the worker without blocking the event loop."""
         import asyncio
 
         await asyncio.to_thread(self.stop)
 
 
 class WorkerPool(Generic[Request, Reply]):
-    """Several workers. Use as a context: they end with it."""
+    """A context manager that starts several workers and stops them on exit."""
 
     def __init__(
         self, function: str, reply: type[Reply], envs: Sequence[Mapping[str, str]]
     ) -> None:
-        """`envs`: the environment of each worker, beside our own."""
+        """Configure one worker for each entry of `envs`, which holds additional environment
+        variables.
+        """
         self._function = function
         self._reply = reply
         self._envs = envs
@@ -174,9 +180,12 @@ class WorkerPool(Generic[Request, Reply]):
             worker.stop()
 
     def play(self, *queues: Iterable[Request]) -> Iterator[tuple[Request, Reply]]:
-        """Answers as they come, in no order. Of several queues every worker has one: the first
-        worker the first queue, and so on, round and round. Raises WorkerDiedError."""
-        waiting = [deque(queue) for queue in queues]
+        """Run all requests, and yield each with its response in order of completion.
+
+        The queues are assigned to the workers round-robin. Raise `WorkerDiedError` if a worker
+        exits.
+        """
+        pending = [deque(queue) for queue in queues]
         busy: dict[WorkerProcess[Request, Reply], Request] = {}
         with DefaultSelector() as selector:
 
@@ -186,7 +195,7 @@ class WorkerPool(Generic[Request, Reply]):
                     worker.give(busy[worker])
 
             for index, worker in enumerate(self._workers):
-                queue = waiting[index % len(waiting)]
+                queue = pending[index % len(pending)]
                 selector.register(worker.answers, EVENT_READ, (worker, queue))
                 give_next(worker, queue)
             while busy:
@@ -197,78 +206,85 @@ class WorkerPool(Generic[Request, Reply]):
                     yield request, reply
 
 
-# --- the worker ------------------------------------------------------------------------------------
+# --- worker side -----------------------------------------------------------------------------------
 
 
 def collect_rarely() -> None:
-    """For a process that plays worlds: they make millions of short-lived values and hardly a cycle,
-    and looking for cycles among them took a quarter of the time."""
+    """Make garbage collection infrequent in a process that runs simulations.
+
+    Simulations create millions of short-lived objects but few cycles, and the default settings
+    spend a quarter of the run time on collection.
+    """
     gc.collect()
     gc.freeze()
     gc.set_threshold(200_000, 10, 10)
 
 
 def work_at_most(seconds: int) -> None:
-    """End this process when it has worked for so long. By the processor's time: by the wall's, a
-    world would be given up for what else the machine has to do.
+    """Limit this process's CPU time to `seconds`.
+
+    A wall-clock limit would abort simulations merely because the machine is busy.
     """
-    _, most = resource.getrlimit(resource.RLIMIT_CPU)
-    if most == resource.RLIM_INFINITY or most > seconds:
-        resource.setrlimit(resource.RLIMIT_CPU, (seconds, most))
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_CPU)
+    if hard_limit == resource.RLIM_INFINITY or hard_limit > seconds:
+        resource.setrlimit(resource.RLIMIT_CPU, (seconds, hard_limit))
 
 
 def serve(function: str, seconds: int = 0) -> None:
-    """Be a worker until the input ends. The type of a request is that of the function's first
-    argument; one that has an argument `tell` can say how far it is. Of a class one object is made,
-    whose `answer` is called: it remembers what was asked before."""
+    """Handle requests with `function` until standard input closes.
+
+    The annotation of the function's first parameter is the request type. A `tell` parameter
+    receives a progress callback. If `function` names a class, the `answer` method of a single
+    instance handles all requests.
+    """
     requests: SimpleQueue[bytes] = SimpleQueue()
-    # Begun before the long imports: whoever gives up meanwhile leaves no worker behind.
-    Thread(target=_hear, args=(requests,), name="parent", daemon=True).start()
+    # Start this before the slow imports, so that the worker exits promptly if its parent does.
+    Thread(target=_read_requests, args=(requests,), name="parent", daemon=True).start()
     module, _, name = function.partition(":")
-    found = getattr(import_module(module), name)
-    play: Callable[..., object] = found().answer if isinstance(found, type) else found
-    hints = get_type_hints(play)
-    read = msgspec.msgpack.Decoder(next(iter(hints.values()))).decode
-    words: dict[str, Any] = {"tell": _tell} if "tell" in hints else {}
+    target = getattr(import_module(module), name)
+    handler: Callable[..., object] = target().answer if isinstance(target, type) else target
+    hints = get_type_hints(handler)
+    decode = msgspec.msgpack.Decoder(next(iter(hints.values()))).decode
+    extra_arguments: dict[str, Any] = {"tell": _send_progress} if "tell" in hints else {}
     collect_rarely()
     if seconds:
         work_at_most(seconds)
     while True:
-        request = read(requests.get())
+        request = decode(requests.get())
         try:
-            kind, body = ANSWER, msgspec.msgpack.encode(play(request, **words))
+            kind, body = ANSWER, msgspec.msgpack.encode(handler(request, **extra_arguments))
         except WorkFailedError as error:
             kind, body = FAILED, str(error).encode()
-        _say(kind, body)
+        _send_frame(kind, body)
 
 
-def _hear(requests: SimpleQueue[bytes]) -> None:
-    # Not through `sys.stdin`, whose lock would be held at our own end.
+def _read_requests(requests: SimpleQueue[bytes]) -> None:
+    # Don't use `sys.stdin`, because its lock would still be held at interpreter shutdown.
     with open(0, "rb", closefd=False) as source:
-        while (frame := _read(source)) is not None:
+        while (frame := _read_frame(source)) is not None:
             requests.put(frame[1])
     os._exit(ORPHANED)
 
 
-def _tell(words: str) -> None:
-    _say(PROGRESS, words.encode())
+def _send_progress(text: str) -> None:
+    _send_frame(PROGRESS, text.encode())
 
 
-def _say(kind: bytes, body: bytes) -> None:
+def _send_frame(kind: bytes, body: bytes) -> None:
     try:
-        _write(sys.stdout.buffer, kind, body)
+        _write_frame(sys.stdout.buffer, kind, body)
     except BrokenPipeError:
         os._exit(ORPHANED)
 
 
-def _write(sink: IO[bytes], kind: bytes, body: bytes) -> None:
+def _write_frame(sink: IO[bytes], kind: bytes, body: bytes) -> None:
     assert len(body) <= FRAME_MAX
     sink.write(len(body).to_bytes(HEAD - 1, "big") + kind + body)
     sink.flush()
 
 
-def _read(source: IO[bytes]) -> tuple[bytes, bytes] | None:
-    """A frame's kind and its body; None when there are no more."""
+def _read_frame(source: IO[bytes]) -> tuple[bytes, bytes] | None:
+    """Read one frame and return its type and body, or None at the end of the stream."""
     head = source.read(HEAD)
     if len(head) < HEAD:
         return None

@@ -1,13 +1,12 @@
-"""A simulated world: real `Node`s on virtual machines, in virtual time, as a function of one seed.
+"""A deterministic simulation of real `Node`s on virtual machines in virtual time.
 
-One heap of integer microseconds decides in which order things happen. How late packets are is
-decided by `network`, what survives a crash by `disk`, and what nodes do by themselves: they are the
-very objects that run on sockets. Packets are handed over as the frozen values they are, because the
-tests of `cluster.wire` prove that they survive it. Equal seeds give equal worlds, byte for byte,
-which `digest` shows.
+A single heap, ordered by time in microseconds, determines the order of events. `network` models
+packet delivery, and `disk` models what survives a crash. The nodes are the same objects that run on
+real sockets. Packets are passed as immutable values without encoding, which the tests of
+`cluster.wire` cover. The same seed always produces the same run, and `digest` verifies that.
 
-A process that dies leaves a kernel behind: its peers hear their connections close, and new ones are
-refused. A machine that dies (`silent`) leaves nothing.
+When a process dies, its kernel closes its connections and refuses new ones. When a machine fails
+(`silent`), its peers get no response at all.
 """
 
 from __future__ import annotations
@@ -56,25 +55,25 @@ from cluster.sim.network import GOOD_LINKS, HungStreams, LinkConditions, Network
 
 PPM: Final = 1_000_000
 SOCKET_PACKETS: Final = 256
-"""Datagrams the kernel keeps for a paused process; what comes after them is lost."""
+"""Number of datagrams that the kernel buffers for a paused process. Further ones are dropped."""
 UNSENT_MAX: Final = 4_096
-"""Messages that wait to leave a clogged process; what it says after them is lost."""
+"""Maximum number of outgoing messages queued for a clogged process. Further ones are dropped."""
 
 DATAGRAM: Final = 1
-"""Marks a packet that a full socket loses."""
+"""Event flag for a packet that is dropped if the socket buffer is full."""
 
 NO_SPACE: Final = "no space left on device"
-"""A full disk's reason to refuse a write."""
+"""The error message for a write to a full disk."""
 
 PACKET_BYTES: Final = 120
-"""What a packet without values is taken to weigh, for the byte counts of pulses."""
+"""Assumed size of every packet, for the byte counts in pulses."""
 
 
 class RandomStreams:
-    """Named random streams from one seed.
+    """Independent named random number generators that derive from one seed.
 
-    Each purpose draws from a stream of its own, so that one more draw for the network does not shift
-    what the faults do: a schedule stays the same while the code around it changes.
+    Each purpose has its own generator, so an additional random draw in the network doesn't change
+    the faults.
     """
 
     def __init__(self, seed: int) -> None:
@@ -82,18 +81,18 @@ class RandomStreams:
         self._streams: dict[str, Random] = {}
 
     def stream(self, name: str) -> Random:
-        """The stream of a purpose; the same object each time."""
-        found = self._streams.get(name)
-        if found is None:
-            found = self._streams[name] = Random(f"{self.seed}/{name}")
-        return found
+        """Return the generator with this name, creating it on first use."""
+        rng = self._streams.get(name)
+        if rng is None:
+            rng = self._streams[name] = Random(f"{self.seed}/{name}")
+        return rng
 
 
 class Clock:
-    """A clock that may be wrong: `local` is what the node takes for the time.
+    """A machine's clock, which can have an offset and a drift.
 
-    A change of `offset_us` shows at the next boot (a running node counts monotonic time from the
-    moment it started, as `cluster.runtime.clock` does); drift shows at once, without a jump.
+    A change of `offset_us` takes effect at the next boot, because a running node uses monotonic
+    time (see `cluster.runtime.clock`). A change of drift takes effect immediately, without a jump.
     """
 
     def __init__(self) -> None:
@@ -103,33 +102,37 @@ class Clock:
         self._local = 0
 
     def boot(self, now: int) -> None:
-        """A process starts and reads the machine's clock."""
+        """Apply the current offset, as a starting process does when it reads the system clock."""
         self._real, self._local = now, now + self.offset_us
 
     def drift(self, now: int, ppm: int) -> None:
-        """Run faster (or slower, below 0) by this many millionths."""
+        """Set the drift in parts per million. A negative value makes the clock run slow."""
         self._local, self._real = self.local(now), now
         self.drift_ppm = ppm
 
     def local(self, now: int) -> int:
-        """The time that this clock shows at a moment of the world."""
+        """Convert the simulation time `now` to this clock's time."""
         passed = now - self._real
         if self.drift_ppm:
             return self._local + passed + passed * self.drift_ppm // PPM
         return self._local + passed
 
     def world(self, local: int, now: int) -> int:
-        """The moment of the world, not before now, when this clock will show `local`."""
-        left = local - self.local(now)
-        if left <= 0:
+        """Return the simulation time at which this clock will show `local`, but no earlier than
+        `now`.
+        """
+        remaining = local - self.local(now)
+        if remaining <= 0:
             return now
         if not self.drift_ppm:
-            return now + left
-        # Rounded up: a timer may be late by a microsecond, never early.
-        return now - (-left * PPM // (PPM + self.drift_ppm))
+            return now + remaining
+        # Round up, because a timer may fire a microsecond late but never early.
+        return now - (-remaining * PPM // (PPM + self.drift_ppm))
 
 
 class Host:
+    """A simulated machine with its clock, disk and node process."""
+
     def __init__(self, name: NodeId, index: int) -> None:
         self.name = name
         self.index = index
@@ -138,35 +141,39 @@ class Host:
         self.clock = Clock()
         self.disk = Disk()
         self.config: Config | None = None
-        """The configuration for this host's next start, if it differs from the world's."""
+        """The configuration for this host's next start, if it differs from the simulation's."""
         self.node: Node | None = None
         self.boots = 0
         self.paused = False
         self.silent = False
-        """The machine itself is gone: there is no kernel to refuse a connection."""
+        """Whether the whole machine is down, so that connections time out instead of being refused.
+        """
         self.halted: Halt | None = None
         self.timers: dict[TimerKey, int] = {}
-        """What is set, and when it is due by the local clock."""
+        """The deadline of each active timer, in local time."""
         self.held: list[tuple[int, Input]] = []
-        """What arrived while it was paused, with the boot it was for."""
+        """Inputs that arrived while the process was paused or clogged, each with its boot number.
+        """
         self.held_datagrams = 0
         self.clogged = False
-        """Its messages wait, both ways, while its timers run."""
+        """Whether incoming and outgoing messages are held back while timers keep running."""
         self.unsent: list[Send] = []
         self.asked: set[RequestId] = set()
         self.lag_us = 0
-        """The worst lateness of a timer since the last pulse."""
+        """Maximum timer delay since the last pulse."""
         self.bytes_out = 0
 
     @property
     def running(self) -> bool:
-        """A process is there and not stopped."""
+        """Whether the host has a node process that is not paused."""
         return self.node is not None and not self.paused
 
 
 def digest(happened: int, hosts: Iterable[Host]) -> str:
-    """Eight hex digits of all that happened (the running hash of all inputs), every belief and
-    every durable record: equal worlds have equal digests, whoever played them."""
+    """Return eight hex digits that summarize the input hash, all membership views and all records.
+
+    Identical runs have the same digest in any process.
+    """
     total = happened & 0xFFFF_FFFF_FFFF_FFFF
     for host in hosts:
         node = host.node
@@ -179,16 +186,16 @@ def digest(happened: int, hosts: Iterable[Host]) -> str:
 
 
 START: Final = 1_000_000 * SECOND
-"""When worlds begin: late enough for epochs to look like real ones, early enough to be read."""
+"""Start time of every simulation. It gives realistic boot epochs that are still easy to read."""
 EPOCH_US: Final = MS
 """The unit of boot epochs (`cluster.runtime.datadir`)."""
 RESET_US: Final = MS
-"""How long the news of a closed or refused connection takes."""
+"""Time until a peer notices a closed or refused connection."""
 FAULT_TELLER: Final = NodeId("lab")
-"""Who tells of faults here, as the lab does of those that it does to real processes."""
+"""Node name on the facts about injected faults. The lab uses the same name for real processes."""
 PULSE: Final = ("pulse",)
 FORGED_FROM: Final = 1_000_000_000
-"""Packets sent in a node's name are numbered from here, far from its own numbers."""
+"""First sequence number for packets from `send_as`, which is far above the node's own numbers."""
 
 Action = Callable[[], object]
 FactWatcher = Callable[[Fact], None]
@@ -197,12 +204,15 @@ PersistWatcher = Callable[[Host, Persist], None]
 HandOverWatcher = Callable[[Host, DeliverToListeners], None]
 PacketWatcher = Callable[[Host, Packet], None]
 _Event = tuple[int, int, Action | None, Host | None, int, Received | None, TimerKey | None, int]
-"""(due, order, action, host, the host's boot, packet, timer, due by the host's clock): something to
-call, or, for a host, a packet (`DATAGRAM`, or 0), a timer, or neither at the end of a commit."""
+"""An entry in the event heap: (due, order, action, host, boot, packet, timer, local deadline).
+
+It is a callback, a packet, a timer or, if all three are None, the end of a disk commit. For a
+packet, the last field is `DATAGRAM` or 0.
+"""
 
 
 class World:
-    """Hosts, a network and virtual time."""
+    """A simulation: its hosts, network and virtual clock."""
 
     def __init__(self, seed: int, config: Config, conditions: LinkConditions = GOOD_LINKS) -> None:
         self.seed = seed
@@ -212,28 +222,29 @@ class World:
         self.hosts: dict[NodeId, Host] = {}
         self.now = START
         self.delivered = 0
-        """Messages that arrived so far."""
+        """Number of messages delivered so far."""
         self.handled = 0
-        """Inputs that nodes took so far."""
+        """Number of inputs that the nodes have handled so far."""
         self.watchers: list[FactWatcher] = []
-        """Each is told every fact, in the order of this world."""
+        """Callbacks that receive every fact, in simulation order."""
         self.persist_watchers: list[PersistWatcher] = []
-        """Each is told what a node asks its disk to store, before it is stored."""
+        """Callbacks that receive each batch of disk writes before it is applied."""
         self.handover_watchers: list[HandOverWatcher] = []
-        """Each is told what the listeners of a node are handed (`ListenCommand`)."""
+        """Callbacks that receive each message delivered to a topic listener (`ListenCommand`)."""
         self.packet_watchers: list[PacketWatcher] = []
-        """Each is told every packet as its receiver takes it: to count what facts only sample. Not
-        told: what is lost, and what still waits for a stopped process."""
+        """Callbacks that receive every packet when its recipient handles it. Facts only sample
+        packets.
+        """
         self.marks: list[int] = []
-        """The state of the digest after every thousand inputs: two runs are compared by these."""
+        """The running hash after every thousand inputs, which is used to compare two runs."""
         self.journal: list[str] | None = None
-        """When a list, every input is written down in it, in words."""
+        """A text log of every input, or None if logging is disabled."""
         self._heap: list[_Event] = []
         self._order = 0
         self._by_address: dict[str, Host] = {}
-        self._asks: dict[RequestId, tuple[Host, Then]] = {}
+        self._pending_requests: dict[RequestId, tuple[Host, Then]] = {}
         self._requests = 0
-        self._told = 0
+        self._fact_count = 0
         self._forged = 0
         self._hash = 0
         self._hung = HungStreams(self) if conditions.hangs else None
@@ -243,22 +254,22 @@ class World:
     # --- hosts ---------------------------------------------------------------------------------
 
     def host(self, name: str) -> Host:
-        """The machine of that name, made when it is first asked for."""
+        """Return the host with this name, creating it on first use."""
         node_id = NodeId(name)
-        found = self.hosts.get(node_id)
-        if found is None:
-            found = self.hosts[node_id] = Host(node_id, len(self.hosts) + 1)
-            self._by_address[found.address] = found
-        return found
+        host = self.hosts.get(node_id)
+        if host is None:
+            host = self.hosts[node_id] = Host(node_id, len(self.hosts) + 1)
+            self._by_address[host.address] = host
+        return host
 
     def reuse_address(self, name: str, of: str) -> None:
-        """Give a new machine the addresses of one that is gone, as a router does."""
-        new, gone = self.host(name), self.host(of)
-        new.address, new.window = gone.address, gone.window
+        """Give the host `name` the addresses of the former host `of`, as a DHCP server might."""
+        new, former = self.host(name), self.host(of)
+        new.address, new.window = former.address, former.window
         self._by_address[new.address] = new
 
     def start(self, name: str, seeds: tuple[str, ...] = (), *, restored: bool = False) -> None:
-        """Start a node on its machine, with the disk as it is. `restored` corresponds to `--restored`."""
+        """Start a node with its host's existing disk. `restored` corresponds to `--restored`."""
         host = self.host(name)
         assert host.node is None, f"{name} runs already"
         host.boots += 1
@@ -275,97 +286,103 @@ class World:
         rng = Random(f"{self.seed}/{name}/{host.boots}")
         addresses = (host.address, host.window)
         host.node = Node(host.name, disk.epoch, *addresses, host.config or self.config, disk, rng)
-        chance = f"{crc32(f'{self.seed}/{name}/{host.boots}'.encode()):08x}"
+        boot_token = f"{crc32(f'{self.seed}/{name}/{host.boots}'.encode()):08x}"
         contacts = tuple(self.host(s).address for s in seeds)
         booted = Booted(
-            contacts, host.boots, chance, last_epoch, commits=disk.commits, restored=restored
+            contacts, host.boots, boot_token, last_epoch, commits=disk.commits, restored=restored
         )
-        self._give(host, booted)
+        self._feed(host, booted)
 
     def kill(self, name: str, *, silent: bool = False) -> None:
-        """End a process without a word; `silent`: its machine too, so that nothing is refused."""
+        """Kill a node's process. If `silent` is true, its machine fails too, so peers see only
+        timeouts.
+        """
         host = self.host(name)
         if host.node is None:
             return
         host.disk.crash(committed=self._disk_random.random() < 0.5)
-        self._gone(host, silent=silent)
+        self._on_process_exit(host, silent=silent)
 
-    def _gone(self, host: Host, *, silent: bool) -> None:
+    def _on_process_exit(self, host: Host, *, silent: bool) -> None:
         host.node = None
         host.paused, host.silent = False, silent
         host.timers.clear()
         host.held.clear()
         for request in sorted(host.asked):
-            _, then = self._asks.pop(request)
+            _, then = self._pending_requests.pop(request)
             self.after(RESET_US, partial(then, None))
         host.asked.clear()
         if not silent:
             for peer in self.hosts.values():
                 if peer is not host and peer.node is not None:
-                    self.after(RESET_US, partial(self._closed, peer, host))
+                    self.after(RESET_US, partial(self._notify_closed, peer, host))
 
-    def _closed(self, peer: Host, gone: Host) -> None:
-        """A peer's kernel says that the connection to a dead process ended; it dials again."""
-        if self.reachable(peer, gone):
-            self._give(peer, LinkClosed(gone.address, "closed"))
-            if gone.node is None:
-                self.after(RESET_US, lambda: self._refused(peer, gone, peer.boots))
+    def _notify_closed(self, peer: Host, dead_host: Host) -> None:
+        """Notify a peer that its connection to a dead process closed, and simulate its redial."""
+        if self.reachable(peer, dead_host):
+            self._feed(peer, LinkClosed(dead_host.address, "closed"))
+            if dead_host.node is None:
+                self.after(RESET_US, lambda: self._notify_refused(peer, dead_host, peer.boots))
 
-    def _refused(self, peer: Host, gone: Host, boot: int) -> None:
-        if peer.boots == boot and gone.node is None and self.reachable(peer, gone):
-            self._give(peer, LinkClosed(gone.address, "refused"))
+    def _notify_refused(self, peer: Host, dead_host: Host, boot: int) -> None:
+        if peer.boots == boot and dead_host.node is None and self.reachable(peer, dead_host):
+            self._feed(peer, LinkClosed(dead_host.address, "refused"))
 
     def reachable(self, a: Host, b: Host) -> bool:
-        """Whether packets pass both ways."""
+        """Return whether packets can pass between two hosts in both directions."""
         cut = self.network.is_cut
         return not cut(a.name, b.name) and not cut(b.name, a.name)
 
     def wipe(self, name: str) -> None:
-        """The disk of a stopped node is lost."""
+        """Replace the disk of a stopped node with an empty one."""
         host = self.host(name)
         assert host.node is None, f"{name} runs on that disk"
         host.disk = Disk()
 
     def pause(self, name: str) -> None:
-        """Stop a process where it is (SIGSTOP)."""
+        """Suspend a node's process, like SIGSTOP."""
         self.host(name).paused = True
 
     def resume(self, name: str) -> None:
-        """Let it go on: what arrived and what came due are handled now, either of them first."""
+        """Resume a paused node, which handles its buffered input and overdue timers in random
+        order.
+        """
         host = self.host(name)
         if not host.paused:
             return
         host.paused = False
         timers_first = self._wake_random.random() < 0.5
         if timers_first:
-            self._overdue(host)
-        self._read(host)
+            self._fire_overdue_timers(host)
+        self._deliver_buffered(host)
         if not timers_first:
-            self._overdue(host)
+            self._fire_overdue_timers(host)
 
     def clog(self, name: str) -> None:
-        """Let its messages wait, both ways, while its timers run: it accuses whom it cannot hear."""
+        """Hold back a node's messages in both directions. Its timers keep running, so it suspects
+        its peers.
+        """
         self.host(name).clogged = True
 
     def unclog(self, name: str) -> None:
-        """Lets everything through that waited to leave or to be read."""
+        """Release all messages that `clog` held back."""
         host = self.host(name)
         host.clogged = False
         unsent, host.unsent = host.unsent, []
         for send in unsent:
             self._send(host, send)
-        self._read(host)
+        self._deliver_buffered(host)
 
-    def _read(self, host: Host) -> None:
-        """Reads everything that waited in its sockets."""
+    def _deliver_buffered(self, host: Host) -> None:
+        """Deliver a host's buffered inputs, unless it is paused."""
         if host.paused:
             return
         held, host.held, host.held_datagrams = host.held, [], 0
         for boot, event in held:
             if host.boots == boot:
-                self._give(host, event)
+                self._feed(host, event)
 
-    def _overdue(self, host: Host) -> None:
+    def _fire_overdue_timers(self, host: Host) -> None:
         local = host.clock.local(self.now)
         late = sorted((due, timer) for timer, due in host.timers.items() if due <= local)
         for due, timer in late:
@@ -373,63 +390,67 @@ class World:
                 self._fire(host, timer, due, local - due)
 
     def skew(self, name: str, offset_us: int, drift_ppm: int) -> None:
-        """Set a machine's clock wrong (from its next boot) and let it run too fast or slow."""
+        """Set a host's clock offset, which applies from its next boot, and its drift."""
         clock: Clock = self.host(name).clock
         clock.offset_us = offset_us
         clock.drift(self.now, drift_ppm)
 
     def leave(self, name: str) -> None:
-        """Ask a node to leave; it halts after its farewell."""
+        """Ask a node to leave the cluster gracefully and then halt."""
         self.ask(name, LeaveCommand(), lambda _response: None)
 
     def tell(self, payload: Payload) -> None:
-        """Tell a fact that no node can know: an injected fault."""
-        self._told += 1
-        fact = Fact(FAULT_TELLER, 1, self._told, self.now, self.now, payload)
+        """Emit a fact that doesn't come from a node, such as an injected fault."""
+        self._fact_count += 1
+        fact = Fact(FAULT_TELLER, 1, self._fact_count, self.now, self.now, payload)
         for watcher in self.watchers:
             watcher(fact)
 
     # --- time ----------------------------------------------------------------------------------
 
     def at(self, due: int, action: Action) -> None:
-        """Call something at a moment of virtual time (microseconds)."""
+        """Schedule a callback at the simulation time `due`, in microseconds."""
         self._order += 1
         heappush(self._heap, (due, self._order, action, None, 0, None, None, 0))
 
     def after(self, delay: int, action: Action) -> None:
-        """Call it after so many microseconds."""
+        """Schedule a callback after `delay` microseconds of simulation time."""
         self.at(self.now + delay, action)
 
     def run(self, until: int) -> None:
-        """Let everything happen that is due by then."""
-        self._play(until)
+        """Process all events up to the simulation time `until`."""
+        self._process_events(until)
         self.now = max(self.now, until)
 
     def until(self, condition: Callable[[], bool], limit_us: int) -> bool:
-        """Run until the condition holds; False when it still does not after `limit_us`."""
+        """Run until the condition is true or `limit_us` has passed, and return the condition's
+        value.
+        """
         end = self.now + limit_us
-        if self._play(end, condition):
+        if self._process_events(end, condition):
             return True
         self.now = end
         return condition()
 
-    def _play(self, end: int, enough: Callable[[], bool] | None = None) -> bool:
-        """Let happen what is due by then, or until it is `enough`, which is asked before each."""
+    def _process_events(self, end: int, should_stop: Callable[[], bool] | None = None) -> bool:
+        """Process events up to the time `end`. Stop early and return True if `should_stop` returns
+        true.
+        """
         heap = self._heap
-        while enough is None or not enough():
+        while should_stop is None or not should_stop():
             if not heap or heap[0][0] > end:
                 return False
             self.now, _, action, host, boot, packet, timer, due = heappop(heap)
             if action is not None:
                 action()
             elif host is None or host.boots != boot or host.node is None:
-                pass  # for a process that has ended
+                pass  # The event belongs to a process that has exited.
             elif packet is not None:
                 self.delivered += 1
                 if host.clogged or host.paused:
                     self._hold(host, packet, datagram=due == DATAGRAM)
                 else:
-                    self._give(host, packet)
+                    self._feed(host, packet)
             elif timer is not None:
                 self._timer_due(host, timer, due)
             else:
@@ -438,10 +459,10 @@ class World:
 
     def _timer_due(self, host: Host, timer: TimerKey, due: int) -> None:
         if host.timers.get(timer) != due or host.paused:
-            return  # cancelled or set anew; `resume` looks after those of a paused host
+            return  # The timer is stale, or `resume` will fire it.
         late = host.clock.local(self.now) - due
         if late < 0:
-            self._set_timer(host, timer, due)  # the clock was slowed down meanwhile
+            self._set_timer(host, timer, due)  # The clock was slowed down after the timer was set.
             return
         self._fire(host, timer, due, late)
 
@@ -450,12 +471,14 @@ class World:
         if late > host.lag_us:
             host.lag_us = late
         if timer == PULSE:
-            trouble = NO_SPACE if host.disk.full else ""
+            disk_error = NO_SPACE if host.disk.full else ""
             commits = host.disk.commits
-            told = ProcessMeasured(host.lag_us, 0, host.bytes_out, trouble=trouble, commits=commits)
-            self._give(host, told)
+            measurement = ProcessMeasured(
+                host.lag_us, 0, host.bytes_out, trouble=disk_error, commits=commits
+            )
+            self._feed(host, measurement)
             host.lag_us = host.bytes_out = 0
-        self._give(host, TimerFired(timer, due))
+        self._feed(host, TimerFired(timer, due))
 
     def _set_timer(self, host: Host, timer: TimerKey, due: int) -> None:
         host.timers[timer] = due
@@ -463,9 +486,9 @@ class World:
         moment = host.clock.world(due, self.now)
         heappush(self._heap, (moment, self._order, None, host, host.boots, None, timer, due))
 
-    # --- one input -----------------------------------------------------------------------------
+    # --- input handling ------------------------------------------------------------------------
 
-    def _give(self, host: Host, event: Input) -> None:
+    def _feed(self, host: Host, event: Input) -> None:
         node = host.node
         if node is None:
             return
@@ -473,7 +496,7 @@ class World:
             self._hold(host, event, datagram=False)
             return
         if self.packet_watchers:
-            self._overheard(host, event)
+            self._notify_packet_watchers(host, event)
         effects = node.handle(event, host.clock.local(self.now))
         self.handled += 1
         self._hash = hash((self._hash, self.now, host.index, len(effects)))
@@ -482,7 +505,7 @@ class World:
         if self.journal is not None:
             self.journal.append(f"{self.now} {host.name} {event} -> {len(effects)} effects")
         for effect in effects:
-            # The busiest first, and by type: `isinstance` of another's costs three times as much.
+            # Test the most frequent types first. A failed `isinstance` costs three times as much.
             if type(effect) is Emit:
                 for watcher in self.watchers:
                     watcher(effect.fact)
@@ -492,11 +515,11 @@ class World:
                 self._set_timer(host, effect.timer, effect.due)
             else:
                 self._perform(host, effect)
-        found = host.disk.found
-        while found:
-            self._give(host, CorruptionFound("record", found.pop(), 1))
+        corrupt_partitions = host.disk.found
+        while corrupt_partitions:
+            self._feed(host, CorruptionFound("record", corrupt_partitions.pop(), 1))
 
-    def _overheard(self, host: Host, event: Input) -> None:
+    def _notify_packet_watchers(self, host: Host, event: Input) -> None:
         if isinstance(event, Received):
             for watcher in self.packet_watchers:
                 watcher(host, event.packet)
@@ -518,7 +541,7 @@ class World:
                 for watcher in self.persist_watchers:
                     watcher(host, effect)
                 if host.disk.persist(effect):
-                    # One turn of the event loop: what else it writes shares the commit.
+                    # Defer the commit, so that other writes at the same instant share it.
                     boot = host.boots
                     self.at(self.now, lambda: self._commit(host, boot))
             case Reply(request, response):
@@ -530,22 +553,22 @@ class World:
                 host.halted = effect
                 host.disk.crash(committed=True)
                 host.disk.epoch = max(host.disk.epoch, effect.outlived_by)
-                self._gone(host, silent=False)
+                self._on_process_exit(host, silent=False)
 
     def _reply(self, host: Host, request: RequestId, response: Response) -> None:
-        asked = self._asks.pop(request, None)
-        if asked is not None:
+        pending = self._pending_requests.pop(request, None)
+        if pending is not None:
             host.asked.discard(request)
-            then = asked[1]
-            # Not at once: a client that asks again must not come between this input's effects.
+            then = pending[1]
+            # Defer the callback, so that a new request cannot interleave with this input's effects.
             self.at(self.now, lambda: then(response))
 
     # --- disks ---------------------------------------------------------------------------------
 
     def _commit(self, host: Host, boot: int) -> None:
         if host.boots == boot and host.node is not None and host.disk.begin():
-            quick, slow = host.disk.sync_us
-            due = self.now + quick + below(self._disk_random, slow - quick + 1)
+            fastest, slowest = host.disk.sync_us
+            due = self.now + fastest + below(self._disk_random, slowest - fastest + 1)
             self._order += 1
             heappush(self._heap, (due, self._order, None, host, boot, None, None, 0))
 
@@ -555,9 +578,9 @@ class World:
             self._commit(host, host.boots)
         if refused:
             for lost in refused:
-                self._give(host, PersistRefused(lost, NO_SPACE))
+                self._feed(host, PersistRefused(lost, NO_SPACE))
         else:
-            self._give(host, Persisted(token, "", host.disk.commits))
+            self._feed(host, Persisted(token, "", host.disk.commits))
 
     # --- packets -------------------------------------------------------------------------------
 
@@ -585,25 +608,26 @@ class World:
                 heappush(self._heap, (due, self._order, None, target, target.boots, event, None, 0))
         elif not target.silent and self.reachable(host, target):
             boot = host.boots
-            self.after(RESET_US, lambda: self._refused(host, target, boot))
+            self.after(RESET_US, lambda: self._notify_refused(host, target, boot))
 
     def deliver(self, host: Host, target: Host, packet: Received) -> None:
-        """Put a packet on the stream between two running nodes."""
+        """Send a packet on the stream between two running nodes."""
         due = self.network.stream(host.name, target.name, self.now)
         if due:
             self._arrive(target, packet, due)
 
     def tell_closed(self, host: Host, event: LinkClosed) -> None:
-        """A node's own transport gave a link up."""
-        self._give(host, event)
+        """Notify a node that its transport has closed a connection."""
+        self._feed(host, event)
 
-    def _arrive(self, target: Host, packet: Received, due: int, way: int = 0) -> None:
+    def _arrive(self, target: Host, packet: Received, due: int, packet_flag: int = 0) -> None:
         self._order += 1
-        heappush(self._heap, (due, self._order, None, target, target.boots, packet, None, way))
+        heappush(
+            self._heap, (due, self._order, None, target, target.boots, packet, None, packet_flag)
+        )
 
     def send_as(self, name: str, to: str, body: Message) -> None:
-        """Send a datagram in a running node's name; its receiver takes it for one of the node's
-        own."""
+        """Send a datagram that appears to come from the running node `name`."""
         sender, target = self.host(name), self.host(to)
         if sender.node is None:
             return
@@ -615,23 +639,23 @@ class World:
     # --- clients -------------------------------------------------------------------------------
 
     def takes(self, name: str) -> bool:
-        """Whether there is a process, be it a stopped one, to take a connection."""
+        """Return whether a node accepts connections, which a paused process also does."""
         return self.host(name).node is not None
 
     def ask(self, name: str, request: Request, then: Then) -> None:
-        """Be a client of a node. `then` gets the answer, or None when the node dies before it."""
+        """Send a client request. `then` receives the response, or None if the node dies first."""
         host = self.host(name)
         if host.node is None:
             self.after(RESET_US, lambda: then(None))
             return
         self._requests += 1
         number = RequestId(self._requests)
-        self._asks[number] = (host, then)
+        self._pending_requests[number] = (host, then)
         host.asked.add(number)
-        self._give(host, Requested(number, request))
+        self._feed(host, Requested(number, request))
 
-    # --- proof ---------------------------------------------------------------------------------
+    # --- determinism ---------------------------------------------------------------------------
 
     def digest(self) -> str:
-        """Eight hex digits of everything that happened and of what is on every disk now."""
+        """Return eight hex digits that summarize all events so far and the contents of all disks."""
         return digest(self._hash, self.hosts.values())

@@ -199,13 +199,13 @@ class Fuzz:
             return
         if isinstance(event.packet.body, ClientCall):
             self._world.ask(name, event.packet.body.request, lambda _answer: None)
-        self._world._give(host, event)
+        self._world._feed(host, event)
 
     def rejected(self, reason: DropReason, peer: str, detail: str) -> None:
         self.said[reason] += 1
         host = self._world.host("n1")
         if host.node is not None:
-            self._world._give(host, Rejected(reason, peer, detail))
+            self._world._feed(host, Rejected(reason, peer, detail))
 
     def datagram_from(self, name: NodeId, source: Address) -> None:
         pass

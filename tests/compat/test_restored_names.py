@@ -113,7 +113,7 @@ def test_aliases_and_old_parameters_lead_to_current_ones() -> None:
 def test_method_accepts_its_old_and_its_current_arguments() -> None:
     driver_class, events = old("cluster.runtime.driver:Driver"), []
     driver = driver_class.__new__(driver_class)
-    driver._busy, driver._inbox, driver._askers = True, events, {}
+    driver._busy, driver._inbox, driver._pending_requests = True, events, {}
     driver.halted = SimpleNamespace(done=lambda: False)
     driver.arrived("packet", "source", 3)
     driver.arrived([Received("packet", "source", 4)])

@@ -10,7 +10,7 @@ import pytest
 
 from cluster.lab.cluster import Lab, LabOptions, architecture_of_directory, founding_architecture
 from cluster.lab.lab_facts import LabError, LabFacts
-from cluster.lab.processes import ANY_PORT, NodeStart, _why
+from cluster.lab.processes import ANY_PORT, NodeStart, _start_failure_message
 from cluster.lab.quiz_load import Audit
 from cluster.membership.members import NodeId
 from tests.runtime.wording import assert_wording, error_text
@@ -35,8 +35,8 @@ async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     start = NodeStart(N1, "data", "lab", "demo", ANY_PORT, ANY_PORT)
     messages = [
         error_text(LabError, architecture_of_directory, tmp_path, other),
-        _why(start, "REASON"),
-        _why(start, ""),
+        _start_failure_message(start, "REASON"),
+        _start_failure_message(start, ""),
         str(Audit(3, (), ())),
         str(Audit(3, ("a",), ("b",))),
         await rejection(lab.undo()),
