@@ -61,7 +61,7 @@ TERMS: Final[dict[StageName, StageTerms]] = {
         "that it can reach."),
     "promoted": StageTerms(
         "Failover", ("a replica takes over", "new master"),
-        "{node} was a master. Its data can't be written until another node has been elected in its place."),
+        "A master is unreachable. Its data can't be written until another node has been elected in its place."),
     "covered": StageTerms(
         "Reroute", ("clients are redirected", "redirects"),
         "A replica has replaced {node}. The stage ends when every live node sends clients to the new master."),
@@ -133,8 +133,15 @@ def shown_incident(scene: Scene) -> Incident | None:
     latest = candidates[-1]
     if ongoing or latest.fault != "partition":
         return latest
-    split = [each for each in candidates if (each.fault, each.began) == ("partition", latest.began)]
-    return max(reversed(split), key=lambda each: each.ended)
+    return max(reversed(with_same_cause(scene, latest)), key=lambda each: each.ended)
+
+
+def with_same_cause(scene: Scene, incident: Incident) -> list[Incident]:
+    """Return the incidents of all nodes that the same split cut off, or else only this incident."""
+    if incident.fault != "partition":
+        return [incident]
+    cause = incident.fault, incident.began
+    return [each for each in scene.view.incidents if (each.fault, each.began) == cause]
 
 
 def recent_incident(scene: Scene) -> Incident | None:
@@ -191,8 +198,7 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
     if not stage.began:
         return stage
     judged = agreement(view, scene.now)
-    cause = incident.fault, incident.began
-    cut_off = {each.subject for each in view.incidents if (each.fault, each.began) == cause}
+    cut_off = {each.subject for each in with_same_cause(scene, incident)}
     side = next((side for side in judged.sides if stage.open and incident.subject in side), cut_off)
     others = [name for name in judged.observers if name not in side]
     if len(side) < 2 or not others:
@@ -230,15 +236,22 @@ def is_untimed(stage: IncidentStage) -> bool:
 
 
 def _failover(scene: Scene, incident: Incident | None) -> IncidentStage:
-    """Return the time from a master's failure until the next master's term began."""
+    """Return the time from a failure until the next master's term began.
+
+    A split needs a failover if it cuts off the master, or if the nodes that it cuts off elect their own.
+    """
     if incident is None:
         return IncidentStage("promoted")
     reigns, began = scene.view.court.reigns, incident.began
     previous = max((r for r in reigns if r.began <= began), key=lambda r: r.began, default=None)
-    if previous is None or previous.node != incident.subject:
-        return IncidentStage("promoted", skipped=True)
     returned = incident.stage("back").ended or incident.ended
     successors = [r for r in reigns if began < r.began <= (returned or scene.now)]
+    affected = {each.subject for each in with_same_cause(scene, incident)}
+    if previous is None or previous.node not in affected:
+        healed = incident.stage("back").began or scene.now
+        successors = [r for r in successors if r.node in affected and r.began < healed]
+        if not successors:
+            return IncidentStage("promoted", skipped=True)
     if successors:
         first = min(successors, key=lambda reign: reign.began)
         return IncidentStage("promoted", began, first.began, first.node)

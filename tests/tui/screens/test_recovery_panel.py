@@ -11,7 +11,18 @@ from cluster.analysis.incident_stages import STAGES
 from cluster.facts import MemberChanged
 from cluster.membership.members import MemberState, NodeId
 from tests.tui.picture import assert_known_roles
-from tests.tui.story import DEAD, N4, QUIET, RECOVERED, SUSPECTED, scene_at, split_story
+from tests.tui.status.mastered import USURPED, two_masters
+from tests.tui.story import (
+    DEAD,
+    KILLED,
+    N4,
+    QUIET,
+    RECOVERED,
+    SECOND,
+    SUSPECTED,
+    scene_at,
+    split_story,
+)
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.fold.fold import fold
@@ -141,3 +152,17 @@ def test_figures_of_neighbouring_stages_stay_apart() -> None:
         _, names, figures, *_ = panel(scene_at(at))
         borders = [x for x, character in enumerate(names) if character == "›"]
         assert all(figures[x - 1 : x + 2] == "   " for x in borders), figures
+
+
+@pytest.mark.parametrize("previous", ["n1", "n4"])
+def test_every_node_that_a_split_cut_off_shows_the_failover(previous: str) -> None:
+    """The previous master is either cut off with n1 and n2, or it stays on the other side."""
+    scene = scene_at(KILLED + 5 * SECOND, two_masters)
+    old, new = scene.view.court.reigns
+    elected = NodeId("n3" if previous == "n1" else "n1")
+    reigns = replace(old, node=NodeId(previous)), replace(new, node=elected)
+    scene = replace(scene, view=replace(scene.view, court=replace(scene.view.court, reigns=reigns)))
+    assert [incident.subject for incident in scene.view.incidents] == ["n1", "n2"]
+    for incident in scene.view.incidents:
+        (stage,) = (each for each in stages_of(scene, incident) if each.name == "promoted")
+        assert (stage.began, stage.ended, stage.witness) == (KILLED, USURPED, elected)
