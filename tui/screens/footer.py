@@ -26,7 +26,7 @@ _NARROW: Final = 60
 _ESSENTIAL_WIDTH: Final = 29
 """Columns that a stepped event leaves for the keys that return to live, open the help and quit."""
 _HELP_AND_QUIT_WIDTH: Final = 17
-"""Columns that a shortened notice leaves for the keys that open the help and quit."""
+"""Columns that a notice leaves for the keys that open the help and quit."""
 _ARROWS: Final = (
     ("↑↓", "up down"), ("←→", "left right"), ("→", "right"), ("←", "left"), ("↓", "down"), ("↑", "up"),
 )  # fmt: skip
@@ -98,14 +98,14 @@ def paint_footer(
 def _row(message: str, actions: tuple[FooterAction, ...], width: int, glyphs: GlyphSet) -> Frame:
     """Return the row. A message takes the room that it needs, and the actions get the remainder.
 
-    A message that is too long for the whole row is shortened enough to leave room for help and quit.
+    A long message is shortened to leave room for help and quit, unless the row is narrow.
     """
     frame = Frame(width, 1)
     frame.text(0, 0, " " * width, bg=BAR)
     x = 0
     if message:
         notice, room = f"{SETS[glyphs].here} {message}", width - 2
-        if len(notice) > room and width >= _NARROW:
+        if width >= _NARROW:
             room -= _HELP_AND_QUIT_WIDTH
         x = frame.text(1, 0, fit_sentence(notice, room), "notice", bg=BAR)
     parts = _parts(actions, width - x - (_GAP if message else 0), glyphs)

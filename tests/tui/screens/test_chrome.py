@@ -155,3 +155,10 @@ def test_the_help_and_the_start_screen_paint_at_any_size(size: tuple[int, int]) 
 @pytest.mark.parametrize("notice", ["x" * 300, "word " * 60], ids=["one-word", "many-words"])
 def test_a_very_long_notice_leaves_help_and_quit(size: tuple[int, int], notice: str) -> None:
     assert chrome(size, notice=notice).lines()[-1].endswith("? help  q quit")
+
+
+@pytest.mark.wording
+def test_a_notice_of_any_length_leaves_room_for_help_and_quit() -> None:
+    for length in range(50, 90):
+        row = chrome((80, 24), notice=("a notice " * 10)[:length]).lines()[-1]
+        assert row.endswith("? help  q quit"), row
