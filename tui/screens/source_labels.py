@@ -11,6 +11,8 @@ from tui.scene import Scene
 from tui.status.masters import architecture_of
 
 GAP: Final = 2
+_SOURCE_MIN: Final = 6
+"""Columns below which the source isn't shortened. They keep the port of an address."""
 
 
 class SourceLabel(NamedTuple):
@@ -36,6 +38,22 @@ def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
         wanted = fit(scene.filter, max(8, width // 6))
         labels.append(SourceLabel(f" /{wanted} ", "frozen", is_filter=True))
     return labels
+
+
+def fit_labels(labels: Sequence[SourceLabel], room: int) -> list[SourceLabel]:
+    """Return the labels that fit in `room` columns, with precedence for the later ones.
+
+    The first label is the source, which loses its start before it is left out.
+    """
+    source, *others = labels
+    fitting: list[SourceLabel] = []
+    for label in reversed(others):
+        if labels_width([label, *fitting]) <= room:
+            fitting.insert(0, label)
+    columns = room - labels_width(fitting) - GAP
+    if len(source.text) > columns >= _SOURCE_MIN:
+        source = source._replace(text=f"…{source.text[1 - columns :]}")
+    return [source, *fitting] if len(source.text) <= columns else fitting
 
 
 def labels_width(labels: Sequence[SourceLabel]) -> int:

@@ -4,7 +4,7 @@
      1 Overview  2 Ring  3 Members  4 Messages  5 Recovery  6-0 More…          demo  ● LIVE
 
 Tabs that don't fit share the last slot. It names the open tab if that is one of them, and a click
-on it opens the next of them.
+on it opens the next of them. The slot shrinks to "…" before another tab loses its name.
 """
 
 from __future__ import annotations
@@ -49,9 +49,11 @@ def choose_tabs(screen: ScreenName, width: int, room: int) -> tuple[Tab, ...]:
         rows += [(Tab("", "masterless", "home", is_open=False), *named), named]
     elif width >= ALL_TABS_WIDTH:
         rows.append((Tab("", SCREEN_TITLES[screen], screen, is_open=True), *named))
-    rows += [
-        (*named[:count], _shared(screen, _TABS[count:])) for count in range(_NAMED_MAX, -1, -1)
-    ]
+    for count in range(_NAMED_MAX, -1, -1):
+        shared = _shared(screen, _TABS[count:])
+        rows.append((*named[:count], shared))
+        if not shared.is_open:
+            rows.append((*named[:count], shared._replace(digit="", title="…")))
     return next((row for row in rows if tabs_width(row) <= room), rows[-1])
 
 

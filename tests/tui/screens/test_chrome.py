@@ -74,7 +74,7 @@ def test_clicks_reach_every_tab_and_the_open_one_is_named(width: int, height: in
     assert reached == set(TAB_DIGITS)
 
 
-@pytest.mark.parametrize("size", SIZES)
+@pytest.mark.parametrize("size", [(110, 24), *SIZES[1:]])
 def test_source_architecture_and_filter_are_shown(size: tuple[int, int]) -> None:
     view, now = SCENARIOS["one-master"]()
     frame = Frame(*size)
@@ -162,3 +162,23 @@ def test_a_notice_of_any_length_leaves_room_for_help_and_quit() -> None:
     for length in range(50, 90):
         row = chrome((80, 24), notice=("a notice " * 10)[:length]).lines()[-1]
         assert row.endswith("? help  q quit"), row
+
+
+@pytest.mark.parametrize(
+    ("scenario", "fields", "label"),
+    [
+        ("one-master", {"source": "demo"}, "failover"),
+        ("one-master", {"source": "demo", "filter": "n3"}, "/n3"),
+        ("quiet", {"source": "192.168.100.200:7001"}, ":7001"),
+        ("quiet", {"source": "demo", "frozen": True}, "FROZEN"),
+    ],
+)
+def test_labels_never_displace_the_fifth_tab_at_80_columns(
+    scenario: str, fields: dict[str, Any], label: str
+) -> None:
+    frame = Frame(80, 24)
+    paint_chrome(frame, Scene(*SCENARIOS[scenario](), **fields), "home")
+    row = frame.lines()[0]
+    assert f"5 {SCREEN_TITLES['recovery']}" in row
+    assert label in row
+    assert frame.target_at(row.index("…"), 0) == Button("events")
