@@ -6,6 +6,7 @@ a ring is drawn as its members, with a line from each follower to its master or 
 
 from __future__ import annotations
 
+from functools import lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
 
@@ -61,6 +62,8 @@ _ARCHITECTURES: Final = {
     "majority": "a master elected by majority",
 }
 _ORDINALS: Final = ("1st", "2nd", "3rd")
+_TAG_WIDTHS: Final = range(24, 5, -1)
+"""The columns to which a key is shortened. The narrowest box with a text has room for the last."""
 _MESH_NODES_MAX: Final = 8
 """With more peers than this, only the links of the selected node are drawn."""
 _RANGES_MAX: Final = 24
@@ -399,7 +402,7 @@ def _tags(
         for index, name in enumerate(location.replicas):
             ordinal = _ORDINALS[index] if index < len(_ORDINALS) else f"{index + 1}th"
             ranked = numbered and state.has_ring and location.slot is None and location.key
-            texts = (ordinal,) if ranked else (location.key, "key")
+            texts = (ordinal,) if ranked else _key_variants(location.key)
             if state.conditions[name] != "down":
                 tags[name] = (Tag(KEY_MARK, texts if location.key else (ordinal,), "accent"),)
     if state.judged.parted:
@@ -412,6 +415,12 @@ def _tags(
             if any(hints.target == replica and hints.count for hints in nodes[name].hints):
                 tags[name] = (Tag(HINT_MARK, (f"hint for {replica}", "hint"), "warn"),)
     return tags
+
+
+@lru_cache(maxsize=8)
+def _key_variants(key: str) -> tuple[str, ...]:
+    """Return a key and its shortened forms for a node's tag, longest first."""
+    return tuple(dict.fromkeys((key, *(shorten(key, width) for width in _TAG_WIDTHS))))
 
 
 def _node_boxes(
