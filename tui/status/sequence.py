@@ -182,6 +182,7 @@ class _Operation:
                 case OperationFinished() as result:
                     if fact.node == self._coordinator:
                         decided = True
+                        yield from self._untraced_replicas(fact, result)
                         yield self._decision(fact, result)
                     elif not decided and result.replicas:
                         yield self._untraced(fact, result)
@@ -263,6 +264,23 @@ class _Operation:
             text += " The coordinator's own replica counts towards the quorum and needs no message."
         labels = (f"✓ quorum: {count} of {max(count, len(self._owners))}", "✓ quorum")
         return _chip(fact, "decision", labels, "good", "Quorum", text)
+
+    def _untraced_replicas(self, fact: Fact, result: OperationFinished) -> Iterator[SequenceRow]:
+        """Yield a note if a master reports replicas to which the story has no request."""
+        relays = (*_FORWARDS, *_RESULTS)
+        reached = {arrow.to for arrow in self._story.arrows if arrow.kind not in relays}
+        missing = [name for name in result.replicas if name != fact.node and name not in reached]
+        if self._architecture == "masterless" or not missing:
+            return
+        text = (
+            f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}."
+            f" The messages between {fact.node} and {joined(missing)} were not traced."
+        )
+        # A worker of the architecture `primary` stores the only copy of a key.
+        replicated = self._architecture != "primary" and result.kind != "get"
+        what = "replication" if replicated else f"request to {joined(missing, 2)}"
+        labels = (f"{what} not traced", "not traced")
+        yield _chip(fact, "note", labels, "muted", "Untraced messages", text)
 
     def _untraced(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         text = (

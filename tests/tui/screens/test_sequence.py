@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from cluster.config import DEMO, ArchitectureName
 from cluster.facts import (
     MemberChanged,
     MessageReceived,
@@ -259,3 +260,21 @@ def test_replies_for_a_missing_key_are_not_labelled_as_values() -> None:
     rows = sequence_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
     replies = {row.labels[0] for row in rows if row.shape == "reply" and row.target != CLIENT}
     assert replies == {"key absent"}
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("architecture", "notes"), [("primary", 1), ("majority", 1), ("single", 0), ("failover", 0)]
+)
+def test_a_write_through_a_master_notes_its_untraced_replicas(
+    architecture: ArchitectureName, notes: int
+) -> None:
+    world = World(3, seed=2, config=replace(DEMO, architecture=architecture))
+    world.until(world.agreed, 20, "one view")
+    world.run(4)
+    world.call("n1", PutRequest(KEY, b"red"))
+    world.run(0.5)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    rows = sequence_of(operations(TraceIndex(view.trace), world.now)[0], view).rows
+    assert any(row.shape == "decision" and row.role == "good" for row in rows)
+    assert sum("not traced" in row.labels for row in rows) == notes
