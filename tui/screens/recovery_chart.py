@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from cluster.analysis.incident_stages import Incident, IncidentStage, StageName
 from cluster.config import Config
 from cluster.membership.suspicion import suspicion_timeout_us
-from tui.draw.axis import TimeAxis, paint_ticks, tick_columns
+from tui.draw.axis import APART, TimeAxis, paint_ticks, tick_columns
 from tui.draw.frame import Frame, Jump
 from tui.draw.panel import Box, first_fitting
 from tui.draw.sparkline import spark
@@ -48,6 +48,10 @@ AXIS_MIN: Final = 16
 TITLE_COLUMNS: Final = 20
 FIGURE_COLUMNS: Final = 18
 """Columns for a stage's duration and its bound."""
+DURATION_COLUMNS: Final = 9
+"""Columns for the duration alone, in a chart that is too narrow for the bounds."""
+STAGE_ROWS_MIN: Final = 6
+"""Rows that the stages keep before the costs get any."""
 EARLIER_COLUMNS: Final = 22
 NOTE_COLUMNS: Final = 38
 NOTE_MIN: Final = 30
@@ -176,10 +180,17 @@ class _Columns(NamedTuple):
     figures: int
     earlier: int
     notes: int
+    figures_end: int
+
+    @property
+    def has_bounds(self) -> bool:
+        return self.figures_end - self.figures == FIGURE_COLUMNS
 
 
 def _layout(box: Box, *, has_earlier: bool) -> _Columns:
     spare = box.width - TITLE_COLUMNS - FIGURE_COLUMNS - AXIS_MIN
+    if spare < 0:
+        return _Columns(box.x + TITLE_COLUMNS, box.right - DURATION_COLUMNS, 0, 0, box.right)
     earlier = EARLIER_COLUMNS if has_earlier and spare >= EARLIER_COLUMNS else 0
     notes = min(NOTE_COLUMNS, spare - earlier) if spare - earlier >= NOTE_MIN else 0
     figures = box.right - notes - earlier - FIGURE_COLUMNS
@@ -188,43 +199,54 @@ def _layout(box: Box, *, has_earlier: bool) -> _Columns:
         figures,
         figures + FIGURE_COLUMNS if earlier else 0,
         box.right - notes + 2 if notes else 0,
+        figures + FIGURE_COLUMNS,
     )
 
 
 def _fitting(stages: list[IncidentStage], rows: int) -> list[int]:
     """Return the indexes of the stages that get a row.
 
-    Skipped stages are left out first, then the oldest finished ones, and then the last ones to come.
+    Skipped stages are left out first, then the last ones to come, and then the oldest finished ones.
     """
 
     def importance(index: int) -> tuple[int, int]:
         state = stage_state(stages[index])
-        rank = ("skipped", "finished", "later", "running").index(state)
+        rank = ("skipped", "later", "finished", "running").index(state)
         return rank, index if stages[index].settled else -index
 
     return sorted(sorted(range(len(stages)), key=importance)[max(0, len(stages) - rows) :])
 
 
+def _fitting_costs(costs: list[Cost], stages: int, rows: int) -> list[Cost]:
+    """Return the costs that get a row. Those that stayed at zero never displace a stage."""
+    if stages + len(costs) > rows:
+        costs = [cost for cost in costs if cost.role or any(cost.series)]
+    return costs[: max(0, rows - min(stages, STAGE_ROWS_MIN))]
+
+
 def paint_chart(
     frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
-) -> None:
-    """Draw the chart inside a panel. The stages get their rows first, and then the costs."""
-    if box.height < 2 or box.width < TITLE_COLUMNS + FIGURE_COLUMNS + 1:
-        return
+) -> int:
+    """Draw the chart inside a panel, and return the number of stages that have no row."""
+    if box.height < 2 or box.width <= TITLE_COLUMNS + DURATION_COLUMNS:
+        return len(stages)
     earlier = before(last_runs(scene.view.incidents, incident)) if incident is not None else {}
     columns = _layout(box, has_earlier=bool(earlier))
     limits = bounds(
         profile_of(scene), len(scene.view.nodes), incident.fault if incident else "kill"
     )
     axis, costs = None, []
+    limits = limits if columns.has_bounds else {}
     if incident is not None:
         axis = axis_of(incident, scene.now, columns.axis, columns.figures - columns.axis)
-        costs = exposure(scene, axis)
-        paint_ticks(frame, box.y, axis)
+        costs = _fitting_costs(exposure(scene, axis), len(stages), box.height - 1)
+        if axis.width >= APART - 1:
+            paint_ticks(frame, box.y, axis)
     _paint_headings(frame, box, columns, bounded=bool(limits), noted=incident is not None)
     step = max(1, min(3, (box.height - 1 - len(costs)) // len(stages)))
     titles, y = stage_titles(scene, stages), box.y + 1
-    for index in _fitting(stages, box.height - 1):
+    shown = _fitting(stages, box.height - 1 - len(costs))
+    for index in shown:
         stage = stages[index]
         _paint_title(frame, scene, (box.x, y), index, titles[index], stage)
         limit = limits.get(stage.name, 0)
@@ -244,12 +266,15 @@ def paint_chart(
                 note = Box(columns.notes, y, box.right - columns.notes, 1)
                 _paint_note(frame, scene, note, incident, stage, limit)
         y += step
-    for row, cost in enumerate(costs[: max(0, box.bottom - y)], start=y):
+    for row, cost in enumerate(costs, start=y):
         frame.text(box.x + 4, row, cost.label, "muted")
         top = max([value for value in cost.series if value is not None], default=0.0)
         line = spark(cost.series, max(top, 1.0), scene.glyphs)
         frame.text(columns.axis, row, line, cost.role or "faint")
-        frame.right(columns.figures + FIGURE_COLUMNS, row, cost.figure, cost.role or "muted")
+        figure = cost.figure if columns.has_bounds else cost.brief or cost.figure
+        if len(figure) < columns.figures_end - columns.figures:
+            frame.right(columns.figures_end, row, figure, cost.role or "muted")
+    return len(stages) - len(shown)
 
 
 def _paint_headings(
@@ -357,6 +382,8 @@ class Cost(NamedTuple):
     figure: str
     role: str
     """Empty unless the figure is a warning."""
+    brief: str = ""
+    """A shorter form of the figure, for a narrow chart."""
 
 
 def exposure(scene: Scene, axis: TimeAxis) -> list[Cost]:
@@ -378,7 +405,9 @@ def exposure(scene: Scene, axis: TimeAxis) -> list[Cost]:
             figure = f"max {counted(worst, 'partition')}"
             figure = first_fitting([figure, f"max {worst:,}"], FIGURE_COLUMNS - 1)
             series = _series(axis, samples, partitions, max)
-            rows.append(Cost(f"{up} of {replicas} replicas", series, figure, role))
+            rows.append(
+                Cost(f"{up} of {replicas} replicas", series, figure, role, f"max {worst:,}")
+            )
     if reports(scene.view, "hints") and architecture_of(scene.view) == "masterless":
         live = agreement(scene.view, scene.now).observers if end == scene.now else ()
         stored = sum(depth.count for name in live for depth in scene.view.nodes[name].hints)
@@ -391,7 +420,7 @@ def exposure(scene: Scene, axis: TimeAxis) -> list[Cost]:
         lowest = min(sample.answers_per_s for sample in measured)
         figure = f"min {lowest:.0f}{', failures' if failed else ''}"
         series = _series(axis, measured, lambda sample: sample.answers_per_s, min)
-        rows.append(Cost("writes/s", series, figure, "warn" if failed else ""))
+        rows.append(Cost("writes/s", series, figure, "warn" if failed else "", f"min {lowest:.0f}"))
     return rows
 
 
