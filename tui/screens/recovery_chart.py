@@ -32,6 +32,7 @@ from tui.screens.stages import (
     stage_state,
     stage_titles,
     wait_text,
+    with_same_cause,
 )
 from tui.status.agreement import DEAD, REMOVED, agreement
 from tui.status.foreign import reports
@@ -239,7 +240,7 @@ def paint_chart(
     limits = limits if columns.has_bounds else {}
     if incident is not None:
         axis = axis_of(incident, scene.now, columns.axis, columns.figures - columns.axis)
-        costs = _fitting_costs(exposure(scene, axis), len(stages), box.height - 1)
+        costs = _fitting_costs(exposure(scene, axis, incident), len(stages), box.height - 1)
         if axis.width >= APART - 1:
             paint_ticks(frame, box.y, axis)
     _paint_headings(frame, box, columns, bounded=bool(limits), noted=incident is not None)
@@ -386,21 +387,22 @@ class Cost(NamedTuple):
     """A shorter form of the figure, for a narrow chart."""
 
 
-def exposure(scene: Scene, axis: TimeAxis) -> list[Cost]:
-    """Return the rows under the stages: degraded partitions, stored hints and the write rate."""
+def exposure(scene: Scene, axis: TimeAxis, incident: Incident | None = None) -> list[Cost]:
+    """Return the rows under the stages: degraded partitions, masters, stored hints and the write rate."""
     end = min(axis.began + axis.span_us, scene.now)
     samples = [s for s in scene.view.history if axis.began - MOMENT_US <= s.at <= end and s.served]
     if not samples:
         return []
     replicas = len(samples[-1].served) - 1
     rows: list[Cost] = []
+    split = _split_costs(scene, axis, samples, incident) if incident is not None else []
     for up in range(replicas - 1, -1, -1):
 
         def partitions(sample: ClusterSample, up: int = up) -> float:
             return float(sample.served[up]) if up < len(sample.served) else 0.0
 
         worst = int(max(map(partitions, samples)))
-        if worst or up >= replicas - 2:
+        if worst or (up >= replicas - 2 and not split):
             role = "" if not worst else "warn" if up == replicas - 1 else "bad"
             figure = f"max {counted(worst, 'partition')}"
             figure = first_fitting([figure, f"max {worst:,}"], FIGURE_COLUMNS - 1)
@@ -408,6 +410,7 @@ def exposure(scene: Scene, axis: TimeAxis) -> list[Cost]:
             rows.append(
                 Cost(f"{up} of {replicas} replicas", series, figure, role, f"max {worst:,}")
             )
+    rows += split
     if reports(scene.view, "hints") and architecture_of(scene.view) == "masterless":
         live = agreement(scene.view, scene.now).observers if end == scene.now else ()
         stored = sum(depth.count for name in live for depth in scene.view.nodes[name].hints)
@@ -421,6 +424,36 @@ def exposure(scene: Scene, axis: TimeAxis) -> list[Cost]:
         figure = f"min {lowest:.0f}{', failures' if failed else ''}"
         series = _series(axis, measured, lambda sample: sample.answers_per_s, min)
         rows.append(Cost("writes/s", series, figure, "warn" if failed else "", f"min {lowest:.0f}"))
+    return rows
+
+
+def _split_costs(
+    scene: Scene, axis: TimeAxis, samples: list[ClusterSample], incident: Incident
+) -> list[Cost]:
+    """Return the rows for a split of an architecture that elects a master and replicates every key to all nodes.
+
+    The samples count only the side with the most replicas, so the side that is cut off has its own row.
+    """
+    elects = architecture_of(scene.view) in ("failover", "majority")
+    if incident.fault != "partition" or not elects:
+        return []
+    rows: list[Cost] = []
+    cut_off, replicas = len(with_same_cause(scene, incident)), len(samples[-1].served) - 1
+    healed = incident.stage("back").began or incident.ended
+
+    def is_split(sample: ClusterSample) -> float:
+        return float(incident.began <= sample.at and (not healed or sample.at < healed))
+
+    def masters(sample: ClusterSample) -> float:
+        reigns = scene.view.court.reigns
+        return float(sum(r.began <= sample.at < (r.ended or sample.at + 1) for r in reigns))
+
+    if 2 * cut_off < replicas:
+        series = _series(axis, samples, is_split, max)
+        rows.append(Cost(f"{cut_off} of {replicas} replicas", series, "cut off", "bad"))
+    if most := int(max(map(masters, samples))):
+        series = _series(axis, samples, masters, max)
+        rows.append(Cost("masters", series, f"max {most}", "bad" if most > 1 else ""))
     return rows
 
 

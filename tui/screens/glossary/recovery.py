@@ -56,6 +56,8 @@ ENTRIES: Final = (
       screens=_RECOVERY),
     E(("max", "min", "failures"), "The worst value during the incident. The chart shows the worst value of each column.",
       screens=("recovery",)),
+    E(("cut off", "masters"), "In a split, the chart shows the replicas on the smaller side, and the number of nodes that act as master.",
+      screens=("recovery",)),
     E(("s starts", "u heals", "p resumes"), "The incident continues until you end its fault with this key.",
       screens=_RECOVERY),
     E(("not needed", "skipped"), "The incident ended without this stage.", screens=_RECOVERY),
