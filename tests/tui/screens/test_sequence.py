@@ -65,7 +65,7 @@ def last_write(world: World) -> Scene:
     world.call("n1", PutRequest(KEY, b"red"))
     world.run(1)
     view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
-    story = operations(TraceIndex(view.trace), world.now)[-1]
+    story = operations(TraceIndex(view.trace), world.now)[0]
     return Scene(view, world.now, look=StorySelection(story))
 
 
@@ -234,7 +234,7 @@ def test_a_read_of_a_missing_key_from_every_replica_is_not_a_sloppy_quorum() -> 
     world.call("n1", GetRequest(b"missing"))
     world.run(1)
     view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
-    story = operations(TraceIndex(view.trace), world.now)[-1]
+    story = operations(TraceIndex(view.trace), world.now)[0]
     (decision,) = (row for row in sequence_of(story, view).rows if row.shape == "decision")
     assert isinstance(result := decision.fact.payload, OperationFinished)
     assert (len(result.replicas), result.primaries, decision.role) == (5, 3, "good")
@@ -269,12 +269,15 @@ def test_replies_for_a_missing_key_are_not_labelled_as_values() -> None:
 def test_a_write_through_a_master_notes_its_untraced_replicas(
     architecture: ArchitectureName, notes: int
 ) -> None:
-    world = World(3, seed=2, config=replace(DEMO, architecture=architecture))
-    world.until(world.agreed, 20, "one view")
-    world.run(4)
+    chosen = replace(DEMO.architecture, kind=architecture, founders=("n1", "n2", "n3"))
+    world = World(3, seed=2, config=replace(DEMO, architecture=chosen))
+    world.run(6)
     world.call("n1", PutRequest(KEY, b"red"))
     world.run(0.5)
-    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
-    rows = sequence_of(operations(TraceIndex(view.trace), world.now)[0], view).rows
+    facts = [f for f in world.facts if not isinstance(f.payload, MessageSent | MessageReceived)]
+    view = fold(ClusterView(), sorted(facts, key=lambda fact: fact.at))
+    nodes = {name: replace(node, architecture=architecture) for name, node in view.nodes.items()}
+    story = operations(TraceIndex(view.trace), world.now)[0]
+    rows = sequence_of(story, replace(view, nodes=nodes)).rows
     assert any(row.shape == "decision" and row.role == "good" for row in rows)
     assert sum("not traced" in row.labels for row in rows) == notes
