@@ -1,8 +1,9 @@
-"""`talk --check`: plays every slide and cue without an audience and judges every claim.
+"""`talk --check`: run every slide and cue without a display, and verify every claim.
 
-A slide is left when its cues are over and no claim waits for a deadline. That takes seconds of virtual time
-on simulated nodes, and on real processes as long as the cluster needs. Questions and the appendix come
-last. Slides that a recording does not have are left out: whoever adds one need not record the talk anew.
+The check leaves a slide when its cues have finished and no claim has a pending deadline. Simulated
+nodes run in virtual time, whereas real processes take as long as the cluster needs. Question and
+appendix slides run last. When a recording is checked, slides that it lacks are skipped, so adding a
+slide doesn't require a new recording.
 """
 
 from __future__ import annotations
@@ -22,41 +23,52 @@ from talk.stage.performance import Performance, PerformanceListener
 
 STEP_US: Final = 50 * MS
 SLIDE_US_MAX: Final = 300 * SECOND
-"""Of the cluster's time; a slide that takes longer is stuck."""
+"""Maximum cluster time for one slide, in microseconds. A slide that takes longer is reported as
+stuck.
+"""
 PATIENCE_S: Final = 300.0
-"""Of real time, for one slide."""
+"""Maximum wall-clock time for one slide, in seconds."""
 UNBIDDEN_US: Final = 30 * SECOND
-"""How long a cue that begins when something is so is waited for, once nothing else is to come."""
+"""Microseconds to wait for a cue with an `at` trigger after everything else on the slide has
+finished.
+"""
 STANDS_MAX: Final = 200
-"""Steps at which the clock may stand still: a slide without a cluster, or the end of a recording."""
+"""Maximum number of consecutive steps in which the clock doesn't advance. This happens on a slide
+without a cluster and at the end of a recording.
+"""
 
 
 class SlideReport(Struct, frozen=True):
+    """The result of checking one slide."""
+
     slide: Slide
     judgements: tuple[Judgement, ...]
     runs: tuple[CueRun, ...]
     took_us: int
     stuck: str = ""
-    """What it waited for in the end; empty: it came to its end."""
+    """Description of what the slide was waiting for when it timed out. Empty if the slide finished.
+    """
 
     @property
     def broken(self) -> tuple[Judgement, ...]:
-        """Claims that did not hold, or for which nothing could be measured."""
+        """The claims that failed or could not be measured."""
         return tuple(j for j in self.judgements if j.state != "held")
 
     @property
     def late(self) -> tuple[CueRun, ...]:
-        """Cues that came late, or never."""
+        """The cues that finished late or didn't finish."""
         return tuple(r for r in self.runs if r.state != "done" or r.late_by > 0)
 
 
 class DeckReport(Struct, frozen=True):
+    """The result of checking a deck."""
+
     deck: Deck
     slides: tuple[SlideReport, ...]
     backend: str
-    """Where it was played: "simulated nodes", "real processes", "a recording"."""
+    """Description of the backend: "simulated nodes", "real processes" or "a recording"."""
     beam_recorded: bool = False
-    """Claims of BEAM nodes are of a run that was recorded."""
+    """Whether the claims about BEAM nodes were evaluated against a recorded run."""
 
     @property
     def claims(self) -> tuple[Judgement, ...]:
@@ -64,25 +76,27 @@ class DeckReport(Struct, frozen=True):
 
     @property
     def code(self) -> int:
-        """0, or 1: a claim is broken, or 2: a cue was late or failed."""
+        """The exit status: 0 on success, 1 if a claim failed, or 2 if a cue was late or failed."""
         if any(slide.broken for slide in self.slides):
             return 1
         return 2 if any(slide.late or slide.stuck for slide in self.slides) else 0
 
 
 def order(deck: Deck) -> list[int]:
-    """Places of all slides that are shown, those on the way first."""
-    shown = [place for place, slide in enumerate(deck.slides) if not slide.still]
-    off = [p for p in shown if deck.slides[p].question or deck.slides[p].appendix]
-    return [p for p in shown if p not in off] + off
+    """Return the indexes of all slides that aren't skipped, with question and appendix slides last."""
+    shown = [index for index, slide in enumerate(deck.slides) if not slide.still]
+    extra = [p for p in shown if deck.slides[p].question or deck.slides[p].appendix]
+    return [p for p in shown if p not in extra] + extra
 
 
 def pairs_of(deck: Deck, only: int | None = None) -> list[str]:
-    """Every pair that some slide plays or claims something of."""
-    found: dict[str, None] = {}
+    """Return the names of the experiments that have claims in the deck, or only on the slide at
+    index `only`.
+    """
+    names: dict[str, None] = {}
     for slide in deck.slides if only is None else (deck.slides[only],):
-        found.update(dict.fromkeys(claim.pair for claim in slide.claims if claim.pair))
-    return list(found)
+        names.update(dict.fromkeys(claim.pair for claim in slide.claims if claim.pair))
+    return list(names)
 
 
 async def check(
@@ -94,28 +108,33 @@ async def check(
     on_step: Callable[[Performance], None] | None = None,
     listeners: Sequence[PerformanceListener] = (),
 ) -> DeckReport:
-    """Play the deck. `on_slide` gets each slide's report as the slide is left; `on_step` is called at each
-    step of a slide, once all there is to see at that step is there. `only`: the place of the one slide
-    to play."""
+    """Run the deck and return a report of its claims and cues.
+
+    `on_slide` is called with each slide's report when the slide ends. `on_step` is called at each
+    step of a slide, once the step is fully displayed. If `only` is given, only the slide at that
+    index runs.
+    """
     performance = Performance(deck, backend, alone=True)
     performance.listeners += listeners
     reports: list[SlideReport] = []
-    places = [place for place in order(deck) if deck.slides[place].number not in backend.missing]
+    indexes = [index for index in order(deck) if deck.slides[index].number not in backend.missing]
     if only is not None:
-        places = [only]
+        indexes = [only]
     try:
-        for place in places:
-            performance.go(place)
-            stuck = await _through(performance, on_step or (lambda _performance: None))
+        for index in indexes:
+            performance.go(index)
+            stuck = await _run_slide(performance, on_step or (lambda _performance: None))
             director = performance.director
-            runs, began = tuple(director.runs), director.entered
-            took = backend.now - began
+            runs, entered_at = tuple(director.runs), director.entered
+            duration_us = backend.now - entered_at
             before = len(performance.shown)
             performance.finish()
             shown = performance.shown[before:]
-            judged = _unplayed(deck.slides[place], shown[-1].judgements if shown else ())
+            judgements = _add_unplayed_claims(
+                deck.slides[index], shown[-1].judgements if shown else ()
+            )
             stuck = f"no cluster: {director.trouble}" if director.trouble else stuck
-            report = SlideReport(deck.slides[place], judged, runs, took, stuck)
+            report = SlideReport(deck.slides[index], judgements, runs, duration_us, stuck)
             reports.append(report)
             on_slide(report)
     finally:
@@ -130,62 +149,69 @@ async def check(
     return DeckReport(deck, tuple(reports), kind if backend.makes else "a recording", recorded)
 
 
-def _unplayed(slide: Slide, judged: tuple[Judgement, ...]) -> tuple[Judgement, ...]:
-    """Adds the claims of a pair that was never played, as unknown."""
-    seen = {j.claim.pair for j in judged}
+def _add_unplayed_claims(slide: Slide, judgements: tuple[Judgement, ...]) -> tuple[Judgement, ...]:
+    """Return the results, plus an "unknown" result for each claim whose experiment never ran."""
+    seen = {j.claim.pair for j in judgements}
     missing = [c for c in slide.claims if c.pair and c.pair not in seen]
-    return (*judged, *(_unknown(claim) for claim in missing))
+    return (*judgements, *(_unknown_result(claim) for claim in missing))
 
 
-def _unknown(claim: DeckClaim) -> Judgement:
+def _unknown_result(claim: DeckClaim) -> Judgement:
     return Judgement(claim, "unknown", f"{claim.pair} was not played")
 
 
-async def _through(performance: Performance, on_step: Callable[[Performance], None]) -> str:
-    """Plays the slide that is on to its end. Returns what it still waits for, if that never comes."""
+async def _run_slide(performance: Performance, on_step: Callable[[Performance], None]) -> str:
+    """Run the current slide to its end.
+
+    Return an empty string, or a description of the pending work if the slide times out.
+    """
     director, backend = performance.director, performance.backend
     loop = asyncio.get_running_loop()
-    until = loop.time() + PATIENCE_S
-    place, quiet, stands = director.place, 0, 0
+    deadline = loop.time() + PATIENCE_S
+    index, idle_us, stalled_steps = director.place, 0, 0
     while True:
         await performance.settled()
         performance.tick()
         if performance.busy:
-            quiet = 0
-            continue  # what an act brought about is heard before anything is decided
-        waits = director.waits_for()
-        if waits not in ("key", "end") or _deadlines(performance):
-            quiet = 0
-        elif _more(performance):
-            quiet = 0
+            idle_us = 0
+            continue  # Process the effects of the action before deciding anything.
+        waiting_for = director.waits_for()
+        if waiting_for not in ("key", "end") or _has_pending_deadline(performance):
+            idle_us = 0
+        elif _has_more_steps(performance):
+            idle_us = 0
             on_step(performance)
             performance.forward()
-            assert director.place == place, "a key that shows more stays on its slide"
+            assert director.place == index, "a key that shows more stays on its slide"
             continue
-        elif not _unfinished(performance) or quiet >= UNBIDDEN_US or stands > STANDS_MAX:
+        elif (
+            not _has_pending_condition(performance)
+            or idle_us >= UNBIDDEN_US
+            or stalled_steps > STANDS_MAX
+        ):
             on_step(performance)
             return ""
         else:
-            quiet += STEP_US
-        over = backend.now - director.entered > SLIDE_US_MAX or loop.time() > until
-        if over or stands > STANDS_MAX:
-            doing = [str(run.step) for run in director.runs if not run.over]
-            return "; ".join(doing) or "a claim's deadline"
+            idle_us += STEP_US
+        timed_out = backend.now - director.entered > SLIDE_US_MAX or loop.time() > deadline
+        if timed_out or stalled_steps > STANDS_MAX:
+            pending_steps = [str(run.step) for run in director.runs if not run.over]
+            return "; ".join(pending_steps) or "a claim's deadline"
         before = backend.now
         await backend.pass_time(STEP_US)
-        stands = stands + 1 if backend.now == before else 0
-        if stands:  # at the end of a recording time still passes for the BEAM nodes beside it
+        stalled_steps = stalled_steps + 1 if backend.now == before else 0
+        if stalled_steps:  # After a recording ends, time must still advance for the BEAM nodes.
             performance.beam.cluster.pass_time(STEP_US)
 
 
-def _deadlines(performance: Performance) -> bool:
+def _has_pending_deadline(performance: Performance) -> bool:
     return performance.slide_claims is not None and any(
         j.deadline for j in performance.slide_claims.open
     )
 
 
-def _more(performance: Performance) -> bool:
-    """Whether one more key shows more of this very slide."""
+def _has_more_steps(performance: Performance) -> bool:
+    """Return whether the next key press would continue the current slide instead of leaving it."""
     director = performance.director
     return director.step < director.slide.steps or any(
         run.state == "holding" or (run.state == "pending" and run.cue.trigger.kind == "key")
@@ -193,8 +219,8 @@ def _more(performance: Performance) -> bool:
     )
 
 
-def _unfinished(performance: Performance) -> bool:
-    """Whether a cue may still begin because something is so, or a claim could not be judged yet."""
+def _has_pending_condition(performance: Performance) -> bool:
+    """Return whether a cue still waits for its `at` condition, or a claim can't be evaluated yet."""
     if performance.slide_claims is not None and performance.slide_claims.unsure:
         return True
     return any(

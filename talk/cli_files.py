@@ -1,6 +1,7 @@
-"""Files that `talk` reads and writes for its options: reports, recordings, and what `--lint` says.
+"""File handling for the options of `talk`: reports, recordings and `--lint`.
 
-Output files are tried before the run, so that minutes are not spent for a report that cannot be saved.
+Output paths are validated before the run, so that a long run doesn't end with a report that can't
+be saved.
 """
 
 from __future__ import annotations
@@ -27,19 +28,21 @@ if TYPE_CHECKING:
 
 
 def tried(args: argparse.Namespace, deck: Deck) -> None:
-    """Raises CommandError for a file that could not be written in the end, or would be the end of another."""
+    """Raise `CommandError` if an output file isn't writable or would overwrite an input or another
+    output.
+    """
     from talk.rehearsal import beside
 
-    asked: dict[str, Path | None] = {
+    outputs: dict[str, Path | None] = {
         "--json": args.json,
         "--junit": args.junit,
         "--export": args.export,
         "--rehearse": args.rehearse,
     }
-    taken = {os.path.realpath(file): f"the deck's {file}" for file in _made_of(deck)}
+    taken = {os.path.realpath(file): f"the deck's {file}" for file in _source_files(deck)}
     if args.recorded is not None:
         taken[os.path.realpath(args.recorded)] = "the recording that --from tells"
-    for option, path in asked.items():
+    for option, path in outputs.items():
         if path is None:
             continue
         real = os.path.realpath(path)
@@ -50,62 +53,63 @@ def tried(args: argparse.Namespace, deck: Deck) -> None:
         if not is_device(path):
             taken[real] = f"what {option} writes"
         if option == "--rehearse":
-            _new(path)
-            _writable(beside(path))
+            _check_new_file(path)
+            _check_writable(beside(path))
         else:
-            _writable(path)
+            _check_writable(path)
 
 
-def _made_of(deck: Deck) -> list[str]:
-    cut = (block.file for slide in deck.slides for block in slide.blocks if block.file)
-    return list(dict.fromkeys([deck.path, *(slide.path for slide in deck.slides), *cut]))
+def _source_files(deck: Deck) -> list[str]:
+    code_files = (block.file for slide in deck.slides for block in slide.blocks if block.file)
+    return list(dict.fromkeys([deck.path, *(slide.path for slide in deck.slides), *code_files]))
 
 
-def _new(path: Path) -> None:
-    """A recording is never written over another."""
+def _check_new_file(path: Path) -> None:
+    """Raise `CommandError` if the path exists or isn't writable. Recordings are never overwritten."""
     if path.exists() or path.is_symlink():
         raise CommandError(f"{path} is there already: choose another name", NOT_FINE)
-    _writable(path)
+    _check_writable(path)
 
 
-def _writable(path: Path) -> None:
-    """Raises CommandError when it is not. What is there stays as it is, what is not stays away."""
+def _check_writable(path: Path) -> None:
+    """Raise `CommandError` if the path isn't writable. The check leaves the file system unchanged."""
     if path.exists() and not path.is_dir() and not path.is_file() and not is_device(path):
         raise CommandError(f"{path} is a pipe or a socket: name a file", WRONG_CALL)
-    there = path.exists()
+    existed = path.exists()
     try:
         with path.open("ab"):
             pass
-        if not there:
+        if not existed:
             path.unlink()
     except OSError as error:
-        raise _refused(path, error) from None
+        raise _write_error(path, error) from None
 
 
 def save(path: Path, text: str) -> None:
-    """Write a file that was asked for by name."""
+    """Write an output file. Raise `CommandError` on failure."""
     try:
         replace_text(path, text)
     except OSError as error:
-        raise _refused(path, error) from None
+        raise _write_error(path, error) from None
 
 
-def _refused(path: Path, error: OSError) -> CommandError:
+def _write_error(path: Path, error: OSError) -> CommandError:
     return CommandError(
         f"{path} cannot be written: {error.strerror or error}; name another", NOT_FINE
     )
 
 
-# --- --words, --lint, the slides as text -----------------------------------------------------------
+# --- keywords, --lint and plain-text output --------------------------------------------------------
 
 READ_OUT: Final = "The stage needs a terminal that can draw. --export FILE.html makes a page of it, with what was measured."
 TEXT_WIDTH: Final = 100
-"""Columns of slides that are printed as text."""
+"""Maximum width of slides that are printed as plain text, in columns."""
 DECK_WRONG: Final = 3
-"""The exit code for a deck with a mistake in it."""
+"""Exit status for a deck that contains an error."""
 
 
 def words() -> int:
+    """Print the keyword reference of the deck format, and return the exit status."""
     from cluster.experiments.pair_record import PAIRS
     from talk.deck.vocabulary import manual
     from talk.stage.measures import MEASURES
@@ -114,7 +118,7 @@ def words() -> int:
 
 
 def read_out(deck: Deck, start: int) -> int:
-    """Print the slides as text, from the one at this place on."""
+    """Print the slides as plain text, starting at index `start`."""
     from talk.stage.painting import as_text
 
     width = min(TEXT_WIDTH, get_terminal_size().columns)
@@ -123,54 +127,58 @@ def read_out(deck: Deck, start: int) -> int:
 
 
 def complaints(deck: Deck) -> list[Complaint]:
-    """The poor spots of a deck that could be read, by file and line."""
+    """Return all lint warnings for a valid deck, sorted by file and line."""
     from talk.deck.lint import Complaint, lint, refused
     from talk.deck.parser import from_disk
     from talk.stage.painting import overflowing
 
     files = list(dict.fromkeys([deck.path, *(slide.path for slide in deck.slides)]))
-    found = [*lint(deck), *overflowing(deck)]
+    warnings = [*lint(deck), *overflowing(deck)]
     if deck.fallback and not (Path(deck.path).parent / deck.fallback).exists():
         missing = f"there is no {deck.fallback} to fall back to yet: --rehearse {deck.fallback}"
-        found.append(Complaint(1, missing, "fallback", deck.path))
-    found += [said for path in files for said in refused(from_disk(path), path)]
-    return sorted(found, key=lambda said: (files.index(said.path), said.line))
+        warnings.append(Complaint(1, missing, "fallback", deck.path))
+    warnings += [warning for path in files for warning in refused(from_disk(path), path)]
+    return sorted(warnings, key=lambda warning: (files.index(warning.path), warning.line))
 
 
 def lint(path: Path) -> int:
-    """Print all mistakes of a deck or, without any, what is poor about it; `NOT_FINE` when there is any."""
+    """Print a deck's errors or, if it has none, its lint warnings. The exit status is nonzero for
+    either.
+    """
     from cluster.experiments.pair_record import PAIRS
     from talk.deck.lint import speech
     from talk.deck.parser import mistakes, open_deck
     from talk.stage.measures import MEASURES
 
     known, pairs = MEASURES, frozenset(PAIRS)
-    wrong = mistakes(str(path), measures=known, pairs=pairs)
-    if wrong:
-        raise CommandError("\n".join(map(str, wrong)), DECK_WRONG)
+    errors = mistakes(str(path), measures=known, pairs=pairs)
+    if errors:
+        raise CommandError("\n".join(map(str, errors)), DECK_WRONG)
     deck = open_deck(str(path), measures=known, pairs=pairs)
-    found = complaints(deck)
-    said = [str(complaint) for complaint in found] or [f"{deck.path}: nothing to complain of"]
-    show([*said, *filter(None, [speech(deck)])])
-    return NOT_FINE if found else FINE
+    warnings = complaints(deck)
+    lines = [str(complaint) for complaint in warnings] or [f"{deck.path}: nothing to complain of"]
+    show([*lines, *filter(None, [speech(deck)])])
+    return NOT_FINE if warnings else FINE
 
 
-# --- --rehearse, --from, and the recording that a deck falls back to -------------------------------
+# --- rehearse, --from and the fallback recording ---------------------------------------------------
 
 
 def shipped(deck: Deck) -> Path:
-    """The recording of `--recorded`. Raises CommandError without one."""
+    """Return the path of the deck's fallback recording for `--recorded`. Raise `CommandError` if
+    it's missing.
+    """
     path = Path(deck.path).parent / deck.fallback
     if deck.fallback and path.exists():
         return path
-    why = (
+    reason = (
         f"there is no {path} yet" if deck.fallback else "this deck names none (fallback: FILE.rec)"
     )
-    raise CommandError(f"--recorded: {why}; --rehearse FILE.rec makes one", WRONG_CALL)
+    raise CommandError(f"--recorded: {reason}; --rehearse FILE.rec makes one", WRONG_CALL)
 
 
 def recorded(deck: Deck, path: Path, *, real: bool) -> RecordedBackend:
-    """Opens the file that `--from` names."""
+    """Open the recording that was given with `--from`. Raise `CommandError` if it's unusable."""
     from talk.stage.backend import TalkBackendError
     from talk.stage.recorded import open_recording
 
@@ -183,7 +191,9 @@ def recorded(deck: Deck, path: Path, *, real: bool) -> RecordedBackend:
 
 
 def fallback(deck: Deck, performance: Performance) -> None:
-    """Opens the recording that the deck names, if it is there and can be used."""
+    """Attach the deck's fallback recording to the performance, if it exists. Show any error as a
+    notice.
+    """
     from talk.stage.backend import TalkBackendError
     from talk.stage.recorded import open_recording
 
@@ -198,7 +208,7 @@ def fallback(deck: Deck, performance: Performance) -> None:
 
 
 def played_before(deck: Deck) -> list[PairRecord]:
-    """Records of the pairs that were played at the rehearsal; none without one."""
+    """Return the experiment results that were saved with the fallback recording, or an empty list."""
     from talk.rehearsal import beside
     from talk.stage.backend import TalkBackendError
     from talk.stage.recorded import records
@@ -208,13 +218,15 @@ def played_before(deck: Deck) -> list[PairRecord]:
     try:
         return list(records(beside(Path(deck.path).parent / deck.fallback)).values())
     except TalkBackendError:
-        return []  # opening the recording says what is wrong with it
+        return []  # The error is reported when the recording is opened.
 
 
 @contextmanager
 def rehearsed(deck: Deck, path: Path, prog: str, *, paced: bool) -> Generator[Rehearsal]:
-    """Something that records a performance in a new file. `paced`: somebody speaks, so how long it
-    took is kept too."""
+    """Yield a `Rehearsal` that records the performance to a new file.
+
+    Set `paced` if a speaker is presenting. The time spent on each slide is then saved too.
+    """
     from talk.rehearsal import Rehearsal, TimingError, keep
     from tui.sources.live import now_us
 

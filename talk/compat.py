@@ -31,7 +31,7 @@ def instead(word: str, known: Iterable[str], *, most: int = 40) -> str:
 
 
 class PairProgress(Struct, frozen=True, omit_defaults=True):
-    """A line of progress, the result or the error of an experiment."""
+    """A progress message, result or error from an experiment worker."""
 
     said: str = ""
     played: PairRecord | None = None
@@ -39,7 +39,7 @@ class PairProgress(Struct, frozen=True, omit_defaults=True):
 
 
 class HallViewer:
-    """The last version of the picture that a viewer received."""
+    """An audience connection, with the version of the last frame that it received."""
 
     def __init__(self) -> None:
         self.seen = 0

@@ -1,7 +1,8 @@
-"""`talk --export`: one HTML page with a picture of each step of each slide, and the measured claims; or a notebook.
+"""`talk --export`: save the talk as an HTML page or a Livebook notebook.
 
-What was seen is kept while the deck is checked and drawn at the end, when the films that are made beside it
-are ready. A picture that moves has `FRAMES` frames, the last one its end.
+The page has a screenshot of each step of each slide, and the measured claims. Scenes are collected
+while the deck is checked, and rendered at the end, when the animations that are computed in the
+background are ready. An animated diagram has `FRAMES` frames.
 """
 
 from __future__ import annotations
@@ -43,53 +44,57 @@ if TYPE_CHECKING:
 
 
 FRAMES: Final = 10
-"""Of a picture that moves. One is some 20 KB of text."""
+"""Number of frames per animated diagram. Each frame is about 20 KB of SVG."""
 
 
 class Shot(Struct, frozen=True):
-    """One step of one slide."""
+    """The screenshot of one step of a slide."""
 
     place: int
-    """Of the slide in the deck."""
+    """Index of the slide in the deck."""
     step: int
     frames: tuple[str, ...]
-    """The picture; of one that moves its moments, the last one as it stands in the end."""
+    """The SVG frames: one for a static diagram, or several for an animation, ending with its final
+    state.
+    """
     caption: str
 
 
 class ShotCollector:
-    """Keeps what is seen at each step: `talk.check.check` calls it."""
+    """A callback for `talk.check.check` that records the scene at each step."""
 
     def __init__(
         self, width: int, height: int, palette: Palette = "dark", *, zone_us: int = 0, seed: int = 1
     ) -> None:
         self.film: Film = ()
-        """Of the overlay, once it was made."""
+        """The overlay animation, once it has been computed."""
         self.flood: Flood = ()
         self._size = width, height
         self._palette: Palette = palette
         self._zone_us = zone_us
         self._seed = seed
-        self._kept: list[tuple[int, StageScene]] = []
-        self._clock = _Clock()
+        self._scenes: list[tuple[int, StageScene]] = []
+        self._clock = _TalkClock()
 
     def __call__(self, performance: Performance) -> None:
         stage = stage_scene(
             performance, zone_us=self._zone_us, elapsed_s=self._clock.seconds(performance)
         )
-        self._kept.append((performance.director.place, stage))
+        self._scenes.append((performance.director.place, stage))
 
     def shots(self) -> list[Shot]:
-        """Draws them; one picture for steps that look alike."""
+        """Render the recorded scenes, merging consecutive steps that look identical."""
         shots: list[Shot] = []
-        for place, stage in self._kept:
-            frames = tuple(svg(paint(s, *self._size), self._palette) for s in self._moments(stage))
-            shot = Shot(place, stage.step, frames, stage.caption)
-            if not [s for s in shots[-1:] if (s.place, s.frames) == (place, frames)]:
+        for index, stage in self._scenes:
+            frames = tuple(
+                svg(paint(s, *self._size), self._palette) for s in self._animation_scenes(stage)
+            )
+            shot = Shot(index, stage.step, frames, stage.caption)
+            if not [s for s in shots[-1:] if (s.place, s.frames) == (index, frames)]:
                 shots.append(shot)
         return shots
 
-    def _moments(self, stage: StageScene) -> Iterator[StageScene]:
+    def _animation_scenes(self, stage: StageScene) -> Iterator[StageScene]:
         live = stage.live
         length = self._length_us(live) if live is not None else 0
         for number in range(1, FRAMES + 1) if length else (FRAMES,):
@@ -103,7 +108,9 @@ class ShotCollector:
             yield replace(stage, playing=playing)
 
     def _length_us(self, live: Live) -> int:
-        """The time that a picture moves; 0: it does not."""
+        """Return the length of a diagram's animation in microseconds, or 0 if the diagram is
+        static.
+        """
         if live.kind not in MOVING:
             return 0
         if live.kind == KIND and live.subject == MESH:
@@ -118,8 +125,8 @@ class ShotCollector:
         return QUIZ_US
 
 
-class _Clock:
-    """The time that the talk has been on, summed over the clocks of its clusters."""
+class _TalkClock:
+    """The elapsed time of the talk, summed over the clocks of all its clusters."""
 
     def __init__(self) -> None:
         self._before_us = 0
@@ -127,16 +134,17 @@ class _Clock:
         self._visit = 0
 
     def seconds(self, performance: Performance) -> int:
-        """Seconds since the second slide; asked at every step."""
+        """Return the seconds since the second slide was entered. This must be called at every step."""
         director = performance.director
         if director.visit != self._visit:
             self._before_us, self._visit = self._before_us + self._slide_us, director.visit
-        on = performance.backend.now - director.entered if director.place > 0 else 0
-        self._slide_us = max(0, on)
+        slide_us = performance.backend.now - director.entered if director.place > 0 else 0
+        self._slide_us = max(0, slide_us)
         return (self._before_us + self._slide_us) // 1_000_000
 
 
 def stage_scene(performance: Performance, *, zone_us: int = 0, elapsed_s: int = 0) -> StageScene:
+    """Return a snapshot of the performance for rendering."""
     director, backend = performance.director, performance.backend
     following = director.following
     return StageScene(
@@ -180,11 +188,11 @@ def stage_scene(performance: Performance, *, zone_us: int = 0, elapsed_s: int = 
     )
 
 
-# --- the page --------------------------------------------------------------------------------------
+# --- the HTML page ---------------------------------------------------------------------------------
 
-# One file without a reference to any other: it can be mailed, opened from a disk, printed (one step a
-# page). Arrows and space turn the pages as on the stage; without JavaScript everything stands below
-# one another.
+# The page is self-contained, so it can be emailed, opened from disk or printed with one step per
+# page. The arrow keys and Space navigate as they do in the talk. Without JavaScript, all steps
+# appear in sequence.
 
 STATES: Final = {
     "held": "it held",
@@ -198,8 +206,8 @@ def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, notes: bool = 
     style = files("talk.presenter.page").joinpath("page.css").read_text("utf-8")
     script = files("talk.presenter.page").joinpath("page.js").read_text("utf-8")
     title = escape(report.deck.title or "A talk")
-    said = escape(f"{total(report)}, seed {seed}")
-    slides = [_slide(slide, report, shots, notes=notes) for slide in report.slides]
+    summary = escape(f"{total(report)}, seed {seed}")
+    slides = [_slide_html(slide, report, shots, notes=notes) for slide in report.slides]
     return f"""\
 <!doctype html>
 <html lang="en">
@@ -212,7 +220,7 @@ def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, notes: bool = 
 {style}</style>
 </head>
 <body>
-<header><h1>{title}</h1><p>{escape(report.deck.sub_title)}</p><p class="run">{said}</p></header>
+<header><h1>{title}</h1><p>{escape(report.deck.sub_title)}</p><p class="run">{summary}</p></header>
 <main>
 {"".join(slides)}</main>
 <nav><button type="button" id="back" aria-label="back">◀</button> <output id="where"></output> \
@@ -224,36 +232,46 @@ def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, notes: bool = 
 """  # verbatim
 
 
-def _slide(report: SlideReport, whole: DeckReport, shots: Sequence[Shot], *, notes: bool) -> str:
+def _slide_html(
+    report: SlideReport, deck_report: DeckReport, shots: Sequence[Shot], *, notes: bool
+) -> str:
     slide = report.slide
-    mine = [shot for shot in shots if whole.deck.slides[shot.place].number == slide.number]
+    slide_shots = [
+        shot for shot in shots if deck_report.deck.slides[shot.place].number == slide.number
+    ]
     title = escape(slide.title or "(no title)")
     parts: list[str] = []
-    for number, shot in enumerate(mine, 1):
-        last = number == len(mine)
+    for number, shot in enumerate(slide_shots, 1):
+        last = number == len(slide_shots)
         caption = f"<p class='caption'>“{escape(shot.caption)}”</p>" if shot.caption else ""
-        said = f"<aside>{_said(for_readers(slide.notes))}</aside>" if notes and slide.notes else ""
+        notes_html = (
+            f"<aside>{_notes_html(for_readers(slide.notes))}</aside>"
+            if notes and slide.notes
+            else ""
+        )
         parts.append(
             f'<section class="step" data-slide="{slide.number}" data-step="{number}">\n'
-            f"<h2>{slide.number}. {title}</h2>\n{_figure(shot)}\n{caption}"
-            f"{_words(slide) + _claims(report) if last else ''}{said if last else ''}</section>\n"
+            f"<h2>{slide.number}. {title}</h2>\n{_figure_html(shot)}\n{caption}"
+            f"{_text_html(slide) + _claims_html(report) if last else ''}{notes_html if last else ''}</section>\n"
         )
     return "".join(parts)
 
 
-def _said(notes: str) -> str:
-    """Paragraphs: a deck breaks their lines for who edits it."""
+def _notes_html(notes: str) -> str:
+    """Convert speaker notes to HTML paragraphs, ignoring line breaks within a paragraph."""
     parts = re.split(r"\n\s*\n", notes.strip())
     return "".join(f"<p>{escape(' '.join(part.split()))}</p>" for part in parts)
 
 
-def _figure(shot: Shot) -> str:
+def _figure_html(shot: Shot) -> str:
     kind = ' class="film"' if len(shot.frames) > 1 else ""
     return f"<figure{kind}>{''.join(shot.frames)}</figure>"
 
 
-def _words(slide: Slide) -> str:
-    """The slide's words as text: pictures draw them in large letters, which cannot be searched or copied."""
+def _text_html(slide: Slide) -> str:
+    """Return a slide's text as HTML, because the large font in screenshots can't be searched or
+    copied.
+    """
     parts: list[str] = []
     for block in slide.blocks:
         lines = ["".join(text for text, _ in line) for line in block.lines]
@@ -263,16 +281,16 @@ def _words(slide: Slide) -> str:
     return f"<div class='words'>{''.join(parts)}</div>\n" if parts else ""
 
 
-def _state(judgement: Judgement) -> str:
+def _css_class(judgement: Judgement) -> str:
     expected = judgement.claim.predicted and judgement.state == "held"
     return "predicted" if expected else judgement.state
 
 
-def _claims(report: SlideReport) -> str:
+def _claims_html(report: SlideReport) -> str:
     if not report.judgements:
         return ""
     rows = [
-        f'<tr class="{_state(j)}"><td title="{STATES[j.state]}">{mark_of(j)}</td>'
+        f'<tr class="{_css_class(j)}"><td title="{STATES[j.state]}">{mark_of(j)}</td>'
         f"<td>{escape(j.text)}</td><td>{escape(found(j))}</td><td>{escape(bound(j))}</td></tr>"
         for j in report.judgements
     ]
@@ -280,30 +298,32 @@ def _claims(report: SlideReport) -> str:
     return f"<table class='claims'>{head}{''.join(rows)}</table>\n"
 
 
-# --- the option ------------------------------------------------------------------------------------
+# --- the --export option ---------------------------------------------------------------------------
 
 NOTEBOOK: Final = ".livemd"
-"""How a Livebook notebook's file ends; any other gets a page."""
+"""File extension of a Livebook notebook. Any other extension produces an HTML page."""
 SIZE: Final = (120, 36)
-"""Columns and rows of the pictures."""
+"""Size of the screenshots, as (columns, rows)."""
 
 
 class PageExport:
-    """The file that `--export` asks for, if any: a page, with films made during the check, or a notebook."""
+    """The output of `--export`: an HTML page, whose animations are computed during the check, or a
+    notebook.
+    """
 
     def __init__(self, deck: Deck, args: argparse.Namespace) -> None:
         self._path: Path | None = args.export
         self._films = FilmPlayer(args.seed)
         self.collector: ShotCollector | None = None
-        """None: no page was asked for."""
-        if self._path is not None and not self._notebook:
-            # A simulated cluster lives in its own year, and its clock is not moved to ours.
+        """The scene collector, or None unless an HTML page was requested."""
+        if self._path is not None and not self._is_notebook:
+            # A simulated cluster has its own calendar, so the local time zone doesn't apply to it.
             zone_us = localtime().tm_gmtoff * 1_000_000 if args.real else 0
             self.collector = ShotCollector(*SIZE, zone_us=zone_us, seed=args.seed)
             self._films.begin(deck)
 
     @property
-    def _notebook(self) -> bool:
+    def _is_notebook(self) -> bool:
         return self._path is not None and self._path.suffix == NOTEBOOK
 
     async def ready(self) -> None:
@@ -311,16 +331,16 @@ class PageExport:
             self.collector.film, self.collector.flood = await self._films.made()
 
     def save(self, report: DeckReport, *, seed: int, notes: bool) -> None:
-        if self._notebook and self._path is not None:
-            whole = notebook(report, seed=seed, notes=notes)
-            cli_files.save(self._path, whole)
+        if self._is_notebook and self._path is not None:
+            content = notebook(report, seed=seed, notes=notes)
+            cli_files.save(self._path, content)
             say(f"{self._path}: a Livebook notebook of {len(report.slides)} slides")
         if self.collector is None or self._path is None:
             return
         shots = self.collector.shots()
-        whole = page(report, shots, seed=seed, notes=notes)
-        cli_files.save(self._path, whole)
-        say(f"{self._path}: {len(shots)} steps, {len(whole) / 1e6:.1f} MB")
+        content = page(report, shots, seed=seed, notes=notes)
+        cli_files.save(self._path, content)
+        say(f"{self._path}: {len(shots)} steps, {len(content) / 1e6:.1f} MB")
         if self._films.trouble:
             say(f"without its films: {self._films.trouble}")
 

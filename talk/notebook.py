@@ -1,12 +1,14 @@
-"""`talk --export talk.livemd`: a Livebook notebook with the slides' words, what was measured, and Elixir that runs.
+"""`talk --export talk.livemd`: export the slides, their measurements and runnable Elixir as a
+Livebook notebook.
 
-The program is the Mix project that the deck's Elixir is cut from. All of it stands in the notebook's setup cell, as data,
-so that the nodes which cells start have it too; the first cell after it is the project's `try/setup.exs`. What a slide
-shows of `lib/.../heir.ex` is text, and beneath it `try/heir.exs` is a cell, where there is one. Figures that were measured
-with the program (`MEASURED.md`) come last.
+The Elixir program is the Mix project that the deck's code excerpts come from. The notebook's setup
+cell contains the whole program as data, so that it can be loaded on the nodes that other cells
+start. The next cell is the project's `try/setup.exs`. An excerpt of `lib/.../heir.ex` appears as
+plain code, followed by `try/heir.exs` as a runnable cell if that file exists. The measurements in
+`MEASURED.md` come last.
 
-Livebook reads names of notebooks and sections as they stand, so nothing is escaped there. It takes tables apart and puts
-them together again, and forgets what escapes a bar.
+Livebook reads notebook and section titles literally, so they aren't escaped. Livebook also rewrites
+tables and drops backslashes before vertical bars, so table cells use an HTML entity instead.
 """
 
 from __future__ import annotations
@@ -25,100 +27,108 @@ from talk.stage.claims import bound, found, mark_of
 
 ELIXIR: Final = ("elixir", "ex", "exs")
 SHOWN: Final = '<!-- livebook:{"force_markdown":true} -->'
-"""Before code that is text, and no cell: Livebook runs Elixir, Erlang and Python."""
+"""Marker that stops Livebook from turning the next Elixir, Erlang or Python block into a runnable
+cell.
+"""
 BAR: Final = "&#124;"
 _SPECIAL: Final = re.compile(r"([\\`*_<>\[\]|])|^(#+ |[-+] |\d+[.)] )")
 _STYLED: Final[dict[Style, str]] = {"strong": "**", "em": "*", "code": "`"}
 
 
 def notebook(report: DeckReport, *, seed: int, notes: bool = False) -> str:
-    """The text of a `.livemd` file."""
+    """Return the contents of the `.livemd` notebook for a checked deck."""
     deck = report.deck
-    project = _project(block for slide in deck.slides for block in slide.blocks)
+    project = _find_mix_project(block for slide in deck.slides for block in slide.blocks)
     parts = [f"# {deck.title or 'A talk'}"]
     if project is not None:
-        parts.append(_cell(_program(project)))
+        parts.append(_code_cell(_program_source(project)))
     parts.append("## " + (deck.sub_title or "What was claimed, and what was measured"))
     parts.append(
         f"Each claim was measured when this notebook was written: {total(report)}, seed {seed}."
     )
     if project is not None and (project / "try" / "setup.exs").exists():
-        parts.append(_cell((project / "try" / "setup.exs").read_text("utf-8")))
-    tried: set[Path] = set()
+        parts.append(_code_cell((project / "try" / "setup.exs").read_text("utf-8")))
+    used_scripts: set[Path] = set()
     for slide in report.slides:
-        if slide.slide.title != deck.title:  # the first one has nothing else
-            parts += _slide(slide, tried, notes=notes)
+        if slide.slide.title != deck.title:  # The title slide has no other content.
+            parts += _slide_parts(slide, used_scripts, notes=notes)
     if project is not None and (project / "MEASURED.md").exists():
-        parts.append(_measured((project / "MEASURED.md").read_text("utf-8")))
+        parts.append(_demote_headings((project / "MEASURED.md").read_text("utf-8")))
     return "\n\n".join(part for part in parts if part) + "\n"
 
 
 # --- the program -----------------------------------------------------------------------------------
 
 
-def _project(blocks: Iterable[Block]) -> Path | None:
-    """The Mix project of the first Elixir that is cut out of one."""
-    cut = (Path(block.file) for block in blocks if block.file and block.language in ELIXIR)
-    found = (folder for file in cut for folder in file.parents if (folder / "mix.exs").exists())
-    return next(found, None)
+def _find_mix_project(blocks: Iterable[Block]) -> Path | None:
+    """Return the directory of the Mix project that contains the first Elixir excerpt, or None."""
+    excerpt_files = (
+        Path(block.file) for block in blocks if block.file and block.language in ELIXIR
+    )
+    projects = (
+        folder for file in excerpt_files for folder in file.parents if (folder / "mix.exs").exists()
+    )
+    return next(projects, None)
 
 
-def _program(project: Path) -> str:
-    """A list of all modules: what `defmodule` returns can be given to other nodes."""
+def _program_source(project: Path) -> str:
+    """Return Elixir code that defines all modules in a list, so that their bytecode can be sent to
+    other nodes.
+    """
     files = sorted((project / "lib").rglob("*.ex"))
     program = ",\n\n".join(file.read_text("utf-8").strip() for file in files)
     return f"modules = [\n{indent(program, '  ')}\n]"  # verbatim
 
 
-def _tried(block: Block) -> Path:
-    """The place of the cell beneath a piece of Elixir."""
+def _example_script(block: Block) -> Path:
+    """Return the path of the script that becomes the runnable cell below an Elixir excerpt."""
     file = Path(block.file)
     project = next((folder for folder in file.parents if (folder / "mix.exs").exists()), file)
     return project / "try" / f"{file.stem}.exs"
 
 
-def _cell(code: str) -> str:
+def _code_cell(code: str) -> str:
     return f"```elixir\n{code.strip()}\n```"
 
 
-def _measured(text: str) -> str:
-    """A document as one section: its headings are one deeper, and what it shows is no cell."""
+def _demote_headings(text: str) -> str:
+    """Convert a Markdown document to a notebook section by demoting its headings one level."""
     return re.sub(r"^#", "##", text.strip(), flags=re.MULTILINE)
 
 
 # --- slides ----------------------------------------------------------------------------------------
 
 
-def _slide(report: SlideReport, tried: set[Path], *, notes: bool) -> Iterator[str]:
+def _slide_parts(report: SlideReport, used_scripts: set[Path], *, notes: bool) -> Iterator[str]:
     slide = report.slide
     yield f"## {slide.title or f'Slide {slide.number}'}"
-    yield _escaped(slide.subtitle)
+    yield _escape(slide.subtitle)
     items: list[str] = []
     for block in slide.blocks:
         if block.kind in ("item", "number"):
-            items.append(_item(block))
+            items.append(_format_item(block))
             continue
         yield "\n".join(items)
         items = []
-        yield _block(block)
-        cell = _tried(block) if block.file and block.language in ELIXIR else None
-        if cell is not None and cell not in tried and cell.exists():
-            tried.add(cell)
-            yield _cell(cell.read_text("utf-8"))
+        yield _format_block(block)
+        cell = _example_script(block) if block.file and block.language in ELIXIR else None
+        if cell is not None and cell not in used_scripts and cell.exists():
+            used_scripts.add(cell)
+            yield _code_cell(cell.read_text("utf-8"))
     yield "\n".join(items)
-    yield _claims(report)
+    yield _claims_table(report)
     yield for_readers(slide.notes) if notes else ""
 
 
-def _block(block: Block) -> str:
-    lines = [_line(runs) for runs in block.lines]
+def _format_block(block: Block) -> str:
+    lines = [_format_line(runs) for runs in block.lines]
     match block.kind:
         case "code":
             text = "\n".join("".join(part for part, _ in runs) for runs in block.lines)
             language = "elixir" if block.language in ELIXIR else block.language
             return f"{SHOWN}\n\n```{language}\n{text}\n```"
         case "table":
-            return _table(block.rows)
+            return _format_table(block.rows)
         case "quote":
             return "\n".join(f"> {line}" for line in lines)
         case "heading":
@@ -127,36 +137,36 @@ def _block(block: Block) -> str:
             return "\n".join(lines)
 
 
-def _item(block: Block) -> str:
+def _format_item(block: Block) -> str:
     mark = f"{block.number}." if block.kind == "number" else "*"
-    return f"{'  ' * block.depth}{mark} {' '.join(_line(runs) for runs in block.lines)}"
+    return f"{'  ' * block.depth}{mark} {' '.join(_format_line(runs) for runs in block.lines)}"
 
 
-def _line(runs: Sequence[Run]) -> str:
-    said = (
-        f"{_STYLED[style]}{text if style == 'code' else _escaped(text)}{_STYLED[style]}"
+def _format_line(runs: Sequence[Run]) -> str:
+    parts = (
+        f"{_STYLED[style]}{text if style == 'code' else _escape(text)}{_STYLED[style]}"
         if style in _STYLED
-        else _escaped(text)
+        else _escape(text)
         for text, style in runs
     )
-    return "".join(said)
+    return "".join(parts)
 
 
-def _escaped(text: str) -> str:
-    """Text that Markdown reads as text."""
+def _escape(text: str) -> str:
+    """Escape the characters that Markdown would interpret as markup."""
     return _SPECIAL.sub(lambda match: f"\\{match[0]}", text)
 
 
-def _table(rows: Sequence[Sequence[str]]) -> str:
+def _format_table(rows: Sequence[Sequence[str]]) -> str:
     if not rows:
         return ""
-    cells = [[_escaped(cell).replace("\\|", BAR) or " " for cell in row] for row in rows]
+    cells = [[_escape(cell).replace("\\|", BAR) or " " for cell in row] for row in rows]
     head, *body = [f"| {' | '.join(row)} |" for row in cells]
     return "\n".join([head, "|" + " --- |" * len(rows[0]), *body])
 
 
-def _claims(report: SlideReport) -> str:
+def _claims_table(report: SlideReport) -> str:
     if not report.judgements:
         return ""
     rows = [(mark_of(j), j.text, found(j), bound(j)) for j in report.judgements]
-    return _table([("", "claim", "measured", "it had to be"), *rows])
+    return _format_table([("", "claim", "measured", "it had to be"), *rows])

@@ -1,14 +1,15 @@
-"""Records a performance in a `.rec` file that the dashboard can play, and keeps how long slides took.
+"""Recording of a performance to a `.rec` file, and storage of slide timings.
 
-Facts are written as they are folded, by the writer of `masterless record`. Marks of kind `talk` stand between
-them: "slide 4: its title" when a slide was entered, "slide 4 step 1", "act kill n4" and "did kill n4" around
-each act, "cue die" where claims begin to count, "slide left". After the mark "another cluster" the view begins
-anew, so one file holds a whole talk.
+Facts are written as they are applied to the view, in the format of `masterless record`, so the
+dashboard can replay the file. Marks of kind `talk` appear between the facts: "slide 4: TITLE" when
+a slide is entered, "slide 4 step 1", "act kill n4" and "did kill n4" around each action, "cue die"
+where claims start to count, and "slide left". The mark "another cluster" resets the view, so one
+file can contain a whole talk.
 
-A file's time never runs backwards, but simulated worlds all begin at the same moment. Each cluster's clock is
-therefore moved on until it begins after the one before, and the mark says by how much ("another cluster,
-5000000 later: simulated, 3 nodes"); on real processes that is 0. Records of pairs are in `NAME.pairs.json`
-beside the file.
+Timestamps in a file never decrease, but all simulations start at the same time. Each cluster's
+clock is therefore shifted to start after the previous cluster, and the mark records the offset
+("another cluster, 5000000 later: simulated, 3 nodes"). The offset is 0 for real processes.
+Experiment results are saved next to the recording in `NAME.pairs.json`.
 """
 
 from __future__ import annotations
@@ -35,66 +36,73 @@ if TYPE_CHECKING:
     from talk.stage.performance import SlideOutcome
 
 
-# --- how long slides took --------------------------------------------------------------------------
+# --- slide timings ---------------------------------------------------------------------------------
 
-# Kept in a file beside the deck, by slide title, so that an edited deck keeps the times of slides that stayed.
+# Timings are stored next to the deck and keyed by slide title, so they survive edits to other
+# slides.
 
 TIMINGS_MAX: Final = 20
-"""Kept in a file, the newest ones. More make the usual time slower to follow a deck that changes."""
+"""Number of recent rehearsals to keep. A larger number makes the median slower to reflect changes
+to the deck.
+"""
 BYTES_MAX: Final = 1_048_576
-"""Of a file: twenty rehearsals of a hundred slides are a tenth of it."""
+"""Maximum size of a timings file in bytes. Twenty rehearsals of 100 slides use about a tenth of
+this.
+"""
 
 
 class TalkTiming(Struct, frozen=True):
-    """The time that each part of one rehearsal took."""
+    """The slide and claim timings of one rehearsal."""
 
     slides: dict[str, float] = {}
-    """Seconds on each slide, by `names`."""
+    """Seconds spent on each slide, keyed by the names from `slide_names`."""
     claims: dict[str, float] = {}
-    """Seconds until each claim that waits for something held, by its sentence."""
+    """Seconds until each `within` claim became true, keyed by the claim's text."""
 
 
 class TalkTimings(Struct, frozen=True):
-    """All that is known, oldest first."""
+    """The timings of all saved rehearsals, oldest first."""
 
     timings: tuple[TalkTiming, ...] = field(default=(), name="tellings")
 
     def usual(self, name: str) -> float | None:
-        """A slide's median, in seconds; None: it was never shown."""
-        took = [timing.slides[name] for timing in self.timings if name in timing.slides]
-        return median(took) if took else None
+        """Return the median seconds spent on a slide, or None if it was never rehearsed."""
+        durations = [timing.slides[name] for timing in self.timings if name in timing.slides]
+        return median(durations) if durations else None
 
     def waits(self, claim: str, most: int = 5) -> tuple[float, ...]:
-        """The times that a claim took lately, oldest first."""
-        took = [timing.claims[claim] for timing in self.timings if claim in timing.claims]
-        return tuple(took[-most:])
+        """Return the seconds that a claim took to become true in recent rehearsals, oldest first."""
+        durations = [timing.claims[claim] for timing in self.timings if claim in timing.claims]
+        return tuple(durations[-most:])
 
 
 UNKNOWN: Final = TalkTimings()
 
 
 class TimingError(Exception):
-    """The file cannot be used. One sentence."""
+    """The timings file can't be read or written."""
 
 
 def names(slides: Sequence[Slide]) -> list[str]:
-    """The name of each slide in this file: its title, and a number where two have the same."""
+    """Return a unique name for each slide: its title, followed by a number if the title repeats."""
     seen: Counter[str] = Counter()
-    called: list[str] = []
+    unique_names: list[str] = []
     for slide in slides:
         title = slide.title or "(no title)"  # verbatim
         seen[title] += 1
-        called.append(title if seen[title] == 1 else f"{title} ({seen[title]})")
-    return called
+        unique_names.append(title if seen[title] == 1 else f"{title} ({seen[title]})")
+    return unique_names
 
 
 def file_of(deck: Deck) -> Path:
-    """The path of a deck's timings: beside the deck, `talk.md` has `talk.pace.json`."""
+    """Return the path of a deck's timings file, such as `talk.pace.json` for `talk.md`."""
     return Path(deck.path).with_suffix(".pace.json")
 
 
 def known(deck: Deck) -> TalkTimings:
-    """Times of earlier rehearsals; none without a file. Raises TimingError."""
+    """Load the timings of earlier rehearsals. Raise `TimingError` if the file exists but is
+    unusable.
+    """
     path = file_of(deck)
     try:
         return msgspec.json.decode(read_file(path, BYTES_MAX), type=TalkTimings)
@@ -107,13 +115,15 @@ def known(deck: Deck) -> TalkTimings:
 
 
 def keep(deck: Deck, timing: TalkTiming) -> Path:
-    """Adds one rehearsal to the file, whole or not at all. Raises TimingError."""
+    """Atomically add a rehearsal to the timings file, and return its path. Raise `TimingError` on
+    failure.
+    """
     path = file_of(deck)
-    pace = TalkTimings((*known(deck).timings, timing)[-TIMINGS_MAX:])
-    draft = path.with_suffix(".draft")
+    timings = TalkTimings((*known(deck).timings, timing)[-TIMINGS_MAX:])
+    temporary = path.with_suffix(".draft")
     try:
-        draft.write_bytes(msgspec.json.format(msgspec.json.encode(pace), indent=1))
-        draft.replace(path)
+        temporary.write_bytes(msgspec.json.format(msgspec.json.encode(timings), indent=1))
+        temporary.replace(path)
     except OSError as error:
         raise TimingError(f"{path} cannot be written: {error.strerror}") from None
     return path
@@ -122,34 +132,39 @@ def keep(deck: Deck, timing: TalkTiming) -> Path:
 # --- the recording ---------------------------------------------------------------------------------
 
 KIND: Final = "talk"
-"""Of the marks that a rehearsal makes."""
+"""The kind of the marks that a rehearsal writes to the recording."""
 RENEWED: Final = "another cluster"  # verbatim
 LEFT: Final = "slide left"  # verbatim
 GAP_US: Final = 1_000
-"""Between the last moment of one cluster and the first of the next, in the file's time."""
+"""Gap between consecutive clusters in the recording's timeline, in microseconds."""
 
 
 class Rehearsal:
-    """Records one performance; a context manager. Then `timing` has how long everything took."""
+    """A context manager that records one performance. After it exits, `timing` contains the
+    measured durations.
+    """
 
     def __init__(
         self, path: Path, deck: Deck, now: int, clock: Callable[[], float] = monotonic
     ) -> None:
-        """A new file. Raises OSError, also when there is one already."""
+        """Create the recording file. Raise `OSError` on failure, including when the file already
+        exists.
+        """
         self.path = path
         self.timing = TalkTiming()
         self._recorder = Recorder(path, deck.title, now, "talk")
-        self._called = names(deck.slides)
+        self._slide_names = names(deck.slides)
         self._clock = clock
-        self._began = clock()
+        self._slide_started_s = clock()
         self._pairs: dict[str, PairRecord] = {}
-        self._later = 0
-        """How much later than its cluster's clock the file's time is."""
-        self._last = 0
+        self._offset_us = 0
+        """Offset of the recording's timestamps from the current cluster's clock, in microseconds.
+        """
+        self._last_us = 0
         self.trouble = ""
-        """Why nothing more is recorded; empty: all is."""
-        self.complain: Callable[[str], None] = lambda _said: None
-        """Called once with that reason; the talk goes on."""
+        """The error that stopped the recording, or an empty string."""
+        self.complain: Callable[[str], None] = lambda _message: None
+        """Callback that receives the error message if recording stops. The talk continues."""
         self._slides: dict[str, float] = {}
         self._claims: dict[str, float] = {}
 
@@ -157,31 +172,31 @@ class Rehearsal:
     def facts(self) -> int:
         return self._recorder.facts
 
-    # --- what a performance tells ------------------------------------------------------------------
+    # --- performance events ------------------------------------------------------------------------
 
     def renewed(self, now: int, label: str) -> None:
-        """Another cluster took the place of the one before."""
-        self._later = max(0, self._last + GAP_US - now) if self._last else 0
-        self._write(lambda: self._recorder.renew(now, self._later))
-        self._mark(f"{RENEWED}, {self._later} later: {label}", now)  # verbatim
+        """Record that a new cluster replaced the previous one."""
+        self._offset_us = max(0, self._last_us + GAP_US - now) if self._last_us else 0
+        self._write(lambda: self._recorder.renew(now, self._offset_us))
+        self._mark(f"{RENEWED}, {self._offset_us} later: {label}", now)  # verbatim
 
     def folded(self, facts: Sequence[Fact], now: int) -> None:
         self._write(lambda: self._recorder.observe(facts, now))
-        self._last = max(self._last, now + self._later)
+        self._last_us = max(self._last_us, now + self._offset_us)
 
     def marked(self, label: str, now: int) -> None:
         word, _, rest = label.partition(" ")
         if word == "slide" and rest.isdecimal():
-            label = f"{label}: {self._called[int(rest) - 1]}"
-            self._began = self._clock()
+            label = f"{label}: {self._slide_names[int(rest) - 1]}"
+            self._slide_started_s = self._clock()
         self._mark(label, now)
 
     def played(self, record: PairRecord) -> None:
         self._pairs[record.name] = record
 
     def left(self, shown: SlideOutcome) -> None:
-        name = self._called[shown.place]
-        self._slides[name] = self._slides.get(name, 0.0) + self._clock() - self._began
+        name = self._slide_names[shown.place]
+        self._slides[name] = self._slides.get(name, 0.0) + self._clock() - self._slide_started_s
         for judgement in shown.judgements:
             if judgement.state == "held" and judgement.claim.when == "within":
                 self._claims[judgement.text] = (judgement.at - judgement.since) / 1e6
@@ -189,10 +204,12 @@ class Rehearsal:
 
     def _mark(self, label: str, now: int) -> None:
         self._write(lambda: self._recorder.note(label, KIND, now))
-        self._last = max(self._last, now + self._later)
+        self._last_us = max(self._last_us, now + self._offset_us)
 
     def _write(self, write: Callable[[], None]) -> None:
-        """A disk that is full ends the recording, not the talk."""
+        """Perform a write. An error such as a full disk stops the recording without interrupting
+        the talk.
+        """
         if self.trouble:
             return
         try:
@@ -201,10 +218,10 @@ class Rehearsal:
             self.trouble = error.strerror or str(error)
             self.complain(f"nothing is recorded any more: {self.trouble}")
 
-    # --- the end -----------------------------------------------------------------------------------
+    # --- finishing ---------------------------------------------------------------------------------
 
     def end(self) -> None:
-        """Completes the file and writes the pairs beside it."""
+        """Finish the recording, and save the experiment results next to it."""
         self._write(self._recorder.end)
         self.timing = TalkTiming(self._slides, self._claims)
         if self._pairs and not self.trouble:
@@ -223,5 +240,5 @@ class Rehearsal:
 
 
 def beside(path: Path) -> Path:
-    """The file with the records of a recording's pairs."""
+    """Return the path of the file that stores a recording's experiment results."""
     return path.with_suffix(".pairs.json")

@@ -1,1 +1,3 @@
-"""Reads decks: Markdown into slides, live pictures, cues and claims; mistakes and complaints by line."""
+"""The deck format: parses Markdown into slides, diagrams, cues and claims, and reports errors by
+line.
+"""

@@ -1,6 +1,7 @@
-"""Parses comments and front matter: presenterm's commands, and our `talk:` settings.
+"""Parser for HTML comments and front matter, which hold presenterm commands and `talk:` settings.
 
-As in presenterm, a comment of one line that is no command is an error, and a longer one is a remark.
+As in presenterm, a single-line comment must be a valid command, and other multi-line comments are
+ignored.
 """
 
 from __future__ import annotations
@@ -37,31 +38,33 @@ NO_EFFECT: Final = (
     "newlines",
     "no_footer",
 )
-"""presenterm's, about looks that a stage decides itself: read past."""
+"""presenterm commands that are accepted but ignored, because the stage chooses its own layout."""
 DECKS: Final = ("duration", "fallback", "intro")
-"""Settings of the whole deck."""
+"""Settings that apply to the whole deck."""
 TALK: Final = (*DECKS, "stage", "part", "question", "appendix", "plan")
-"""All that `talk:` may set."""
+"""All keys that a `talk:` comment accepts."""
 FRONT: Final = ("title", "sub_title", "author", "authors", "event", "location", "date")
 FRONT_NO_EFFECT: Final = ("options", "theme")
 BARE: Final = frozenset({"pause", "end_slide", "reset_layout", "jump_to_middle", "skip_slide"})
 Value = str | list[str]
 GoingOn = Callable[[], AbstractContextManager[None]]
-"""Handles a mistake in one key: raises it, or keeps it so that the next key is read too."""
+"""A context manager factory that either propagates a deck error or records it so that parsing can
+continue.
+"""
 
 
 class DeckCommand(Struct, frozen=True):
-    """One command and what it is given: text, or a list of texts."""
+    """A comment command and its argument, which is a string or a list of strings."""
 
     name: str
     value: Value = ""
     line: int = 0
     one_line: bool = False
-    """Of `talk:`: presenterm would refuse it."""
+    """Whether this is a `talk:` comment on a single line, which presenterm would reject."""
 
 
 class DeckSetting(Struct, frozen=True):
-    """One key of a `talk:` comment or of the front matter."""
+    """A key and its value from a `talk:` comment or the front matter."""
 
     key: str
     value: Value
@@ -69,14 +72,14 @@ class DeckSetting(Struct, frozen=True):
 
     @property
     def text(self) -> str:
-        """The value; several are separated by commas."""
+        """The value as a string. List items are joined with commas."""
         return self.value if isinstance(self.value, str) else ", ".join(self.value)
 
 
 def comment(
     source: DeckSource, text: str, line: int, going_on: GoingOn = nullcontext
 ) -> list[DeckCommand | DeckSetting]:
-    """The commands and settings of an HTML comment that begins on `line`."""
+    """Parse an HTML comment that starts on `line` into commands and settings."""
     body = text.strip()
     if not body.startswith("<!--"):
         raise source.error(line, f"HTML is not shown: {shown(body)}; write Markdown")
@@ -88,42 +91,42 @@ def comment(
             line + (body[:4] + inside).count("\n"),
             f"a comment stands on lines of its own; move {shown(after)} to the next line",
         )
-    said = inside.strip()
+    content = inside.strip()
     first = line + inside[: len(inside) - len(inside.lstrip())].count("\n")
-    if "\n" not in said:
-        return _one_line(source, said, first, going_on)
-    if said.startswith(("talk:", "speaker_note:")):
-        return _parsed(source, said, first, going_on)
+    if "\n" not in content:
+        return _parse_single_line(source, content, first, going_on)
+    if content.startswith(("talk:", "speaker_note:")):
+        return _parse_command(source, content, first, going_on)
     return []
 
 
 def front_matter(
     source: DeckSource, text: str, going_on: GoingOn = nullcontext
 ) -> list[DeckSetting]:
-    """The keys between the first two `---`."""
+    """Parse the settings in a deck's YAML front matter."""
     known = (*FRONT, *FRONT_NO_EFFECT)
     return settings_in(source, text, 2, "front matter", known, going_on, loose=True)
 
 
-def _one_line(
-    source: DeckSource, said: str, line: int, going_on: GoingOn
+def _parse_single_line(
+    source: DeckSource, content: str, line: int, collect_errors: GoingOn
 ) -> list[DeckCommand | DeckSetting]:
-    if said.startswith("vim:") or said in ("{{{", "}}}"):
+    if content.startswith("vim:") or content in ("{{{", "}}}"):
         return []
-    return _parsed(source, said, line, going_on)
+    return _parse_command(source, content, line, collect_errors)
 
 
-def _parsed(
-    source: DeckSource, said: str, line: int, going_on: GoingOn
+def _parse_command(
+    source: DeckSource, content: str, line: int, collect_errors: GoingOn
 ) -> list[DeckCommand | DeckSetting]:
-    name, colon, _ = said.partition(":")
+    name, colon, _ = content.partition(":")
     name = name.strip()
     if name == "talk" and colon:
-        talk = settings_in(source, said, line, "talk", TALK, going_on)
-        return [DeckCommand("talk", line=line, one_line="\n" not in said), *talk]
+        talk = settings_in(source, content, line, "talk", TALK, collect_errors)
+        return [DeckCommand("talk", line=line, one_line="\n" not in content), *talk]
     if name not in COMMANDS and name not in NO_EFFECT:
         hint = instead(name, (*COMMANDS, "talk"))
-        raise source.error(line, f"{shown(said)} is no command; {hint}")
+        raise source.error(line, f"{shown(content)} is no command; {hint}")
     if name in NO_EFFECT:
         return []
     if name in BARE:
@@ -131,17 +134,17 @@ def _parsed(
             raise source.error(line, f"{name} stands alone: <!-- {name} -->")
         return [DeckCommand(name, line=line)]
     if not colon:
-        raise source.error(line, f"{name} needs a value: <!-- {name}: {_example(name)} -->")
-    loaded = _load(source, said, line)
+        raise source.error(line, f"{name} needs a value: <!-- {name}: {_example_value(name)} -->")
+    loaded = _load_yaml(source, content, line)
     value = loaded.get(name) if _is_map(loaded) and len(loaded) == 1 else None
     if isinstance(value, str):
         return [DeckCommand(name, value, line)]
-    if _is_texts(value):
+    if _is_string_list(value):
         return [DeckCommand(name, list(value), line)]
-    raise source.error(line, f"{name} is written <!-- {name}: {_example(name)} -->")
+    raise source.error(line, f"{name} is written <!-- {name}: {_example_value(name)} -->")
 
 
-def _example(name: str) -> str:
+def _example_value(name: str) -> str:
     return {
         "incremental_lists": "true",
         "column_layout": "[1, 1]",
@@ -161,38 +164,44 @@ def settings_in(
     *,
     loose: bool = False,
 ) -> list[DeckSetting]:
-    """The settings of a map; `loose`: values of any shape are let through where they are unused."""
-    whole = _load(source, text, line)
-    loaded = whole if loose or not _is_map(whole) else whole.get(what)
+    """Parse a YAML mapping into settings, and reject keys that aren't in `known`.
+
+    The settings are nested under the key `what`, unless `loose` is set, in which case they are at
+    the top level.
+    """
+    document = _load_yaml(source, text, line)
+    loaded = document if loose or not _is_map(document) else document.get(what)
     if loaded in ("", None):
         return []
     if not _is_map(loaded):
         raise source.error(line, f"{what} is written `key: value`, not {shown(str(loaded))}")
-    found: list[DeckSetting] = []
+    settings: list[DeckSetting] = []
     for key, value in loaded.items():
-        at = line + _offset(text, str(key))
+        line_number = line + _key_line_offset(text, str(key))
         with going_on():
             if not isinstance(key, str) or key not in known:
                 hint = instead(str(key), known)
-                raise source.error(at, f"{what} has no {shown(str(key))}; {hint}")
-            found += _setting(source, key, value, at)
-    return found
+                raise source.error(line_number, f"{what} has no {shown(str(key))}; {hint}")
+            settings += _parse_setting(source, key, value, line_number)
+    return settings
 
 
-def _setting(source: DeckSource, key: str, value: object, at: int) -> list[DeckSetting]:
+def _parse_setting(
+    source: DeckSource, key: str, value: object, line_number: int
+) -> list[DeckSetting]:
     if isinstance(value, str):
-        return [DeckSetting(key, value, at)]
-    if _is_texts(value):
-        return [DeckSetting(key, list(value), at)]
+        return [DeckSetting(key, value, line_number)]
+    if _is_string_list(value):
+        return [DeckSetting(key, list(value), line_number)]
     if key == "options" and _is_map(value):
-        return [DeckSetting(key, [f"{name}={on}" for name, on in value.items()], at)]
+        return [DeckSetting(key, [f"{name}={on}" for name, on in value.items()], line_number)]
     if key in FRONT_NO_EFFECT:
         return []
-    raise source.error(at, f"{key} is one value, not {shown(str(value))}")
+    raise source.error(line_number, f"{key} is one value, not {shown(str(value))}")
 
 
-def _offset(text: str, key: str) -> int:
-    return next((n for n, said in enumerate(text.split("\n")) if f"{key}:" in said), 0)
+def _key_line_offset(text: str, key: str) -> int:
+    return next((n for n, content in enumerate(text.split("\n")) if f"{key}:" in content), 0)
 
 
 class _RejectedYamlError(Exception):
@@ -236,17 +245,20 @@ class _BoundedLoader(yaml.BaseLoader):
             raise _RejectedYamlError(f"has a control character (U+{ord(control[0]):04X})")
 
 
-def _load(source: DeckSource, text: str, line: int) -> object:
-    """YAML whose scalars stay text: no dates, no sexagesimal numbers, nothing is built."""
+def _load_yaml(source: DeckSource, text: str, line: int) -> object:
+    """Load YAML with all scalars as strings, so that no dates, base-60 numbers or objects are
+    constructed.
+    """
     try:
         return yaml.load(text, Loader=_BoundedLoader)
     except _RejectedYamlError as error:
         raise source.error(line, f"this YAML {error}, which a deck doesn't allow") from None
     except yaml.MarkedYAMLError as error:
-        at = error.problem_mark.line if error.problem_mark else 0
-        why = error.problem or "it cannot be read"
+        line_number = error.problem_mark.line if error.problem_mark else 0
+        reason = error.problem or "it cannot be read"
         raise source.error(
-            line + at, f"this is not YAML ({why}); put a text with a colon in it in quotes"
+            line + line_number,
+            f"this is not YAML ({reason}); put a text with a colon in it in quotes",
         ) from None
     except (
         yaml.YAMLError,
@@ -260,5 +272,5 @@ def _is_map(value: object) -> TypeGuard[Mapping[object, object]]:
     return isinstance(value, Mapping)
 
 
-def _is_texts(value: object) -> TypeGuard[Sequence[str]]:
+def _is_string_list(value: object) -> TypeGuard[Sequence[str]]:
     return isinstance(value, list) and all(isinstance(item, str) for item in value)

@@ -1,6 +1,7 @@
-"""Parses the lines of `live`, `cue` and `claim` blocks into values, with errors that say what to write instead.
+"""Parser for the contents of `live`, `cue` and `claim` blocks.
 
-Whether a node exists on the slide is checked in `talk.deck.slide_draft`.
+Error messages suggest a correction. `talk.deck.slide_draft` checks whether the nodes that a block
+refers to exist on the slide.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ from talk.deck.vocabulary import (
     PictureKind,
 )
 
-# --- words, durations, numbers, and the nearest known word -----------------------------------------
+# --- tokens, durations, numbers and suggestions ----------------------------------------------------
 
 US: Final[dict[str, int]] = {
     "us": 1,
@@ -61,61 +62,63 @@ US: Final[dict[str, int]] = {
     "min": 60_000_000,
     "h": 3_600_000_000,
 }
-"""Units of time, in microseconds."""
+"""Microseconds per unit of time."""
 NUMBER: Final = r"[0-9]+(?:,[0-9]{3})*(?:\.[0-9]+)?"
 _DURATION: Final = re.compile(rf"({NUMBER})\s*(us|ms|s|min|h)")
 _WORD: Final = re.compile(r'"((?:[^"\\]|\\.)*)"|(?<![^\s])#(?=\s|$).*|[^\s"]+|(")')
-_LONGEST_S: Final = 24 * 3600
-"""A day: a longer duration in a talk is a slip of the pen."""
-_SHOWN_MAX: Final = 60
-"""Characters of what somebody wrote that an error repeats."""
+_DURATION_MAX_S: Final = 24 * 3600
+"""Maximum duration in seconds. A duration of more than a day is assumed to be a typo."""
+_QUOTED_CHARS_MAX: Final = 60
+"""Maximum number of characters of deck text that an error message quotes."""
 _LISTED_MAX: Final = 40
-"""Of more words an error does not list all."""
+"""Maximum number of valid keywords that an error message lists."""
 
 
 class DeckWord(NamedTuple):
-    """One word of a line; of a quoted one, what stands between the quotes."""
+    """A token of a deck line. For a quoted token, `text` excludes the quotes."""
 
     text: str
     quoted: bool = False
 
 
 class DeckSource:
-    """One file being read: makes errors that name it."""
+    """A deck file that is being parsed. Its methods raise errors that include the file's path."""
 
     def __init__(self, path: str) -> None:
         self.path = path
 
     def error(self, line: int, sentence: str) -> DeckError:
-        """`line` counts from 1."""
+        """Return a `DeckError` for a line of this file. Lines are counted from 1."""
         return DeckError(self.path, max(1, line), sentence)
 
     def words(self, text: str, line: int) -> list[DeckWord]:
-        """A line's words, without its comment. Raises when a quote is not closed."""
+        """Split a line into tokens and drop its comment. Raise `DeckError` for an unclosed quote."""
         if text.lstrip().startswith("#"):
             return []
-        found: list[DeckWord] = []
+        tokens: list[DeckWord] = []
         for match in _WORD.finditer(text):
             if match[2]:
                 raise self.error(line, 'a " is opened and never closed; end the caption with "')
             if match[1] is not None:
-                found.append(DeckWord(re.sub(r"\\(.)", r"\1", match[1]), quoted=True))
+                tokens.append(DeckWord(re.sub(r"\\(.)", r"\1", match[1]), quoted=True))
             elif not match[0].startswith("#") or match[0][1:2].strip():
-                found.append(DeckWord(match[0]))
-        return found
+                tokens.append(DeckWord(match[0]))
+        return tokens
 
     def bare(self, text: str, line: int) -> list[str]:
-        """A line's words where nothing may be quoted."""
-        found = self.words(text, line)
-        quoted = next((word for word in found if word.quoted), None)
+        """Split a line into tokens, and raise `DeckError` if any token is quoted."""
+        tokens = self.words(text, line)
+        quoted = next((word for word in tokens if word.quoted), None)
         if quoted is not None:
             raise self.error(
                 line, f"nothing is quoted here; write {shown(quoted.text)} without quotes"
             )
-        return [word.text for word in found]
+        return [word.text for word in tokens]
 
     def duration(self, text: str, line: int, what: str) -> int:
-        """Microseconds of `3s`, `250ms`, `1.5min`. `what` it is for, in an error."""
+        """Parse a duration such as `3s`, `250ms` or `1.5min` into microseconds. `what` names the
+        value in errors.
+        """
         match = _DURATION.fullmatch(text)
         if match is None:
             hint = f"{text}s" if re.fullmatch(NUMBER, text) else "3s, 500ms or 2min"
@@ -123,28 +126,32 @@ class DeckSource:
                 line, f"{what} is a time with its unit, as in {hint}, not {shown(text)}"
             )
         us = number(match[1]) * US[match[2]]
-        if us > _LONGEST_S * US["s"]:  # also when it is longer than any number
+        if (
+            us > _DURATION_MAX_S * US["s"]
+        ):  # This also catches a number that overflowed to infinity.
             raise self.error(line, f"{what} is longer than a day: {shown(text)}")
         return round(us)
 
 
 def number(text: str) -> float:
-    """A number as it is written: `0.5`, `499,500`."""
+    """Parse a number that may contain thousands separators, such as `0.5` or `499,500`."""
     return float(text.replace(",", ""))
 
 
 def shown(text: str) -> str:
-    """A deck's own words, quoted and short, for an error."""
+    """Quote and truncate deck text for use in an error message."""
     text = " ".join(text.split())
-    return f"“{text if len(text) <= _SHOWN_MAX else text[: _SHOWN_MAX - 1] + '…'}”"
+    return f"“{text if len(text) <= _QUOTED_CHARS_MAX else text[: _QUOTED_CHARS_MAX - 1] + '…'}”"
 
 
 def instead(word: str, known: Iterable[str]) -> str:
-    """A hint instead of an unknown word: the nearest known one, or all there are."""
+    """Return a hint for an unknown keyword: the closest valid keyword, or a list of all valid
+    keywords.
+    """
     names = list(known)
-    near = get_close_matches(word, names, n=1, cutoff=0.6)
-    if near:
-        return f"did you mean {near[0]}?"
+    similar = get_close_matches(word, names, n=1, cutoff=0.6)
+    if similar:
+        return f"did you mean {similar[0]}?"
     if len(names) > _LISTED_MAX:
         return "talk --words lists them"
     return f"write one of: {', '.join(names)}"
@@ -152,29 +159,29 @@ def instead(word: str, known: Iterable[str]) -> str:
 
 # --- conditions: `MEASURE [ARG ...] (> | >= | < | <= | =) BOUND [UNIT]` ----------------------------
 
-# Of a measure only the name, the arguments' names and the unit matter here: a deck can be read without
+# The parser needs only a measure's name, argument names and unit, so it doesn't import
 # `talk.stage.measures`.
 
 RELATIONS: Final[tuple[Relation, ...]] = get_args(Relation)
 _NAME: Final = re.compile(r"[a-z][a-z0-9-]*")
 _NODE: Final = re.compile(r"n([1-9][0-9]{0,2})")
 _ROOM: Final = re.compile(r"room-([1-9][0-9]{0,3})")
-_PARTS: Final = re.compile(r"(?P<left>[^<>=≤≥≠!]*)(?P<relation>[<>=≤≥≠!]+)(?P<right>.*)")
+_COMPARISON: Final = re.compile(r"(?P<left>[^<>=≤≥≠!]*)(?P<relation>[<>=≤≥≠!]+)(?P<right>.*)")
 _BOUND: Final = re.compile(rf"(?P<number>-?{NUMBER})\s*(?P<unit>[^\s0-9].*)?")
-_MEANT: Final = {"==": "=", "≥": ">=", "=>": ">=", "≤": "<=", "=<": "<="}
+_OPERATOR_SUGGESTIONS: Final = {"==": "=", "≥": ">=", "=>": ">=", "≤": "<=", "=<": "<="}
 
 
 class MeasureSignature(Protocol):
-    """The part of a measure that a reader must know."""
+    """The attributes of a measure that the parser needs."""
 
     @property
     def args(self) -> Sequence[str]:
-        """The names of its arguments; one in brackets may be left out."""
+        """The names of the measure's arguments. A name in brackets is optional."""
         ...
 
     @property
     def unit(self) -> str:
-        """The measure's unit: `s`, `ms`, `%`, a noun, or nothing."""
+        """The measure's unit: `s`, `ms`, `%`, a noun, or an empty string."""
         ...
 
 
@@ -182,8 +189,8 @@ Measures = Mapping[str, MeasureSignature]
 
 
 def predicate(source: DeckSource, text: str, line: int, measures: Measures | None) -> Predicate:
-    """A condition. `measures`: those there are; None: any name will do."""
-    parts = _PARTS.fullmatch(text.strip())
+    """Parse a condition such as `views = 1`. If `measures` is None, any measure name is accepted."""
+    parts = _COMPARISON.fullmatch(text.strip())
     if parts is None:
         raise source.error(
             line,
@@ -192,35 +199,35 @@ def predicate(source: DeckSource, text: str, line: int, measures: Measures | Non
     left, right = parts["left"].split(), parts["right"].strip()
     beam = left[:1] == [BEAM]
     left = left[beam:]
-    known = _measure(source, left, line, measures)
-    relation = _relation(source, parts["relation"], line)
+    known = _find_measure(source, left, line, measures)
+    relation = _parse_relation(source, parts["relation"], line)
     unit = known.unit if known else None
-    bound = _bound(source, right, unit, line)
-    said = f"{BEAM + ' ' if beam else ''}{' '.join(left)} {relation} {right}"
-    return Predicate(left[0], tuple(left[1:]), relation, bound, said, beam)
+    bound = _parse_bound(source, right, unit, line)
+    normalized = f"{BEAM + ' ' if beam else ''}{' '.join(left)} {relation} {right}"
+    return Predicate(left[0], tuple(left[1:]), relation, bound, normalized, beam)
 
 
 def is_node(text: str) -> int:
-    """The number of `n4`; 0: it does not name a node."""
+    """Return the number in a node name such as `n4`, or 0 if the text isn't a node name."""
     match = _NODE.fullmatch(text)
     return int(match[1]) if match else 0
 
 
 def is_room(text: str) -> int:
-    """The number of `room-7`; 0: it does not name a room."""
+    """Return the number in a room name such as `room-7`, or 0 if the text isn't a room name."""
     match = _ROOM.fullmatch(text)
     return int(match[1]) if match else 0
 
 
-def _relation(source: DeckSource, text: str, line: int) -> Relation:
+def _parse_relation(source: DeckSource, text: str, line: int) -> Relation:
     for relation in RELATIONS:
         if relation == text:
             return relation
-    hint = _MEANT.get(text, "one of > >= < <= =")
+    hint = _OPERATOR_SUGGESTIONS.get(text, "one of > >= < <= =")
     raise source.error(line, f"{shown(text)} is no comparison; write {hint}")
 
 
-def _measure(
+def _find_measure(
     source: DeckSource, words: list[str], line: int, measures: Measures | None
 ) -> MeasureSignature | None:
     if not words:
@@ -233,62 +240,64 @@ def _measure(
     known = measures.get(name)
     if known is None:
         raise source.error(line, f"{shown(name)} is not measured; {instead(name, measures)}")
-    _arguments(source, name, args, known, line)
+    _check_measure_arguments(source, name, args, known, line)
     return known
 
 
-def _arguments(
+def _check_measure_arguments(
     source: DeckSource, name: str, args: list[str], known: MeasureSignature, line: int
 ) -> None:
-    wanted = list(known.args)
-    least = sum(not arg.startswith("[") for arg in wanted)
-    if not least <= len(args) <= len(wanted):
-        takes = " ".join((name, *wanted))
-        raise source.error(line, f"write `{takes}`, not {shown(' '.join((name, *args)))}")
-    for arg, kind in zip(args, wanted, strict=False):
+    parameters = list(known.args)
+    minimum = sum(not arg.startswith("[") for arg in parameters)
+    if not minimum <= len(args) <= len(parameters):
+        usage = " ".join((name, *parameters))
+        raise source.error(line, f"write `{usage}`, not {shown(' '.join((name, *args)))}")
+    for arg, kind in zip(args, parameters, strict=False):
         if "node" in kind.lower() and not is_node(arg):
             raise source.error(line, f"{name} is of a node, as in n4, not {shown(arg)}")
         if kind == "ROOM" and not is_room(arg):
             raise source.error(line, f"{name} is of a room, as in room-7, not {shown(arg)}")
 
 
-def _bound(source: DeckSource, text: str, unit: str | None, line: int) -> float:
+def _parse_bound(source: DeckSource, text: str, unit: str | None, line: int) -> float:
     if text == "all":
         return ALL
     match = _BOUND.fullmatch(text)
     if match is None:
-        what = shown(text) if text else "nothing"
+        actual = shown(text) if text else "nothing"
         raise source.error(
-            line, f"a bound is a number, with a unit if need be, or `all`, not {what}"
+            line, f"a bound is a number, with a unit if need be, or `all`, not {actual}"
         )
     value, given = number(match["number"]), (match["unit"] or "").strip()
     if value < 0:
         raise source.error(line, f"a bound is not below 0: {shown(text)}; `all` is all there are")
-    if unit is None or not given or _same(unit, given):
-        # Without the measure at hand, times are kept in the unit they are written in.
+    if unit is None or not given or _is_same_unit(unit, given):
+        # If the measure is unknown, a duration stays in the unit in which it was written.
         return value
     if unit in US and given in US:
         return value * US[given] / US[unit]
-    named = f"in {unit}" if unit else "as a bare number"
+    unit_description = f"in {unit}" if unit else "as a bare number"
     if not unit and given not in US and given != "%":
         return value
-    raise source.error(line, f"it is measured {named}, so {shown(text)} cannot be its bound")
+    raise source.error(
+        line, f"it is measured {unit_description}, so {shown(text)} cannot be its bound"
+    )
 
 
-def _same(unit: str, given: str) -> bool:
-    """One noun, in the singular or the plural."""
+def _is_same_unit(unit: str, given: str) -> bool:
+    """Return whether two units are the same, ignoring a plural ending."""
     if unit in US or given in US or not unit:
         return unit == given
     return unit.rstrip("s") == given.rstrip("s")
 
 
-# --- pictures: `KIND [SUBJECT] [key=value ...] [place=right|below|whole]` --------------------------
+# --- diagrams: `KIND [SUBJECT] [key=value ...] [place=right|below|whole]` --------------------------
 
 _OPTION: Final = re.compile(r"([a-z][a-z0-9-]*)=(\S+)")
 
 
 def live(source: DeckSource, words: list[str], line: int, pairs: frozenset[str] | None) -> Live:
-    """A picture. `pairs`: the names of those there are; None: any will do."""
+    """Parse a live diagram. `pairs` has the valid experiment names, or is None to accept any name."""
     if not words:
         raise source.error(line, f"say what is shown; {instead('', LIVES)}")
     kind = LIVES.get(words[0])
@@ -304,8 +313,8 @@ def live(source: DeckSource, words: list[str], line: int, pairs: frozenset[str] 
             if match[1] in options:
                 raise source.error(line, f"{match[1]} is given twice")
             options[match[1]] = match[2]
-    place = _place(source, options.pop("place", kind.place), line)
-    subject = _subject(source, kind, subjects, line)
+    place = _parse_placement(source, options.pop("place", kind.place), line)
+    subject = _parse_subject(source, kind, subjects, line)
     if kind.name == "pair" and pairs is not None and subject not in pairs:
         raise source.error(line, f"there is no pair {shown(subject)}; {instead(subject, pairs)}")
     if kind.name == BEAM and subject and subject not in BEAM_PICTURES:
@@ -318,19 +327,20 @@ def live(source: DeckSource, words: list[str], line: int, pairs: frozenset[str] 
     return Live(kind.name, subject, options, place, line)
 
 
-def _subject(source: DeckSource, kind: PictureKind, subjects: list[str], line: int) -> str:
-    wanted = kind.takes.split()
-    if len(subjects) > len(wanted):
-        takes = " ".join((kind.name, *wanted))
+def _parse_subject(source: DeckSource, kind: PictureKind, subjects: list[str], line: int) -> str:
+    parameters = kind.takes.split()
+    if len(subjects) > len(parameters):
+        usage = " ".join((kind.name, *parameters))
         raise source.error(
-            line, f"write `{takes}`: {kind.name} has no place for {shown(subjects[len(wanted)])}"
+            line,
+            f"write `{usage}`: {kind.name} has no place for {shown(subjects[len(parameters)])}",
         )
-    if not subjects and wanted and not wanted[0].startswith("["):
+    if not subjects and parameters and not parameters[0].startswith("["):
         raise source.error(line, f"say of what: `{kind.name} {kind.takes}`")
     return subjects[0] if subjects else ""
 
 
-def _place(source: DeckSource, text: str, line: int) -> Place:
+def _parse_placement(source: DeckSource, text: str, line: int) -> Place:
     for place in PLACES:
         if place == text:
             return place
@@ -338,30 +348,34 @@ def _place(source: DeckSource, text: str, line: int) -> Place:
 
 
 OTHERS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
-"""Steps that are not done to the cluster."""
+"""Keywords of the cue steps that don't act on the cluster."""
 TRIGGERS: Final = ("enter", "key", "after", "at")
 NODES_MAX: Final = 30
-"""As many nodes as the command starts on one machine."""
+"""Maximum number of nodes on a slide, which is the limit for a local cluster."""
 COUNT_MAX: Final = 100_000
 ROOMS_MAX: Final = 1000
 RATE_MAX: Final = 10_000.0
 END: Final = "end"
-"""No cue may be called so: it means after all of them."""
+"""Reserved cue name that refers to the moment when all cues of a slide have finished."""
 ALIAS: Final = re.compile(r"[a-z][a-z0-9-]*")
 
 
 class BlockContext(Struct, frozen=True):
-    """The names known while a block is read; None: any name will do."""
+    """The source file and the valid names for parsing a block. If a set of names is None, any name
+    is accepted.
+    """
 
     source: DeckSource
     measures: Measures | None = None
     pairs: frozenset[str] | None = None
     mistakes: list[DeckError] | None = None
-    """Those found so far, when all are wanted; None: the first one ends the reading."""
+    """The errors collected so far, or None if parsing stops at the first error."""
 
     @contextmanager
     def going_on(self) -> Generator[None]:
-        """A mistake in here is kept, and what comes after it is read too, when all are wanted."""
+        """Record a `DeckError` from the `with` block and continue, or re-raise it if errors aren't
+        being collected.
+        """
         try:
             yield
         except DeckError as error:
@@ -374,7 +388,7 @@ class BlockContext(Struct, frozen=True):
 
     @property
     def found(self) -> int:
-        """The number of mistakes so far."""
+        """The number of errors collected so far."""
         return len(self.mistakes or ())
 
 
@@ -386,49 +400,54 @@ class CueBlock(Struct, frozen=True):
 
 
 def cue(context: BlockContext, lines: list[tuple[int, str]], line: int) -> CueBlock:
-    """A block: its lines with their numbers, `line` its fence's. Raises `DeckError`."""
+    """Parse a `cue` block. Raise `DeckError` if it's invalid.
+
+    `lines` contains (line number, text) pairs, and `line` is the line number of the opening fence.
+    """
     source = context.source
-    before = context.found
-    said: list[tuple[int, str, list[DeckWord]]] = []
-    for at, text in lines:
+    errors_before = context.found
+    entries: list[tuple[int, str, list[DeckWord]]] = []
+    for line_number, text in lines:
         with context.going_on():
-            if words := source.words(text, at):
-                said.append((at, text, words))
-    if not said and context.found > before:
+            if words := source.words(text, line_number):
+                entries.append((line_number, text, words))
+    if not entries and context.found > errors_before:
         return CueBlock(None, None)
-    if not said:
+    if not entries:
         raise source.error(line, "an empty cue does nothing; write a step in it, or leave it out")
     need: Need | None = None
-    if _is_need(said[0][2]):
-        at, text, _ = said.pop(0)
+    if _is_need(entries[0][2]):
+        line_number, text, _ = entries.pop(0)
         with context.going_on():
-            need = _need(source, source.bare(text, at)[1:], at)
-        if not said:
+            need = _parse_need(source, source.bare(text, line_number)[1:], line_number)
+        if not entries:
             return CueBlock(None, need)
     trigger, alias = Trigger(), ""
-    if said[0][2][0].text in ("on", "after", "at"):
-        at, text, _ = said.pop(0)
+    if entries[0][2][0].text in ("on", "after", "at"):
+        line_number, text, _ = entries.pop(0)
         with context.going_on():
-            trigger, alias = _trigger(context, source.bare(text, at), at)
-    if not said:
+            trigger, alias = _parse_trigger(context, source.bare(text, line_number), line_number)
+    if not entries:
         raise source.error(line, "this cue has no step: say what happens, as in `kill n4`")
     steps: list[Step] = []
-    for at, text, words in said:
+    for line_number, text, words in entries:
         with context.going_on():
-            steps.append(_step(context, words, text, at))
+            steps.append(_parse_step(context, words, text, line_number))
     return CueBlock(Cue(trigger, tuple(steps), alias, line), need)
 
 
-# --- cues: before the steps ------------------------------------------------------------------------------
+# --- cues: cluster requirements and triggers -------------------------------------------------------------
 
 
 def _is_need(words: list[DeckWord]) -> bool:
-    """`start n4` is a step; `start nodes=5` and `start` alone are what a slide needs."""
+    """Return whether a line is a cluster requirement (`start` or `start nodes=5`) and not a step
+    (`start n4`).
+    """
     rest = [word.text for word in words[1:]]
     return words[0] == DeckWord("start") and all("=" in word or word == "fresh" for word in rest)
 
 
-def _need(source: DeckSource, words: list[str], line: int) -> Need:
+def _parse_need(source: DeckSource, words: list[str], line: int) -> Need:
     fields: dict[str, str] = {}
     fresh = False
     for word in words:
@@ -444,16 +463,22 @@ def _need(source: DeckSource, words: list[str], line: int) -> Need:
             fields[key] = value
     base = Need()
     return Need(
-        nodes=_whole(source, fields.get("nodes", str(base.nodes)), 1, NODES_MAX, "nodes", line),
-        architecture=_architecture(source, fields.get("architecture", base.architecture), line),
-        rooms=_whole(source, fields.get("rooms", str(base.rooms)), 0, ROOMS_MAX, "rooms", line),
-        answers_per_s=_rate(source, fields.get("answers", f"{base.answers_per_s:g}"), line),
+        nodes=_parse_integer(
+            source, fields.get("nodes", str(base.nodes)), 1, NODES_MAX, "nodes", line
+        ),
+        architecture=_parse_architecture(
+            source, fields.get("architecture", base.architecture), line
+        ),
+        rooms=_parse_integer(
+            source, fields.get("rooms", str(base.rooms)), 0, ROOMS_MAX, "rooms", line
+        ),
+        answers_per_s=_parse_rate(source, fields.get("answers", f"{base.answers_per_s:g}"), line),
         fresh=fresh,
         line=line,
     )
 
 
-def _architecture(source: DeckSource, text: str, line: int) -> ArchitectureName:
+def _parse_architecture(source: DeckSource, text: str, line: int) -> ArchitectureName:
     for name in ARCHITECTURES:
         if name == text:
             return name
@@ -461,15 +486,17 @@ def _architecture(source: DeckSource, text: str, line: int) -> ArchitectureName:
     raise source.error(line, f"there is no architecture {shown(text)}; {hint}")
 
 
-def _whole(source: DeckSource, text: str, least: int, most: int, what: str, line: int) -> int:
-    if not re.fullmatch(r"[0-9]{1,9}", text) or not least <= int(text) <= most:
+def _parse_integer(
+    source: DeckSource, text: str, minimum: int, maximum: int, label: str, line: int
+) -> int:
+    if not re.fullmatch(r"[0-9]{1,9}", text) or not minimum <= int(text) <= maximum:
         raise source.error(
-            line, f"{what} is a whole number from {least} to {most}, not {shown(text)}"
+            line, f"{label} is a whole number from {minimum} to {maximum}, not {shown(text)}"
         )
     return int(text)
 
 
-def _rate(source: DeckSource, text: str, line: int) -> float:
+def _parse_rate(source: DeckSource, text: str, line: int) -> float:
     if not re.fullmatch(NUMBER, text) or number(text) > RATE_MAX:
         raise source.error(
             line, f"answers is how many a second, from 0 to {RATE_MAX:g}, not {shown(text)}"
@@ -477,7 +504,7 @@ def _rate(source: DeckSource, text: str, line: int) -> float:
     return number(text)
 
 
-def _trigger(context: BlockContext, words: list[str], line: int) -> tuple[Trigger, str]:
+def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[Trigger, str]:
     source, alias = context.source, ""
     if len(words) >= 2 and words[-2] == "as":
         alias, words = words[-1], words[:-2]
@@ -497,8 +524,8 @@ def _trigger(context: BlockContext, words: list[str], line: int) -> tuple[Trigge
             delay = source.duration(time, line, "when a cue begins")
             return Trigger("after", delay_us=delay), alias
         case "at", [_, *_]:
-            what = predicate(source, " ".join(rest), line, context.measures)
-            return Trigger("at", predicate=what), alias
+            condition = predicate(source, " ".join(rest), line, context.measures)
+            return Trigger("at", predicate=condition), alias
         case _:
             raise source.error(
                 line,
@@ -510,17 +537,17 @@ def _trigger(context: BlockContext, words: list[str], line: int) -> tuple[Trigge
 # --- cues: steps -----------------------------------------------------------------------------------------
 
 
-def _step(context: BlockContext, words: list[DeckWord], text: str, line: int) -> Step:
+def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: int) -> Step:
     source, first = context.source, words[0].text
     if _is_need(words):
         raise source.error(line, "what a slide needs stands first in its first cue")
     if first == "say":
-        return Say(_caption(source, words[1:], line), line)
+        return Say(_parse_caption(source, words[1:], line), line)
     bare = source.bare(text, line)
     rest = bare[1:]
     match first:
         case "wait":
-            return _wait(context, rest, line)
+            return _parse_wait(context, rest, line)
         case "show":
             return Show(live(source, rest, line, context.pairs), line)
         case "hide":
@@ -538,50 +565,50 @@ def _step(context: BlockContext, words: list[DeckWord], text: str, line: int) ->
                 return Hold(line)
             return Freeze(first == "freeze", line)
         case _:
-            return _act(context, bare, line)
+            return _parse_action(context, bare, line)
 
 
-def _act(context: BlockContext, words: list[str], line: int) -> Act:
+def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
     source, name, args = context.source, words[0], words[1:]
     verb = VERBS.get(name)
     if verb is None:
-        raise source.error(line, _no_step(name))
+        raise source.error(line, _unknown_step_message(name))
     if not verb.least <= len(args) <= verb.most:
-        takes = f"`{name} {verb.takes}`" if verb.takes else f"`{name}` alone"
-        raise source.error(line, f"write {takes}, not {shown(' '.join(words))}")
+        usage = f"`{name} {verb.takes}`" if verb.takes else f"`{name}` alone"
+        raise source.error(line, f"write {usage}, not {shown(' '.join(words))}")
     if name == BEAM:
-        _of_beam(source, args, line)
+        _check_beam_action(source, args, line)
     for arg, kind in zip(args, verb.takes.split(), strict=False):
-        _argument(context, name, arg, kind.strip("[]"), line)
+        _check_argument(context, name, arg, kind.strip("[]"), line)
     if len(set(args)) < len(args):
         raise source.error(line, f"{name} is of two different nodes, not {shown(' '.join(args))}")
     return Act(name, tuple(args), line)
 
 
-def _of_beam(source: DeckSource, args: list[str], line: int) -> None:
-    act, *of = args
+def _check_beam_action(source: DeckSource, args: list[str], line: int) -> None:
+    act, *targets = args
     known = BEAM_ACTS.get(act)
     if known is None:
         raise source.error(line, f"nobody can {shown(act)} a BEAM node; {instead(act, BEAM_ACTS)}")
-    if len(of) != min(1, len(known)) or not set(of) <= set(known):
-        what = f"`{BEAM} {act}` alone" if not known else f"`{BEAM} {act} {known[0]}`"
+    if len(targets) != min(1, len(known)) or not set(targets) <= set(known):
+        usage = f"`{BEAM} {act}` alone" if not known else f"`{BEAM} {act} {known[0]}`"
         hint = f"; there are {known[0]} to {known[-1]}" if known else ""
-        raise source.error(line, f"write {what}, not {shown(' '.join(args))}{hint}")
+        raise source.error(line, f"write {usage}, not {shown(' '.join(args))}{hint}")
 
 
-def _no_step(name: str) -> str:
+def _unknown_step_message(name: str) -> str:
     if name in ("on", "after", "at"):
         return "a cue begins in one way: open another ```cue for another beginning"
     return f"{shown(name)} is no step; {instead(name, (*VERBS, *OTHERS))}"
 
 
-def _argument(context: BlockContext, name: str, arg: str, kind: str, line: int) -> None:
+def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line: int) -> None:
     source = context.source
     match kind:
         case "NODE":
             if arg != MASTER and not is_node(arg):
-                why = f"{name} takes a node, as in n4, or `{MASTER}`, not {shown(arg)}"
-                raise source.error(line, why)
+                message = f"{name} takes a node, as in n4, or `{MASTER}`, not {shown(arg)}"
+                raise source.error(line, message)
         case "NODE,NODE":
             nodes = arg.split(",")
             if not all(is_node(node) for node in nodes) or len(set(nodes)) < len(nodes):
@@ -589,7 +616,7 @@ def _argument(context: BlockContext, name: str, arg: str, kind: str, line: int) 
                     line, f"{name} takes nodes with commas between, as in n1,n2, not {shown(arg)}"
                 )
         case "COUNT":
-            _whole(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
+            _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
         case "ROOM":
             if not is_room(arg):
                 raise source.error(line, f"{name} takes a room, as in room-7, not {shown(arg)}")
@@ -598,10 +625,10 @@ def _argument(context: BlockContext, name: str, arg: str, kind: str, line: int) 
                 hint = instead(arg, sorted(context.pairs))
                 raise source.error(line, f"there is no pair {shown(arg)}; {hint}")
         case _:
-            _amount(source, name, arg, kind, line)
+            _check_value_argument(source, name, arg, kind, line)
 
 
-def _amount(source: DeckSource, name: str, arg: str, kind: str, line: int) -> None:
+def _check_value_argument(source: DeckSource, name: str, arg: str, kind: str, line: int) -> None:
     match kind:
         case "SHARE":
             if percent_of(arg) < 0:
@@ -615,17 +642,17 @@ def _amount(source: DeckSource, name: str, arg: str, kind: str, line: int) -> No
                 raise source.error(line, f"{name}: {shown(arg)} is no keep; {instead(arg, KEEPS)}")
         case "TIME":
             if late_ms_of(arg) < 0:
-                most = f"{DELAY_MS_MAX // 1_000}s"
+                maximum = f"{DELAY_MS_MAX // 1_000}s"
                 raise source.error(
                     line,
-                    f"{name} takes a time up to {most}, as in 2s or 300ms, or `{NOTHING}`, "
+                    f"{name} takes a time up to {maximum}, as in 2s or 300ms, or `{NOTHING}`, "
                     f"not {shown(arg)}",
                 )
         case _:
             pass
 
 
-def _wait(context: BlockContext, words: list[str], line: int) -> Wait:
+def _parse_wait(context: BlockContext, words: list[str], line: int) -> Wait:
     source, fallback = context.source, False
     if words[-2:] == ["else", "fallback"]:
         words, fallback = words[:-2], True
@@ -633,14 +660,14 @@ def _wait(context: BlockContext, words: list[str], line: int) -> Wait:
         raise source.error(
             line, "say how long at most: `wait PREDICATE within 3s`, perhaps `else fallback`"
         )
-    what = predicate(source, " ".join(words[:-2]), line, context.measures)
+    condition = predicate(source, " ".join(words[:-2]), line, context.measures)
     within = source.duration(words[-1], line, "the longest wait")
     if not within:
         raise source.error(line, "a wait within no time is always late; write `within 3s`")
-    return Wait(what, within, fallback, line)
+    return Wait(condition, within, fallback, line)
 
 
-def _caption(source: DeckSource, words: list[DeckWord], line: int) -> str:
+def _parse_caption(source: DeckSource, words: list[DeckWord], line: int) -> str:
     if len(words) != 1 or not words[0].quoted:
         raise source.error(line, 'a caption stands in quotes: say "Nobody is in charge."')
     text = words[0].text.replace("\\n", "\n").strip()
@@ -658,26 +685,28 @@ FORMS = (
 
 
 def claim(context: BlockContext, text: str, line: int) -> DeckClaim | None:
-    """One line of a `claim` block; None: nothing but a comment."""
+    """Parse one line of a `claim` block. Return None if the line is blank or a comment."""
     source = context.source
-    text = _without_comment(text).strip()
+    text = _strip_comment(text).strip()
     if not text:
         return None
     words = text.split()
     if words[0] == "pair" and ":" not in text:
-        return _pair(context, words, line)
+        return _parse_pair_claim(context, words, line)
     sentence, colon, rest = text.rpartition(": ")
     if not colon or not sentence.strip() or not rest.strip():
         raise source.error(line, f"a claim is written {FORMS}, not {shown(text)}")
-    said = rest.split()
-    predicted = said[-2:] == ["as", "predicted"]
-    when, alias, within, measured = _when(source, said[:-2] if predicted else said, line)
-    what = predicate(source, " ".join(measured), line, context.measures)
+    tokens = rest.split()
+    predicted = tokens[-2:] == ["as", "predicted"]
+    when, alias, within, measured = _parse_timing(
+        source, tokens[:-2] if predicted else tokens, line
+    )
+    condition = predicate(source, " ".join(measured), line, context.measures)
     sentence = sentence.strip().strip('"')
-    return DeckClaim(sentence, what, when, alias, within, line=line, predicted=predicted)
+    return DeckClaim(sentence, condition, when, alias, within, line=line, predicted=predicted)
 
 
-def _pair(context: BlockContext, words: list[str], line: int) -> DeckClaim:
+def _parse_pair_claim(context: BlockContext, words: list[str], line: int) -> DeckClaim:
     if len(words) != 2:
         raise context.source.error(line, "say which: `pair two-masters`")
     if context.pairs is not None and words[1] not in context.pairs:
@@ -686,39 +715,41 @@ def _pair(context: BlockContext, words: list[str], line: int) -> DeckClaim:
     return DeckClaim("", None, "at", "end", pair=words[1], line=line)
 
 
-def _when(source: DeckSource, words: list[str], line: int) -> tuple[When, str, int, list[str]]:
+def _parse_timing(
+    source: DeckSource, words: list[str], line: int
+) -> tuple[When, str, int, list[str]]:
     match words:
         case [*measured, "always"]:
             return "always", "", 0, measured
         case [*measured, "always", "since", alias]:
-            return "always", _alias(source, alias, line), 0, measured
+            return "always", _parse_cue_name(source, alias, line), 0, measured
         case [*measured, "within", time]:
-            return "within", "", _within(source, time, line), measured
+            return "within", "", _parse_deadline(source, time, line), measured
         case [*measured, "within", time, "of", alias]:
-            within = _within(source, time, line)
-            return "within", _alias(source, alias, line), within, measured
+            within = _parse_deadline(source, time, line)
+            return "within", _parse_cue_name(source, alias, line), within, measured
         case [*measured, "at", alias]:
-            return "at", _alias(source, alias, line), 0, measured
+            return "at", _parse_cue_name(source, alias, line), 0, measured
         case _:
             raise source.error(
                 line, f"say when it must be so: {FORMS}; {shown(' '.join(words))} says neither"
             )
 
 
-def _within(source: DeckSource, text: str, line: int) -> int:
+def _parse_deadline(source: DeckSource, text: str, line: int) -> int:
     us = source.duration(text, line, "the time a claim has")
     if not us:
         raise source.error(line, "within no time nothing can be measured; write `within 3s`")
     return us
 
 
-def _alias(source: DeckSource, text: str, line: int) -> str:
+def _parse_cue_name(source: DeckSource, text: str, line: int) -> str:
     if not ALIAS.fullmatch(text):
         raise source.error(line, f"{shown(text)} is not the name of a cue")
     return text
 
 
-def _without_comment(text: str) -> str:
+def _strip_comment(text: str) -> str:
     if text.lstrip().startswith("#"):
         return ""
     return text.split(" # ")[0]

@@ -17,10 +17,12 @@ DECK_LIMITS: Final[dict[Resource, tuple[int, str]]] = {
 }
 """The maximum and the unit of each resource, for a deck together with the files that it includes."""
 MISTAKES_MAX: Final = 100
-"""Mistakes that are collected before reading stops. Finding a hint for each one takes time."""
+"""Maximum number of errors to collect before parsing stops. Finding a suggestion for each error is
+slow.
+"""
 PARAGRAPH_CHARS_MAX: Final = 10_000
 DEPTH_MAX: Final = 32
-"""Levels of nesting in YAML and in inline Markdown."""
+"""Maximum nesting depth of YAML and inline Markdown."""
 ALIAS_GROWTH_MAX: Final = 10
 """The factor by which aliases may enlarge a piece of YAML."""
 CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff]")
@@ -28,7 +30,7 @@ CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udff
 
 
 class DeckLimitError(Exception):
-    """A deck exceeds a limit. Reading stops, even if the caller collects all mistakes."""
+    """A deck exceeds a limit. Parsing stops, even if the caller collects all errors."""
 
     def __init__(self, message: str, line: int = 1) -> None:
         super().__init__(message)

@@ -1,4 +1,4 @@
-"""Turns Markdown into styled blocks, with an error for what no stage can show."""
+"""Conversion of Markdown to styled blocks. Markdown that a slide can't display raises `DeckError`."""
 
 from __future__ import annotations
 
@@ -23,9 +23,11 @@ from talk.deck.limits import (
 from talk.deck.model import Block, BlockKind, Run, Style
 
 OURS: Final = ("live", "cue", "claim")
-"""Languages of fenced blocks that are not code."""
+"""Languages of the fenced blocks that control the talk instead of displaying code."""
 FILE: Final = "file"
-"""Of one that names a file instead of having its lines. presenterm knows it too, as far as line numbers."""
+"""Language of a fenced block that includes code from a file. presenterm supports it too, but
+selects lines only by number.
+"""
 _STYLES: Final[dict[str, Style]] = {
     "strong": "strong",
     "em": "em",
@@ -35,49 +37,52 @@ _STYLES: Final[dict[str, Style]] = {
 
 
 def blocks(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> list[Block]:
-    """The blocks of one piece of Markdown. Raises `DeckError` for what no stage can show."""
+    """Convert a Markdown node to blocks. Raise `DeckError` if a slide can't display it."""
     line = line_of(node)
     match node.type:
         case "paragraph":
-            return [_text(source, node, "text", depth)]
+            return [_text_block(source, node, "text", depth)]
         case "heading":
-            return [_text(source, node, "heading", int(node.tag[1:]) - 1)]
+            return [_text_block(source, node, "heading", int(node.tag[1:]) - 1)]
         case "bullet_list" | "ordered_list":
-            return _list(source, node, depth)
+            return _list_blocks(source, node, depth)
         case "blockquote":
-            return [_quoted(block) for inner in node.children for block in blocks(source, inner)]
+            return [
+                _quote_block(block) for inner in node.children for block in blocks(source, inner)
+            ]
         case "table":
-            return [Block("table", (), rows=_rows(source, node), line=line)]
+            return [Block("table", (), rows=_table_rows(source, node), line=line)]
         case "fence" | "code_block":
-            return [_code(source, node, depth)]
+            return [_code_block(source, node, depth)]
         case "html_block":
             raise source.error(
-                line, f"a comment stands on a line of its own, outside of lists: {_start(node)}"
+                line,
+                f"a comment stands on a line of its own, outside of lists: {_quote_node(node)}",
             )
         case "hr":
             raise source.error(line, "a slide cannot end inside of a list or a quotation")
         case _:
-            raise source.error(line, f"a slide cannot show this: {_start(node)}")
+            raise source.error(line, f"a slide cannot show this: {_quote_node(node)}")
 
 
 def line_of(node: SyntaxTreeNode) -> int:
-    """The node's first line, from 1."""
+    """Return the number of a Markdown node's first line, counted from 1."""
     return node.map[0] + 1 if node.map else 1
 
 
 def language(node: SyntaxTreeNode) -> str:
-    """The word after the ``` of a fence, up to the first blank or `+`."""
+    """Return the language of a fenced block, which ends at the first space or `+`."""
     info = node.info.split()
     return info[0].split("+")[0] if info else ""
 
 
 def styled(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[Run, ...], ...]:
-    """The text of a paragraph or a heading: its lines as written, each in runs of one style."""
+    """Return the source lines of a paragraph or heading, each split into runs of one style."""
     lines: list[list[Run]] = [[]]
     line = line_of(node)
     for inline in node.children:
-        _inline(source, inline, "", lines, line)
-    trimmed = (_joined(runs) for runs in lines)
+        _append_inline(source, inline, "", lines, line)
+    trimmed = (_merge_runs(runs) for runs in lines)
     return tuple(runs for runs in trimmed if runs)
 
 
@@ -85,10 +90,10 @@ def plain(lines: tuple[tuple[Run, ...], ...]) -> str:
     return " ".join("".join(text for text, _ in runs) for runs in lines)
 
 
-def _inline(
+def _append_inline(
     source: DeckSource, node: SyntaxTreeNode, style: Style, lines: list[list[Run]], line: int
 ) -> None:
-    at = line + len(lines) - 1
+    line_number = line + len(lines) - 1
     match node.type:
         case "text" | "code_inline":
             lines[-1].append((replace_controls(node.content), _STYLES.get(node.type, style)))
@@ -96,54 +101,59 @@ def _inline(
             lines.append([])
         case "html_inline":
             raise source.error(
-                at, f"{shown(node.content)} stands among words; put it on a line of its own"
+                line_number,
+                f"{shown(node.content)} stands among words; put it on a line of its own",
             )
         case "image":
-            raise source.error(at, "a terminal shows no image; show something live, or use words")
+            raise source.error(
+                line_number, "a terminal shows no image; show something live, or use words"
+            )
         case _:
             for inner in node.children:
-                _inline(source, inner, _STYLES.get(node.type, style), lines, line)
+                _append_inline(source, inner, _STYLES.get(node.type, style), lines, line)
 
 
-def _joined(runs: list[Run]) -> tuple[Run, ...]:
-    """Neighbours of one style as one run, without blanks at either end."""
-    found: list[Run] = []
+def _merge_runs(runs: list[Run]) -> tuple[Run, ...]:
+    """Merge adjacent runs that have the same style, and strip whitespace from both ends of the
+    line.
+    """
+    merged: list[Run] = []
     for text, style in runs:
-        if found and found[-1][1] == style:
-            found[-1] = (found[-1][0] + text, style)
+        if merged and merged[-1][1] == style:
+            merged[-1] = (merged[-1][0] + text, style)
         elif text:
-            found.append((text, style))
-    if found:
-        found[0] = (found[0][0].lstrip(), found[0][1])
-        found[-1] = (found[-1][0].rstrip(), found[-1][1])
-    return tuple(run for run in found if run[0])
+            merged.append((text, style))
+    if merged:
+        merged[0] = (merged[0][0].lstrip(), merged[0][1])
+        merged[-1] = (merged[-1][0].rstrip(), merged[-1][1])
+    return tuple(run for run in merged if run[0])
 
 
-def _text(source: DeckSource, node: SyntaxTreeNode, kind: BlockKind, depth: int) -> Block:
+def _text_block(source: DeckSource, node: SyntaxTreeNode, kind: BlockKind, depth: int) -> Block:
     return Block(kind, styled(source, node), depth=depth, line=line_of(node))
 
 
-def _list(source: DeckSource, node: SyntaxTreeNode, depth: int) -> list[Block]:
+def _list_blocks(source: DeckSource, node: SyntaxTreeNode, depth: int) -> list[Block]:
     ordered = node.type == "ordered_list"
     first = int(node.attrs.get("start", 1)) if ordered else 0
-    found: list[Block] = []
-    for place, item in enumerate(node.children):
+    items: list[Block] = []
+    for index, item in enumerate(node.children):
         inner = [block for child in item.children for block in blocks(source, child, depth + 1)]
         kind: BlockKind = "number" if ordered else "item"
-        number = first + place if ordered else 0
+        number = first + index if ordered else 0
         lines: tuple[tuple[Run, ...], ...] = ()
         if item.children and item.children[0].type == "paragraph":
             lines = inner.pop(0).lines
-        found.append(Block(kind, lines, number=number, depth=depth, line=line_of(item)))
-        found.extend(inner)
-    return found
+        items.append(Block(kind, lines, number=number, depth=depth, line=line_of(item)))
+        items.extend(inner)
+    return items
 
 
-def _quoted(block: Block) -> Block:
+def _quote_block(block: Block) -> Block:
     return Block("quote", block.lines, rows=block.rows, line=block.line)
 
 
-def _rows(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[str, ...], ...]:
+def _table_rows(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[str, ...], ...]:
     return tuple(
         tuple(plain(styled(source, cell)) for cell in row.children)
         for part in node.children
@@ -151,17 +161,19 @@ def _rows(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[str, ...], ..
     )
 
 
-def _code(source: DeckSource, node: SyntaxTreeNode, depth: int) -> Block:
-    said = language(node) if node.type == "fence" else ""
-    if said in OURS:
-        raise source.error(line_of(node), f"a {said} block stands outside of lists and quotations")
+def _code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> Block:
+    block_language = language(node) if node.type == "fence" else ""
+    if block_language in OURS:
+        raise source.error(
+            line_of(node), f"a {block_language} block stands outside of lists and quotations"
+        )
     text = node.content.expandtabs(4).rstrip("\n")
     rows = (row.rstrip() for row in text.split("\n"))
     lines: tuple[tuple[Run, ...], ...] = tuple(((row, "code"),) for row in rows)
-    return Block("code", lines, depth=depth, language=said, line=line_of(node))
+    return Block("code", lines, depth=depth, language=block_language, line=line_of(node))
 
 
-def _start(node: SyntaxTreeNode) -> str:
+def _quote_node(node: SyntaxTreeNode) -> str:
     return shown(node.content or node.type.replace("_", " "))
 
 
@@ -178,7 +190,7 @@ class _CountedTokens(list[Token]):
 
 
 def _check_paragraphs(tokens: list[Token], budget: DeckBudget) -> None:
-    """Reject the text that the inline parser would take too long for."""
+    """Reject text that would take the inline parser too long to process."""
     for token in tokens:
         if token.type != "inline":
             continue

@@ -1,7 +1,7 @@
-"""A deck as values: slides, live pictures beside them, cues that act, claims that are checked.
+"""The data model of a deck: slides, live diagrams, cues and claims.
 
-`talk.deck.parser` makes them. Durations are microseconds. Every part keeps its line in the file, so that an error found
-late can still name it.
+`talk.deck.parser` creates these values. Durations are in microseconds unless stated otherwise. Each
+element keeps its source line number, so that later errors can refer to it.
 """
 
 from __future__ import annotations
@@ -15,51 +15,51 @@ from talk.deck.limits import replace_controls
 
 Relation = Literal[">", ">=", "<=", "<", "="]
 ALL: Final = -1.0
-"""A bound that means: as many as there are (the measure's own denominator)."""
+"""Sentinel for the bound `all`, which stands for the measure's total (its denominator)."""
 
-# --- what is written on a slide --------------------------------------------------------------------
+# --- slide text ------------------------------------------------------------------------------------
 
 Style = Literal["", "strong", "em", "code", "link"]
 Run = tuple[str, Style]
-"""A piece of one line in one style."""
+"""A span of text within a line, and its style."""
 BlockKind = Literal["text", "item", "number", "quote", "code", "table", "heading"]
 
 
 class Block(Struct, frozen=True):
-    """A paragraph, a list item, a table: what is revealed together."""
+    """A unit of slide content that is revealed at once, such as a paragraph, list item or table."""
 
     kind: BlockKind
     lines: tuple[tuple[Run, ...], ...]
-    """Lines as written; paragraphs are wrapped when drawn. Of a table: unused."""
+    """The source lines. Paragraphs are wrapped when they are drawn. Tables don't use this field."""
     step: int = 0
-    """After how many pauses it is shown."""
+    """Number of pauses before the block is revealed."""
     column: int = 0
-    """0: the whole width; 1, 2: one of two columns."""
+    """The column that contains the block (1 or 2), or 0 for the full width."""
     number: int = 0
-    """Of a numbered item."""
+    """The number of an item in an ordered list."""
     depth: int = 0
-    """Of an item: how far in."""
+    """The nesting level of a list item."""
     rows: tuple[tuple[str, ...], ...] = ()
-    """Of a table: its rows, the first is the head."""
+    """The rows of a table, starting with the header."""
     language: str = ""
-    """Of code: its name, or the ending of its file's."""
+    """The language of a code block, as a name or a file extension."""
     line: int = 0
     file: str = ""
-    """Of code that was cut out of one: where that is."""
+    """Path of the source file, if the block is a code excerpt."""
 
 
-# --- what is shown live ----------------------------------------------------------------------------
+# --- live diagrams ---------------------------------------------------------------------------------
 
 Place = Literal["right", "below", "whole"]
 
 
 class Live(Struct, frozen=True):
-    """A live picture: `ring`, `matrix`, `pair two-masters`, `overlay calm`."""
+    """A live diagram on a slide, such as `ring`, `matrix`, `pair two-masters` or `overlay calm`."""
 
     kind: str
     """One of `talk.deck.vocabulary.LIVES`."""
     subject: str = ""
-    """What it is of, where a kind needs to know: a pair's name, a room, a key."""
+    """The diagram's argument, if it takes one, such as an experiment name, a room or a key."""
     options: dict[str, str] = {}
     place: Place = "right"
     line: int = 0
@@ -69,9 +69,10 @@ class Live(Struct, frozen=True):
 
 
 class Predicate(Struct, frozen=True):
-    """A measure of what happens, against a bound: `suspecting n4 >= 1`, `views = 1`.
+    """A condition that compares a measure with a bound, such as `suspecting n4 >= 1` or `views =
+    1`.
 
-    Cues wait for one and claims are judged by one: there is no second way to say what is so.
+    Cues wait for predicates, and claims are evaluated with them.
     """
 
     measure: str
@@ -79,35 +80,41 @@ class Predicate(Struct, frozen=True):
     args: tuple[str, ...] = ()
     relation: Relation = ">="
     bound: float = 0.0
-    """In the measure's own unit; `ALL`: its denominator."""
+    """The bound in the measure's unit, or `ALL` for the measure's total."""
     text: str = ""
-    """As it was written."""
+    """The condition as written in the deck."""
     beam: bool = False
-    """Of the real BEAM nodes, not of ours."""
+    """Whether the condition applies to the BEAM nodes instead of the masterless cluster."""
 
 
 When = Literal["always", "within", "at"]
 
 
 class DeckClaim(Struct, frozen=True):
-    """A sentence the audience reads, and what must be measured for it to be true.
+    """A statement that the audience reads, and the condition that verifies it.
 
-    An alias names a cue; its moment is when the cue's first act was done (of a cue without acts: when
-    it began), and no alias means when the slide was entered. `always`: at every moment since then;
-    broken by the first at which it is not so. `within`: at some moment until `within_us` later. `at`:
-    once, as soon as it can be known then; "end" is when all cues of the slide are over.
+    A claim is timed from the first action of the cue named by `alias`, or from the start of that
+    cue if it has no actions. Without an alias, it is timed from when the slide was entered. `when`
+    selects the rule:
+
+    - `always`: the condition must hold at every moment from then on.
+    - `within`: the condition must hold at some moment within `within_us`.
+    - `at`: the condition is evaluated once, as soon as it can be measured. The alias "end" means
+      after all cues of the slide have finished.
     """
 
     text: str
     predicate: Predicate | None
-    """None: the claims of a pair, whose name is `pair`."""
+    """The condition, or None if this entry stands for all claims of the experiment named by `pair`.
+    """
     when: When = "always"
     alias: str = ""
     within_us: int = 0
     pair: str = ""
     line: int = 0
     predicted: bool = False
-    """It says what goes wrong, and that this was to be expected: no good news when it holds."""
+    """Whether the claim predicts a failure, so that it isn't displayed as a success when it holds.
+    """
 
 
 # --- cues ------------------------------------------------------------------------------------------
@@ -116,8 +123,9 @@ TriggerKind = Literal["enter", "key", "after", "at"]
 
 
 class Trigger(Struct, frozen=True):
-    """The beginning of a cue: with its slide, by the presenter's key, some time after, or once something
-    is so."""
+    """The event that starts a cue: entering the slide, a key press, a delay, or a condition
+    becoming true.
+    """
 
     kind: TriggerKind = "enter"
     delay_us: int = 0
@@ -125,7 +133,7 @@ class Trigger(Struct, frozen=True):
 
 
 class Act(Struct, frozen=True, tag="act"):
-    """Do something to the cluster: a verb of `talk.deck.vocabulary.VERBS` and what it is done to."""
+    """A cue step that acts on the cluster. `verb` is a key of `talk.deck.vocabulary.VERBS`."""
 
     verb: str
     args: tuple[str, ...] = ()
@@ -133,49 +141,51 @@ class Act(Struct, frozen=True, tag="act"):
 
     @property
     def words(self) -> str:
-        """The action as a deck writes it: `kill n4`."""
+        """The action in deck syntax, such as `kill n4`."""
         return " ".join((self.verb, *self.args))
 
 
 class Wait(Struct, frozen=True, tag="wait"):
-    """Go on when something is so. Past `within_us` the cue is late."""
+    """A cue step that waits until a condition is true. The cue is late if that takes longer than
+    `within_us`.
+    """
 
     predicate: Predicate
     within_us: int
     fallback: bool = False
-    """Past that, the stage goes on from the recording by itself."""
+    """Whether the stage switches to the fallback recording automatically on timeout."""
     line: int = 0
 
 
 class Hold(Struct, frozen=True, tag="hold"):
-    """Go on when the presenter says so."""
+    """A cue step that waits for the presenter's key press."""
 
     line: int = 0
 
 
 class Say(Struct, frozen=True, tag="say"):
-    """Put a caption under the picture: at most two lines."""
+    """A cue step that displays a caption of up to two lines below the diagram."""
 
     text: str
     line: int = 0
 
 
 class Show(Struct, frozen=True, tag="show"):
-    """Another live picture from here on; None: the slide's words and code alone."""
+    """A cue step that switches to another live diagram, or hides the diagram if `live` is None."""
 
     live: Live | None
     line: int = 0
 
 
 class Freeze(Struct, frozen=True, tag="freeze"):
-    """The picture stands still (or goes on); the cluster runs."""
+    """A cue step that freezes or unfreezes the diagram. The cluster keeps running."""
 
     on: bool = True
     line: int = 0
 
 
 class Sleep(Struct, frozen=True, tag="sleep"):
-    """Let so much time of the cluster pass."""
+    """A cue step that waits for `us` microseconds of cluster time."""
 
     us: int
     line: int = 0
@@ -185,24 +195,28 @@ Step = Act | Wait | Hold | Say | Show | Freeze | Sleep
 
 
 class Cue(Struct, frozen=True):
-    """A trigger, and steps one after another."""
+    """A trigger and the sequence of steps that it starts."""
 
     trigger: Trigger = Trigger()
     steps: tuple[Step, ...] = ()
     alias: str = ""
-    """What claims and other cues call it: its moment is when its first act was done."""
+    """The name by which claims refer to this cue. Such claims are timed from the cue's first
+    action.
+    """
     line: int = 0
 
 
 class Need(Struct, frozen=True):
-    """The cluster a slide begins with. Equal needs can follow one another without a new cluster."""
+    """The cluster that a slide requires. Consecutive slides with equal requirements can share a
+    cluster.
+    """
 
     nodes: int = 5
     architecture: ArchitectureName = "masterless"
     rooms: int = 0
     answers_per_s: float = 40.0
     fresh: bool = False
-    """A new cluster, whatever runs."""
+    """Whether to start a new cluster even if the running cluster matches."""
     line: int = 0
 
     def same_as(self, other: Need) -> bool:
@@ -215,69 +229,77 @@ class Need(Struct, frozen=True):
 
 class Slide(Struct, frozen=True):
     number: int
-    """From 1."""
+    """The slide's number, counted from 1."""
     title: str = ""
     subtitle: str = ""
     blocks: tuple[Block, ...] = ()
     steps: int = 0
-    """How many pauses it has."""
+    """Number of pauses on the slide."""
     lives: tuple[Live, ...] = ()
-    """The first is shown when the slide is entered; None of them: words alone."""
+    """The slide's live diagrams. The first is displayed when the slide is entered."""
     cues: tuple[Cue, ...] = ()
     claims: tuple[DeckClaim, ...] = ()
     notes: str = ""
     need: Need | None = None
-    """None: it goes on with whatever runs."""
+    """The required cluster, or None to continue with the running cluster."""
     stage: int = 0
-    """Which part of the talk it begins (1 to 7); 0: it is in the one before it."""
+    """Number of the part of the talk that this slide starts (1 to 7), or 0 if it continues the
+    previous part.
+    """
     question: int = 0
-    """Which question of the Q & A it answers; it is jumped to, not walked to."""
+    """Number of the audience question that this slide answers, or 0. Question slides are outside
+    the main sequence.
+    """
     appendix: bool = False
-    """Behind the end: shown when asked for."""
+    """Whether the slide is in the appendix, which is displayed only on request."""
     middle: bool = False
-    """Its words stand in the middle of the screen."""
+    """Whether the text is centered on the screen."""
     seconds: float = 0.0
-    """How long the speaker plans to stay; 0: not planned."""
+    """Planned duration of the slide in seconds, or 0 if there is no plan."""
     still: bool = False
-    """Left out of the run: `skip_slide`."""
+    """Whether the slide is skipped because of a `skip_slide` command."""
     line: int = 0
     columns: tuple[int, int] = (1, 1)
-    """How the widths of columns 1 and 2 relate, where blocks stand in them."""
+    """Relative widths of the two columns."""
     path: str = ""
-    """The file that `line` is of: a deck can be made of several."""
+    """Path of the file that `line` refers to. A deck can consist of several files."""
     part: str = ""
-    """The name of the part of the talk that it begins."""
+    """Name of the part of the talk that this slide starts."""
 
     @property
     def turns(self) -> bool:
-        """Whether code and pictures take turns: it has code, and a cue shows another picture, or none."""
+        """Whether the slide alternates between code and diagrams, because it has code and a `show`
+        or `hide` step.
+        """
         shows = any(isinstance(step, Show) for cue in self.cues for step in cue.steps)
         return shows and any(block.kind == "code" for block in self.blocks)
 
     @property
     def words_alone(self) -> bool:
-        """Whether nothing on it needs a cluster."""
+        """Whether the slide has only static content and so doesn't need a cluster."""
         return not (self.lives or self.cues or self.claims)
 
 
 def acts(slide: Slide) -> list[Act]:
-    """All that a slide does to the cluster."""
+    """Return the actions of all cues on a slide."""
     return [step for cue in slide.cues for step in cue.steps if isinstance(step, Act)]
 
 
 def pictures_of(slide: Slide) -> tuple[Live, ...]:
-    """Every picture of a slide: written on it, and shown by its cues."""
-    by_cues = (step.live for cue in slide.cues for step in cue.steps if isinstance(step, Show))
-    return (*slide.lives, *(live for live in by_cues if live is not None))
+    """Return all diagrams of a slide, including those that its cues display."""
+    cue_diagrams = (step.live for cue in slide.cues for step in cue.steps if isinstance(step, Show))
+    return (*slide.lives, *(live for live in cue_diagrams if live is not None))
 
 
 def line_text(line: tuple[Run, ...]) -> str:
-    """The words of a line, without their styles."""
+    """Return the text of a line without its styles."""
     return "".join(text for text, _ in line)
 
 
 def walked(slide: Slide) -> bool:
-    """Whether it is part of the way from the first slide to the last."""
+    """Return whether a slide is in the main sequence, which excludes question, appendix and skipped
+    slides.
+    """
     return not (slide.question or slide.appendix or slide.still)
 
 
@@ -287,30 +309,34 @@ class Deck(Struct, frozen=True):
     sub_title: str = ""
     author: str = ""
     seconds: float = 0.0
-    """How long the talk may take; 0: not said."""
+    """Planned duration of the talk in seconds, or 0 if it isn't specified."""
     fallback: str = ""
-    """The recording of a rehearsal, beside the deck."""
+    """Path of the fallback recording, relative to the deck."""
     path: str = ""
 
     @property
     def parts(self) -> tuple[str, ...]:
-        """The names of its parts, in their order."""
+        """The names of the talk's parts, in order."""
         return tuple(slide.part for slide in self.slides if slide.part)
 
     def needed(self, place: int) -> Need | None:
-        """The cluster that a slide begins with: its own word, or the last one before it."""
-        asked = (slide.need for slide in reversed(self.slides[: place + 1]))
-        return next((need for need in asked if need is not None), None)
+        """Return the cluster requirement of the slide at index `place`, which may be inherited from
+        an earlier slide.
+        """
+        needs = (slide.need for slide in reversed(self.slides[: place + 1]))
+        return next((need for need in needs if need is not None), None)
 
     def needed_after(self, place: int) -> Need | None:
-        """The need with which the next slide begins that is more than words."""
+        """Return the cluster requirement of the first slide after index `place` that uses a
+        cluster.
+        """
         later = range(place + 1, len(self.slides))
-        shows = next((n for n in later if not self.slides[n].words_alone), None)
-        return None if shows is None else self.needed(shows)
+        next_index = next((n for n in later if not self.slides[n].words_alone), None)
+        return None if next_index is None else self.needed(next_index)
 
 
 class DeckError(Exception):
-    """A mistake in a deck: where, and what to write instead. `str()` is `path:line: sentence`."""
+    """An error in a deck, formatted as `path:line: message`."""
 
     def __init__(self, path: str, line: int, sentence: str) -> None:
         sentence = replace_controls(sentence)

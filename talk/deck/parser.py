@@ -1,8 +1,9 @@
-"""Reads decks: Markdown that presenterm can show too, with `live`, `cue` and `claim` blocks.
+"""Parser for decks, which are presenterm-compatible Markdown with `live`, `cue` and `claim` blocks.
 
-Splits the text into slides, applies comments (`talk.deck.comments`) and reports the first mistake or all of them, each
-with its line and what to write instead. Only `open_deck` and `mistakes` read the disk. Blocks are parsed in
-`talk.deck.grammar`, and a slide grows in `talk.deck.slide_draft`.
+The parser splits the text into slides and applies the commands in comments (`talk.deck.comments`).
+It reports either the first error or all errors, each with a line number and a suggested correction.
+`talk.deck.grammar` parses the blocks, and `talk.deck.slide_draft` assembles each slide. `read_deck`
+does no I/O of its own.
 """
 
 from __future__ import annotations
@@ -28,19 +29,20 @@ from talk.deck.slide_draft import DeckState, SlideDraft
 
 FILE_KEYS: Final = ("path", "language", "cut", "start_line", "end_line")
 CHARS_MAX: Final = 250_000
-"""Of one file. More takes seconds to read, and no talk has it."""
+"""Maximum number of characters in one file. A larger file would take seconds to parse."""
 BYTES_MAX: Final = 4 * CHARS_MAX + 4
-"""A character takes up to four bytes, and so does a byte order mark."""
+"""Maximum file size in bytes. Each character and the byte order mark take up to four bytes."""
 SLIDES_MAX: Final = 500
 CONTROL: Final = re.compile(r"[\x01-\x08\x0b-\x0c\x0e-\x1f\x7f-\x9f]")
 INCLUDES_MAX: Final = 64
-"""Files that a deck may be made of."""
+"""Maximum number of files that a deck can include."""
 _SOURCE_CHARS_MIN: Final = 16_000
-"""The least that a search in a source file counts for, which limits the number of searches."""
+"""Minimum cost of one search in a source file, in characters. This limits the number of searches.
+"""
 _FRAME_CHARS: Final = 1_000
 """The layout cost of an empty slide."""
 Load = Callable[[str], str]
-"""The text of an included file, by its path; raises OSError or UnicodeError."""
+"""A function that returns the text of an included file, or raises `OSError` or `UnicodeError`."""
 
 
 def read_deck(
@@ -51,10 +53,10 @@ def read_deck(
     pairs: frozenset[str] | None = None,
     load: Load | None = None,
 ) -> Deck:
-    """A deck. Raises `DeckError`, whatever the text.
+    """Parse the text of a deck. Any invalid input raises `DeckError`.
 
-    `measures`, `pairs`: those there are; None: any name will do. `load`: how an included file is
-    read; None: none can be.
+    `measures` and `pairs` contain the valid measures and experiment names, or are None to accept
+    any name. `load` reads included files. If it is None, the deck can't include files.
     """
     reader = _Reader(BlockContext(DeckSource(path), measures, pairs), load)
     reader.read(text, path)
@@ -64,31 +66,33 @@ def read_deck(
 def open_deck(
     path: str, *, measures: Measures | None = None, pairs: frozenset[str] | None = None
 ) -> Deck:
-    """A deck from the disk, with what it includes. Raises `DeckError`."""
+    """Read and parse a deck file and the files that it includes. Raise `DeckError` on failure."""
     try:
         text = from_disk(path)
     except (OSError, UnicodeError, ValueError) as error:
-        raise DeckError(path, 1, _why(error)) from None
+        raise DeckError(path, 1, _describe_read_error(error)) from None
     return read_deck(text, path, measures=measures, pairs=pairs, load=from_disk)
 
 
 def mistakes(
     path: str, *, measures: Measures | None = None, pairs: frozenset[str] | None = None
 ) -> list[DeckError]:
-    """Every mistake in a deck from the disk that one reading can find, file by file and line by line."""
-    found: list[DeckError] = []
-    reader = _Reader(BlockContext(DeckSource(path), measures, pairs, found), from_disk)
+    """Return all errors that one pass finds in a deck file and its includes, sorted by file and
+    line.
+    """
+    errors: list[DeckError] = []
+    reader = _Reader(BlockContext(DeckSource(path), measures, pairs, errors), from_disk)
     try:
         reader.read(from_disk(path), path)
         reader.deck(path)
     except (OSError, UnicodeError, ValueError) as error:
-        found.append(DeckError(path, 1, _why(error)))
+        errors.append(DeckError(path, 1, _describe_read_error(error)))
     except DeckError as error:
-        found.append(error)
+        errors.append(error)
     except DeckLimitError as error:
-        found.append(DeckError(path, error.line, str(error)))
-    files = list(dict.fromkeys([path, *(error.path for error in found)]))
-    unique = {str(error): error for error in found}
+        errors.append(DeckError(path, error.line, str(error)))
+    files = list(dict.fromkeys([path, *(error.path for error in errors)]))
+    unique = {str(error): error for error in errors}
     return sorted(unique.values(), key=lambda error: (files.index(error.path), error.line))
 
 
@@ -104,7 +108,7 @@ def from_disk(path: str) -> str:
     return text
 
 
-def _why(error: Exception) -> str:
+def _describe_read_error(error: Exception) -> str:
     if isinstance(error, OSError):
         return f"this file cannot be read: {error.strerror or error}"
     if isinstance(error, UnknownTextError):
@@ -124,12 +128,12 @@ class _Reader:
         self._front: dict[str, DeckSetting] = {}
         self._slides: list[Slide] = []
         self._draft = SlideDraft(context, 1)
-        self._standing = DeckState()
-        self._open: list[str] = []
+        self._deck_state = DeckState()
+        self._include_stack: list[str] = []
         self._included = 0
         self._budget = DeckBudget()
-        self._full = False
-        """There were too many slides: that is said once."""
+        self._slide_limit_reported = False
+        """Whether the error about too many slides has already been reported."""
 
     # --- files -------------------------------------------------------------------------------------
 
@@ -150,122 +154,122 @@ class _Reader:
             raise source.error(
                 line, f"a control character ({name}) is an order, not text: take it out"
             )
-        self._open.append(os.path.normpath(path))
+        self._include_stack.append(os.path.normpath(path))
         for node in parse(text, self._budget).children:
             with self._context.going_on():
-                self._node(node)
-        self._open.pop()
+                self._parse_node(node)
+        self._include_stack.pop()
 
     def _include(self, value: str, line: int) -> None:
         outer = self._context
         path = os.path.normpath(os.path.join(os.path.dirname(outer.source.path), value))
         self._included += 1
-        if path in self._open:
+        if path in self._include_stack:
             raise outer.source.error(line, f"{shown(value)} includes itself")
         if self._included > INCLUDES_MAX:
             raise outer.source.error(line, f"a deck is made of at most {INCLUDES_MAX} files")
-        text = self._text(path, value, line)
+        text = self._load_include(path, value, line)
         self._context = replace(outer, source=DeckSource(path))
         self._draft.context = self._context
         self._read_file(text, path)
         self._context = self._draft.context = outer
 
-    def _text(self, path: str, value: str, line: int) -> str:
-        """Of another file, which the deck calls `value`."""
+    def _load_include(self, path: str, value: str, line: int) -> str:
+        """Return the text of an included file. `value` is its path as written in the deck."""
         source = self._context.source
         if self._load is None:
             raise source.error(line, "here no other file can be included")
         try:
             return self._load(path)
         except (OSError, UnicodeError, ValueError) as error:
-            raise source.error(line, f"{shown(value)}: {_why(error)}") from None
+            raise source.error(line, f"{shown(value)}: {_describe_read_error(error)}") from None
 
-    # --- what stands in them -----------------------------------------------------------------------
+    # --- Markdown nodes ----------------------------------------------------------------------------
 
-    def _node(self, node: SyntaxTreeNode) -> None:
+    def _parse_node(self, node: SyntaxTreeNode) -> None:
         source, line = self._context.source, line_of(node)
         is_file_block = node.type == "fence" and language(node) == FILE
         if is_file_block or node.type in ("front_matter", "html_block"):
             self._budget.spend("yaml", len(re.findall(r"[][{},:?]|-\s", node.content)), line)
         match node.type:
             case "front_matter":
-                self._front_matter(node, line)
+                self._parse_front_matter(node, line)
             case "hr":
-                if line == 1 and not self._slides and len(self._open) == 1:
+                if line == 1 and not self._slides and len(self._include_stack) == 1:
                     raise source.error(
                         1, "the front matter that begins here is not closed; end it with ---"
                     )
-                self._end(line)
+                self._end_slide(line)
             case "html_block":
                 self._draft.begin(line)
-                for said in comment(source, node.content, line, self._context.going_on):
+                for item in comment(source, node.content, line, self._context.going_on):
                     with self._context.going_on():
-                        self._said(said)
+                        self._apply_comment(item)
             case "heading" if node.markup in ("=", "-"):
                 self._draft.begin(line)
-                self._title(plain(styled(source, node)), line, node.markup)
+                self._add_title(plain(styled(source, node)), line, node.markup)
             case "fence" if language(node) in OURS:
                 self._draft.begin(line)
-                self._ours(node, line)
+                self._parse_control_block(node, line)
             case "fence" if is_file_block and "path:" in node.content:
                 self._draft.begin(line)
-                self._draft.words([self._cut(node, line)], line)
+                self._draft.words([self._parse_file_block(node, line)], line)
             case _:
                 self._draft.begin(line)
                 self._draft.words(blocks(source, node), line)
 
-    def _cut(self, node: SyntaxTreeNode, line: int) -> Block:
-        """Lines of a source file."""
+    def _parse_file_block(self, node: SyntaxTreeNode, line: int) -> Block:
+        """Return a code block with the excerpt that a `file` block selects."""
         source, content = self._context.source, node.content
-        said = {
+        settings = {
             key.key: key
             for key in settings_in(
                 source, content, line + 1, FILE, FILE_KEYS, nullcontext, loose=True
             )
         }
-        named = said.get("path", DeckSetting("path", "", line))
-        value = named.text
+        path_setting = settings.get("path", DeckSetting("path", "", line))
+        value = path_setting.text
         path = os.path.normpath(os.path.join(os.path.dirname(source.path), value))
-        at = said.get("cut", named).line
-        names = said["cut"].value if "cut" in said else ""
+        error_line = settings.get("cut", path_setting).line
+        names = settings["cut"].value if "cut" in settings else ""
         searches = 1 if isinstance(names, str) else max(1, len(names))
         self._budget.spend("source", searches * _SOURCE_CHARS_MIN, line)
-        text = self._text(path, value, named.line)
+        text = self._load_include(path, value, path_setting.line)
         self._budget.spend("source", searches * max(0, len(text) - _SOURCE_CHARS_MIN), line)
         try:
-            parts = _parts(text, said)
+            parts = _select_lines(text, settings)
         except CutError as error:
-            raise source.error(at, f"{value} {error}") from None
+            raise source.error(error_line, f"{value} {error}") from None
         self._budget.spend("lines", len(parts), line)
         self._budget.spend("characters", sum(map(len, parts)), line)
-        ending = os.path.splitext(path)[1].removeprefix(".")
+        extension = os.path.splitext(path)[1].removeprefix(".")
         return Block(
             "code",
             tuple(((replace_controls(row), "code"),) for row in parts),
-            language=said["language"].text if "language" in said else ending,
+            language=settings["language"].text if "language" in settings else extension,
             line=line,
             file=path,
         )
 
-    def _title(self, text: str, line: int, underlined: str) -> None:
+    def _add_title(self, text: str, line: int, underlined: str) -> None:
         try:
             self._draft.title(text, line, underlined)
         except DeckError as error:
-            # Read on as it was meant: this begins a slide, and the one before it was not ended.
+            # Recover by assuming that the author forgot to end the previous slide.
             with self._context.going_on():
                 raise error
-            self._end(line)
+            self._end_slide(line)
             self._draft.begin(line)
             self._draft.title(text, line, underlined)
 
-    def _front_matter(self, node: SyntaxTreeNode, line: int) -> None:
+    def _parse_front_matter(self, node: SyntaxTreeNode, line: int) -> None:
         source = self._context.source
-        if len(self._open) > 1:
+        if len(self._include_stack) > 1:
             raise source.error(line, "a file that is included has no front matter of its own")
         for setting in front_matter(source, node.content, self._context.going_on):
             self._front[setting.key] = setting
 
-    def _ours(self, node: SyntaxTreeNode, line: int) -> None:
+    def _parse_control_block(self, node: SyntaxTreeNode, line: int) -> None:
         source, name = self._context.source, language(node)
         if node.info.strip() != name:
             raise source.error(
@@ -283,37 +287,41 @@ class _Reader:
             case _:
                 self._draft.claims_of(lines, line)
 
-    def _said(self, said: DeckCommand | DeckSetting) -> None:
+    def _apply_comment(self, item: DeckCommand | DeckSetting) -> None:
         source = self._context.source
-        if isinstance(said, DeckCommand):
-            match said.name:
+        if isinstance(item, DeckCommand):
+            match item.name:
                 case "end_slide":
-                    self._end(said.line)
+                    self._end_slide(item.line)
                 case "include":
-                    if not isinstance(said.value, str):
-                        raise source.error(said.line, "include one file: <!-- include: more.md -->")
-                    self._include(said.value, said.line)
+                    if not isinstance(item.value, str):
+                        raise source.error(item.line, "include one file: <!-- include: more.md -->")
+                    self._include(item.value, item.line)
                 case _:
-                    self._draft.command(said)
-        elif said.key in DECKS:
+                    self._draft.command(item)
+        elif item.key in DECKS:
             if self._slides or self._draft.said:
-                raise source.error(said.line, f"{said.key} is the deck's: say it before any slide")
-            self._settings[said.key] = said
+                raise source.error(item.line, f"{item.key} is the deck's: say it before any slide")
+            self._settings[item.key] = item
         else:
-            self._draft.setting(said)
+            self._draft.setting(item)
 
-    # --- slides, the deck --------------------------------------------------------------------------
+    # --- assembling slides and the deck ------------------------------------------------------------
 
-    def _end(self, line: int) -> None:
+    def _end_slide(self, line: int) -> None:
         if len(self._slides) >= SLIDES_MAX:
-            self._draft, was, self._full = SlideDraft(self._context, line + 1), self._full, True
-            if was:
+            self._draft, already_reported, self._slide_limit_reported = (
+                SlideDraft(self._context, line + 1),
+                self._slide_limit_reported,
+                True,
+            )
+            if already_reported:
                 return
             raise self._context.source.error(line, f"a deck has at most {SLIDES_MAX} slides")
         number = len(self._slides) + 1 + self._has_intro
         draft, self._draft = self._draft, SlideDraft(self._context, line + 1)
         with self._context.going_on():
-            slide = draft.slide(number, self._standing)
+            slide = draft.slide(number, self._deck_state)
             self._slides.append(slide)
             try:
                 self._budget.spend("layout", _layout_cost(slide))
@@ -322,22 +330,24 @@ class _Reader:
 
     @property
     def _has_intro(self) -> int:
-        """presenterm shows one as soon as the front matter names a title or an author."""
+        """1 if the deck has a title slide, and otherwise 0. As in presenterm, metadata in the front
+        matter creates one.
+        """
         return int(any(key not in ("options", "theme") for key in self._front))
 
     def deck(self, path: str) -> Deck:
         source = self._context.source
         if self._draft.begun:
-            self._end(self._draft.line)
+            self._end_slide(self._draft.line)
         if not self._slides and not self._has_intro and not self._context.found:
             raise source.error(1, "a deck has at least one slide; write some words")
         seconds, fallback = 0.0, ""
         duration = self._settings.get("duration")
         if duration is not None:
-            seconds = _seconds(source, duration)
+            seconds = _parse_seconds(source, duration)
         if "fallback" in self._settings:
             fallback = self._settings["fallback"].text
-        intro = (self._intro(),) if self._has_intro else ()
+        intro = (self._title_slide(),) if self._has_intro else ()
         front = {key: self._front[key].text for key in self._front if key != "options"}
         title = front.get("title", "") or next((s.title for s in self._slides if s.title), "")
         author = front.get("author", "") or front.get("authors", "")
@@ -351,7 +361,7 @@ class _Reader:
             path,
         )
 
-    def _intro(self) -> Slide:
+    def _title_slide(self) -> Slide:
         source = self._context.source
         front = {key: self._front[key].text for key in self._front if key != "options"}
         below = (
@@ -367,14 +377,14 @@ class _Reader:
             front.get("sub_title", ""),
             words,
             middle=True,
-            seconds=_seconds(source, planned) if planned else 0.0,
+            seconds=_parse_seconds(source, planned) if planned else 0.0,
             line=1,
             path=source.path,
         )
 
 
 def _layout_cost(slide: Slide) -> int:
-    """Estimate the work of checking a slide, which paints each picture with each caption."""
+    """Estimate the cost of checking a slide's layout, which renders each diagram with each caption."""
     captions = sum(isinstance(step, Say) for cue in slide.cues for step in cue.steps)
     size = sum(
         sum(len(text) + 1 for runs in block.lines for text, _ in runs)
@@ -384,18 +394,18 @@ def _layout_cost(slide: Slide) -> int:
     return max(1, len(pictures_of(slide))) * max(1, captions) * (_FRAME_CHARS + size)
 
 
-def _parts(text: str, said: Mapping[str, DeckSetting]) -> tuple[str, ...]:
-    """The lines that a `file` block asks for. Raises CutError."""
-    if "cut" in said:
-        value = said["cut"].value
+def _select_lines(text: str, settings: Mapping[str, DeckSetting]) -> tuple[str, ...]:
+    """Return the lines that a `file` block selects. Raise `CutError` if the selection is invalid."""
+    if "cut" in settings:
+        value = settings["cut"].value
         return joined([cut(text, name) for name in ([value] if isinstance(value, str) else value)])
-    numbers = [said[key].text if key in said else "" for key in ("start_line", "end_line")]
+    numbers = [settings[key].text if key in settings else "" for key in ("start_line", "end_line")]
     if not all(number.isdecimal() or not number for number in numbers):
         raise CutError(f"has lines by their numbers, not from “{numbers[0]}” to “{numbers[1]}”")
     first, last = (int(number[:9] or 0) for number in numbers)
     return between(text, first or 1, last)
 
 
-def _seconds(source: DeckSource, setting: DeckSetting) -> float:
+def _parse_seconds(source: DeckSource, setting: DeckSetting) -> float:
     text = setting.text
     return source.duration(text, setting.line, setting.key) / US["s"]

@@ -1,4 +1,4 @@
-"""One slide while it is read: collects its words, live parts and settings, and checks that they fit together."""
+"""Builder that collects the text, blocks and settings of one slide and checks their consistency."""
 
 from __future__ import annotations
 
@@ -42,37 +42,43 @@ COLUMNS: Final = 2
 TRUE: Final = ("true", "yes", "on")
 FALSE: Final = ("false", "no", "off")
 UNKNOWN: Final = Need(nodes=NODES_MAX, rooms=ROOMS_MAX)
-"""The need of a slide whose own could not be read: as much as there can be, so that no name is called a mistake."""
+"""Placeholder for a cluster requirement that couldn't be parsed. It uses the maximum sizes to avoid
+follow-on errors about unknown nodes and rooms.
+"""
 Lines = list[tuple[int, str]]
-"""Of a block: the number of each line, and the line."""
+"""The lines of a block, as (line number, text) pairs."""
 
 
 class DeckState:
-    """The cluster and the rooms that earlier slides leave to a slide."""
+    """The cluster requirement, added nodes and rooms that a slide inherits from earlier slides."""
 
     def __init__(self) -> None:
         self.need = Need()
         self.added = 0
         self.filled: set[str] = set()
-        """Rooms that were opened by cues."""
+        """Names of the rooms that cues have opened."""
 
 
 class SlideDraft:
+    """A slide that is still being parsed."""
+
     def __init__(self, context: BlockContext, line: int) -> None:
         self.context = context
-        self._torn = False
-        """A cue could not be read whole: what seems to be missing may stand in it."""
+        self._has_invalid_cue = False
+        """Whether a cue had a parse error. If so, name checks are skipped, because that cue might
+        define the names.
+        """
         self.line = line
         self.path = context.source.path
         self.begun = False
-        """Whether anything at all was said of it, be it a command."""
+        """Whether the slide has any content, including commands."""
         self.said = False
-        """Whether it has words or live parts."""
+        """Whether the slide has text or a `live`, `cue` or `claim` block."""
         self._titles: list[str] = []
         self._blocks: list[Block] = []
         self._step = 0
-        self._rest = False
-        """Whether what comes next waits for one more step."""
+        self._pause_pending = False
+        """Whether the next block starts a new step, because it follows an incremental list."""
         self._incremental = False
         self._columns: tuple[int, ...] = ()
         self._widths: tuple[int, int] = (1, 1)
@@ -90,24 +96,24 @@ class SlideDraft:
         return self.context.source
 
     @property
-    def _begun_in(self) -> DeckSource:
-        """The file in which the slide begins: another may have been included since."""
+    def _start_source(self) -> DeckSource:
+        """The file in which the slide starts, which differs from the current file after an include."""
         return DeckSource(self.path)
 
     def begin(self, line: int) -> None:
-        """Called for every line that is not empty, commands included."""
+        """Mark the slide as started. The parser calls this for all content, including commands."""
         if not self.begun:
             self.begun, self.line, self.path = True, line, self._source.path
 
-    def _say(self, line: int) -> None:
-        """The first words or live part give a slide its line."""
+    def _mark_content(self, line: int) -> None:
+        """Set the slide's source location to its first text or block."""
         if not self.said:
             self.said, self.line, self.path = True, line, self._source.path
 
-    # --- words -------------------------------------------------------------------------------------
+    # --- text --------------------------------------------------------------------------------------
 
     def title(self, text: str, line: int, underlined: str) -> None:
-        """A line with a line of = or - under it."""
+        """Add a title or subtitle. `underlined` is the character below the heading, `=` or `-`."""
         if self._blocks or self._lives or self._cues or len(self._titles) > 1:
             raise self._source.error(
                 line,
@@ -115,34 +121,34 @@ class SlideDraft:
                 "<!-- end_slide -->"
                 + (", or leave an empty line above the ---" if underlined == "-" else ""),
             )
-        self._say(line)
+        self._mark_content(line)
         self._titles.append(text)
 
     def words(self, found: list[Block], line: int) -> None:
-        self._say(line)
+        self._mark_content(line)
         if self._columns and not self._column:
             raise self._source.error(line, "say in which column this is: <!-- column: 0 -->")
-        if self._rest:
-            self._step, self._rest = self._step + 1, False
+        if self._pause_pending:
+            self._step, self._pause_pending = self._step + 1, False
         items = self._incremental and any(block.kind in ("item", "number") for block in found)
         for block in found:
             if items and block.kind in ("item", "number"):
                 self._step += 1
             self._blocks.append(replace(block, step=self._step, column=self._column))
-        self._rest = items
+        self._pause_pending = items
 
     def command(self, said: DeckCommand) -> None:
         value = said.value if isinstance(said.value, str) else ""
         match said.name:
             case "pause":
-                self._rest = False
+                self._pause_pending = False
                 self._step += 1
             case "incremental_lists":
-                self._incremental = self._truth(value, said.line, said.name)
+                self._incremental = self._parse_boolean(value, said.line, said.name)
             case "column_layout":
-                self._layout(said)
+                self._set_column_layout(said)
             case "column":
-                self._enter(value, said.line)
+                self._select_column(value, said.line)
             case "reset_layout":
                 self._columns, self._column = (), 0
             case "jump_to_middle" | "skip_slide":
@@ -152,17 +158,17 @@ class SlideDraft:
             case _:
                 pass
 
-    def _layout(self, said: DeckCommand) -> None:
-        parts = said.value if isinstance(said.value, list) else []
+    def _set_column_layout(self, command: DeckCommand) -> None:
+        parts = command.value if isinstance(command.value, list) else []
         if len(parts) != COLUMNS or not all(p.isascii() and p.isdigit() and int(p) for p in parts):
             raise self._source.error(
-                said.line, "a slide has two columns: <!-- column_layout: [1, 1] -->"
+                command.line, "a slide has two columns: <!-- column_layout: [1, 1] -->"
             )
         self._columns = tuple(int(part) for part in parts)
         self._widths = (self._columns[0], self._columns[1])
         self._column = 0
 
-    def _enter(self, value: str, line: int) -> None:
+    def _select_column(self, value: str, line: int) -> None:
         if not self._columns:
             raise self._source.error(
                 line, "there are no columns yet: write <!-- column_layout: [1, 1] --> above"
@@ -173,71 +179,75 @@ class SlideDraft:
             raise self._source.error(line, "this is that column already")
         self._column = int(value) + 1
 
-    def _truth(self, text: str, line: int, what: str) -> bool:
+    def _parse_boolean(self, text: str, line: int, label: str) -> bool:
         if text.lower() in TRUE:
             return True
         if text.lower() in FALSE:
             return False
-        raise self._source.error(line, f"{what} is true or false, not {shown(text)}")
+        raise self._source.error(line, f"{label} is true or false, not {shown(text)}")
 
     def setting(self, said: DeckSetting) -> None:
-        """One of ours: stage, part, question, appendix, plan."""
+        """Record a slide setting: `stage`, `part`, `question`, `appendix` or `plan`."""
         if said.key in self._settings:
             raise self._source.error(said.line, f"{said.key} is said twice of one slide")
         self._settings[said.key] = said
 
-    # --- live parts --------------------------------------------------------------------------------
+    # --- live, cue and claim blocks ----------------------------------------------------------------
 
     def live(self, lines: Lines, line: int) -> None:
-        self._say(line)
+        self._mark_content(line)
         source = self._source
-        found = [(at, words) for at, text in lines if (words := source.bare(text, at))]
-        if not found:
+        entries = [
+            (line_number, words)
+            for line_number, text in lines
+            if (words := source.bare(text, line_number))
+        ]
+        if not entries:
             raise source.error(line, "say what is shown, as in `ring`")
-        if len(found) > 1:
-            raise source.error(found[1][0], "one picture a block: open another ```live for it")
-        self._lives.append(live(source, found[0][1], found[0][0], self.context.pairs))
+        if len(entries) > 1:
+            raise source.error(entries[1][0], "one picture a block: open another ```live for it")
+        self._lives.append(live(source, entries[0][1], entries[0][0], self.context.pairs))
 
     def cue(self, lines: Lines, line: int) -> None:
-        self._say(line)
-        before = self.context.found
+        self._mark_content(line)
+        errors_before = self.context.found
         try:
-            written = cue(self.context, lines, line)
+            parsed = cue(self.context, lines, line)
         except DeckError:
-            self._torn = True
+            self._has_invalid_cue = True
             raise
-        self._torn |= self.context.found > before
-        if written.need is not None:
+        self._has_invalid_cue |= self.context.found > errors_before
+        if parsed.need is not None:
             if self._need is not None or self._cues:
                 raise self._source.error(
-                    written.need.line, "what a slide needs stands first in its first cue"
+                    parsed.need.line, "what a slide needs stands first in its first cue"
                 )
-            self._need = written.need
-        if written.cue is None:
+            self._need = parsed.need
+        if parsed.cue is None:
             return
-        if any(other.alias == written.cue.alias for other in self._cues if other.alias):
-            raise self._source.error(line, f"two cues are called {shown(written.cue.alias)}")
-        self._cues.append(written.cue)
+        if any(other.alias == parsed.cue.alias for other in self._cues if other.alias):
+            raise self._source.error(line, f"two cues are called {shown(parsed.cue.alias)}")
+        self._cues.append(parsed.cue)
 
     def claims_of(self, lines: Lines, line: int) -> None:
-        self._say(line)
-        before, found = self.context.found, list[DeckClaim]()
-        for at, text in lines:
+        self._mark_content(line)
+        errors_before, claims = self.context.found, list[DeckClaim]()
+        for line_number, text in lines:
             with self.context.going_on():
-                if said := claim(self.context, text, at):
-                    found.append(said)
-        if not found and self.context.found == before:
+                if parsed := claim(self.context, text, line_number):
+                    claims.append(parsed)
+        if not claims and self.context.found == errors_before:
             raise self._source.error(line, "an empty claim says nothing; leave the block out")
-        self._claims += found
+        self._claims += claims
 
-    # --- the whole ---------------------------------------------------------------------------------
+    # --- validation --------------------------------------------------------------------------------
 
     def slide(self, number: int, standing: DeckState) -> Slide:
-        """The finished slide. Raises `DeckError` when its parts do not fit together."""
-        if self._torn:
+        """Return the finished slide. Raise `DeckError` if its parts are inconsistent."""
+        if self._has_invalid_cue:
             standing.need = self._need or UNKNOWN
         else:
-            self._aliases()
+            self._check_cue_names()
             self._check_names(standing)
         titles = (*self._titles, "", "")
         settings = self._settings
@@ -253,11 +263,13 @@ class SlideDraft:
             tuple(self._claims),
             "\n".join(self._notes),
             self._need,
-            self._whole("stage", STAGES),
-            self._whole("question", QUESTIONS_MAX),
-            "appendix" in settings and self._flag(settings["appendix"]),
+            self._integer_setting("stage", STAGES),
+            self._integer_setting("question", QUESTIONS_MAX),
+            "appendix" in settings and self._boolean_setting(settings["appendix"]),
             "jump_to_middle" in self._flags,
-            self._begun_in.duration(str(plan.value), plan.line, "plan") / US["s"] if plan else 0.0,
+            self._start_source.duration(str(plan.value), plan.line, "plan") / US["s"]
+            if plan
+            else 0.0,
             "skip_slide" in self._flags,
             self.line,
             self._widths,
@@ -265,58 +277,74 @@ class SlideDraft:
             str(settings["part"].value) if "part" in settings else "",
         )
 
-    def _whole(self, key: str, most: int) -> int:
-        said = self._settings.get(key)
-        if said is None:
+    def _integer_setting(self, key: str, maximum: int) -> int:
+        setting = self._settings.get(key)
+        if setting is None:
             return 0
-        text = str(said.value)
-        if not (text.isascii() and text.isdigit() and len(text) < 4 and 1 <= int(text) <= most):
-            raise self._begun_in.error(
-                said.line, f"{key} is a number from 1 to {most}, not {shown(text)}"
+        text = str(setting.value)
+        if not (text.isascii() and text.isdigit() and len(text) < 4 and 1 <= int(text) <= maximum):
+            raise self._start_source.error(
+                setting.line, f"{key} is a number from 1 to {maximum}, not {shown(text)}"
             )
         return int(text)
 
-    def _flag(self, said: DeckSetting) -> bool:
-        return self._truth(str(said.value), said.line, said.key)
+    def _boolean_setting(self, setting: DeckSetting) -> bool:
+        return self._parse_boolean(str(setting.value), setting.line, setting.key)
 
-    def _aliases(self) -> None:
-        known = [made.alias for made in self._cues if made.alias]
-        for said in self._claims:
-            if said.alias and said.alias != END and said.alias not in known:
-                hint = instead(said.alias, (*known, END))
+    def _check_cue_names(self) -> None:
+        known = [slide_cue.alias for slide_cue in self._cues if slide_cue.alias]
+        for slide_claim in self._claims:
+            if slide_claim.alias and slide_claim.alias != END and slide_claim.alias not in known:
+                hint = instead(slide_claim.alias, (*known, END))
                 with self.context.going_on():
-                    raise self._begun_in.error(
-                        said.line, f"no cue of this slide is called {shown(said.alias)}; {hint}"
+                    raise self._start_source.error(
+                        slide_claim.line,
+                        f"no cue of this slide is called {shown(slide_claim.alias)}; {hint}",
                     )
 
-    def _check_names(self, standing: DeckState) -> None:
-        """Raises `DeckError` for a node or a room that cannot exist on this slide."""
+    def _check_names(self, state: DeckState) -> None:
+        """Raise `DeckError` if a cue or claim refers to a node or room that can't exist on this
+        slide.
+        """
         if self._need is not None:
-            standing.need, standing.added = self._need, 0
-            standing.filled.clear()
-        acts = [step for made in self._cues for step in made.steps if isinstance(step, Act)]
-        standing.added += sum(act.verb == "add" for act in acts)
-        standing.filled |= {act.args[0] for act in acts if act.verb == "fill"}
-        nodes = standing.need.nodes + standing.added
-        ours = [act for act in acts if act.verb != BEAM]
-        named = [(name, act.line) for act in ours for arg in act.args for name in arg.split(",")]
-        for what, line in self._conditions():
-            named += [(name, line) for name in what.args if not what.beam]
-        for name, line in dict.fromkeys(named):
+            state.need, state.added = self._need, 0
+            state.filled.clear()
+        acts = [
+            step for slide_cue in self._cues for step in slide_cue.steps if isinstance(step, Act)
+        ]
+        state.added += sum(act.verb == "add" for act in acts)
+        state.filled |= {act.args[0] for act in acts if act.verb == "fill"}
+        nodes = state.need.nodes + state.added
+        cluster_actions = [act for act in acts if act.verb != BEAM]
+        references = [
+            (name, act.line)
+            for act in cluster_actions
+            for arg in act.args
+            for name in arg.split(",")
+        ]
+        for condition, line in self._conditions():
+            references += [(name, line) for name in condition.args if not condition.beam]
+        for name, line in dict.fromkeys(references):
             with self.context.going_on():
                 if is_node(name) > nodes:
-                    raise self._begun_in.error(
+                    raise self._start_source.error(
                         line, f"there is no {name} here: this slide has n1 to n{nodes}"
                     )
-                if name not in standing.filled and is_room(name) > standing.need.rooms:
-                    raise self._begun_in.error(
-                        line, f"there is no {name} here: this slide has {standing.need.rooms} rooms"
+                if name not in state.filled and is_room(name) > state.need.rooms:
+                    raise self._start_source.error(
+                        line, f"there is no {name} here: this slide has {state.need.rooms} rooms"
                     )
 
     def _conditions(self) -> list[tuple[Predicate, int]]:
-        found = [(said.predicate, said.line) for said in self._claims if said.predicate]
-        for made in self._cues:
-            if made.trigger.predicate:
-                found.append((made.trigger.predicate, made.line))
-            found += [(step.predicate, step.line) for step in made.steps if isinstance(step, Wait)]
-        return found
+        conditions = [
+            (slide_claim.predicate, slide_claim.line)
+            for slide_claim in self._claims
+            if slide_claim.predicate
+        ]
+        for slide_cue in self._cues:
+            if slide_cue.trigger.predicate:
+                conditions.append((slide_cue.trigger.predicate, slide_cue.line))
+            conditions += [
+                (step.predicate, step.line) for step in slide_cue.steps if isinstance(step, Wait)
+            ]
+        return conditions

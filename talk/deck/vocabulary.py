@@ -1,7 +1,7 @@
-"""The words a deck may use for live pictures and acts, with their arguments; and the tables of `talk --words`.
+"""The keywords for a deck's diagrams and actions, and the reference tables of `talk --keywords`.
 
-What an act does to a cluster is in `talk.stage.live` and `talk.stage.simulated`, how a picture is painted in
-`talk.pictures.slide`. The type checker and tests say where a new word is missing.
+`talk.stage.live` and `talk.stage.simulated` implement the actions, and `talk.pictures.slide` draws
+the diagrams. The type checker and the tests detect a keyword that lacks an implementation.
 """
 
 from __future__ import annotations
@@ -18,25 +18,29 @@ from talk.deck.model import Place
 
 
 class Verb(Struct, frozen=True):
-    """One thing a cue can do."""
+    """The definition of an action that a cue can perform."""
 
     name: str
     takes: str
-    """Its arguments, as help shows them: `NODE`, `[COUNT]`, `A,B | C,D`."""
+    """The argument synopsis for help text, such as `NODE`, `[COUNT]` or `A,B | C,D`."""
     least: int
     most: int
     does: str
-    """In the presenter's words."""
+    """The description for help text."""
 
 
 class PictureKind(Struct, frozen=True):
+    """The definition of a live diagram: its name, argument synopsis, default position and
+    description.
+    """
+
     name: str
     takes: str
     place: Place
     shows: str
 
 
-_TAKES: Final[dict[FaultArguments, tuple[str, int, int]]] = {
+_FAULT_ARGUMENTS: Final[dict[FaultArguments, tuple[str, int, int]]] = {
     "nothing": ("", 0, 0),
     "node": ("NODE", 1, 1),
     "pair": ("NODE NODE", 2, 2),
@@ -45,19 +49,23 @@ _TAKES: Final[dict[FaultArguments, tuple[str, int, int]]] = {
     "node and time": ("NODE TIME", 2, 2),
 }
 BEAM: Final = "beam"
-"""Before an act, a picture or a measure: of the three real BEAM nodes, not of ours."""
+"""Prefix that applies an action, diagram or measure to the three BEAM nodes instead of the
+masterless cluster.
+"""
 BEAM_ACTS: Final[dict[str, tuple[str, ...]]] = {
     "crash": tuple(f"room-{number}" for number in range(1, 13)),
     **dict.fromkeys(("kill", "pause", "resume", "partition"), ("n1", "n2", "n3")),
     "heal": (),
     "rooms": ("Room", "PoliteRoom", "Box"),
 }
-"""What can be done to them, and to what: `rooms` opens all twelve anew, as that module of the talk's Elixir."""
+"""The actions on BEAM nodes and their valid arguments. `rooms` reopens all twelve rooms with the
+given Elixir module.
+"""
 BEAM_PICTURES: Final = ("rooms", "matrix")
 VERBS: Final[dict[str, Verb]] = {
     verb.name: verb
     for verb in (
-        *(Verb(f.order or f.kind, *_TAKES[f.takes], f.help) for f in offered("deck")),
+        *(Verb(f.order or f.kind, *_FAULT_ARGUMENTS[f.takes], f.help) for f in offered("deck")),
         Verb("put", "COUNT", 1, 1, "write so many answers, and remember which were acknowledged"),
         Verb("audit", "", 0, 0, "read every acknowledged answer back"),
         Verb("fill", "ROOM KEEP", 2, 2, "open one more room and have 20 players answer in it"),
@@ -71,18 +79,20 @@ VERBS: Final[dict[str, Verb]] = {
 PLACES: Final[tuple[Place, ...]] = get_args(Place)
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
 KEEPS: Final[dict[str, Keep]] = {keep: keep for keep in get_args(Keep)}
-"""What a room's state outlives: nothing, its process, its node."""
+"""The `keep` modes, which determine whether a room's state survives a process crash or a node
+failure.
+"""
 MASTER: Final = "master"
-"""In place of a node: the master when a slide first names it."""
+"""Placeholder for the node that is the master when a slide first refers to it."""
 MESH: Final = "mesh"
 WAVES: Final = ("flood", "calm", "disaster", "after")
-"""As `talk.pictures.overlay.PARTS`, which a deck has no need to import."""
+"""A copy of `talk.pictures.overlay.PARTS`, so that the parser doesn't import that module."""
 OVERLAYS: Final = (MESH, *WAVES)
 AUDIT: Final = "audit"
-"""Of the picture `phone`."""
+"""The optional argument of the `phone` diagram."""
 LIVES: Final[dict[str, PictureKind]] = {
-    shown.name: shown
-    for shown in (
+    diagram.name: diagram
+    for diagram in (
         PictureKind("ring", "", "right", "who owns what, and messages on their way"),
         PictureKind("matrix", "", "right", "who believes what about whom"),
         PictureKind(
@@ -121,11 +131,12 @@ LIVES: Final[dict[str, PictureKind]] = {
 }
 
 
-# --- the tables of `talk --words` ------------------------------------------------------------------
+# --- the tables of `talk --keywords` ---------------------------------------------------------------
 
 Row = tuple[str, str]
 UNITS_NAMED = ("us", "ms", "s", "min", "%")
-"""Units that the table names; others can be read from what a measure is."""
+"""Units that the table of measures prints. Other units are evident from the measure's description.
+"""
 STEPS: Sequence[Row] = (
     ("wait PREDICATE within 3s", "go on when it is so; later than that, the cue is late"),
     ("  ... else fallback", "and then the stage goes on from the recording"),
@@ -190,7 +201,7 @@ class MeasureHelp(Protocol):
 
     @property
     def unit(self) -> str:
-        """The measure's unit; empty: a count."""
+        """The measure's unit, or an empty string for a count."""
         ...
 
     @property
@@ -198,40 +209,44 @@ class MeasureHelp(Protocol):
 
 
 def manual(measures: Mapping[str, MeasureHelp], pairs: Mapping[str, str]) -> list[str]:
-    """All tables, line by line. `pairs`: what each is about."""
-    shows = (
+    """Return the lines of the keyword reference. `pairs` maps each experiment's name to its
+    description.
+    """
+    diagram_rows = (
         (" ".join((kind.name, kind.takes)).strip(), f"{kind.shows} ({kind.place})")
         for kind in LIVES.values()
     )
-    does = ((" ".join((v.name, v.takes)).strip(), v.does) for v in VERBS.values())
-    measured = (
+    action_rows = ((" ".join((v.name, v.takes)).strip(), v.does) for v in VERBS.values())
+    measure_rows = (
         (" ".join((name, *m.args)), f"{m.says}, in {m.unit}" if m.unit in UNITS_NAMED else m.says)
         for name, m in measures.items()
     )
     places = ", ".join(PLACES)
     return [
-        *_table("live: a picture", shows, f"KIND [SUBJECT] [key=value ...] [place={places}]"),
-        *_table("cue: what the slide needs, first of all", NEEDS, "start [...]"),
-        *_table("cue: when it begins", BEGINNINGS),
-        *_table(
+        *_format_table(
+            "live: a picture", diagram_rows, f"KIND [SUBJECT] [key=value ...] [place={places}]"
+        ),
+        *_format_table("cue: what the slide needs, first of all", NEEDS, "start [...]"),
+        *_format_table("cue: when it begins", BEGINNINGS),
+        *_format_table(
             "cue: what is done to the cluster",
-            does,
+            action_rows,
             f"NODE is n1, n2, ... or `{MASTER}`: the master when a slide first names it",
         ),
-        *_table("cue: other steps", STEPS),
-        *_table("claim", CLAIMS),
-        *_table(
+        *_format_table("cue: other steps", STEPS),
+        *_format_table("claim", CLAIMS),
+        *_format_table(
             "what can be measured",
-            measured,
+            measure_rows,
             "PREDICATE is MEASURE > | >= | < | <= | = NUMBER or `all`",
         ),
-        *_table("pairs", pairs.items()),
-        *_table("comments, as in presenterm", COMMENTS),
-        *_table("talk: settings, in a comment of several lines", SETTINGS)[:-1],
+        *_format_table("pairs", pairs.items()),
+        *_format_table("comments, as in presenterm", COMMENTS),
+        *_format_table("talk: settings, in a comment of several lines", SETTINGS)[:-1],
     ]
 
 
-def _table(title: str, rows: Iterable[Row], form: str = "") -> list[str]:
+def _format_table(title: str, rows: Iterable[Row], form: str = "") -> list[str]:
     listed = list(rows)
     width = max((len(left) for left, _ in listed), default=0)
     lines = [f"  {left:<{width}}  {right}".rstrip() for left, right in listed]

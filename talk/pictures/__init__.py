@@ -1,1 +1,1 @@
-"""Painters of the live pictures beside a slide's words."""
+"""Renderers for the live diagrams on slides."""

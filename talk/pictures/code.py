@@ -1,4 +1,4 @@
-"""Colours source text: Pygments says what a word is, the theme which colour that has."""
+"""Syntax highlighting, which maps Pygments token types to theme roles."""
 
 from __future__ import annotations
 
@@ -14,29 +14,33 @@ from tui.draw.frame import StyledText
 from tui.draw.themes import SYNTAX
 
 PLAIN: Final = "joining"
-"""The role of text in no known language."""
+"""The style role for code in an unknown language."""
 
 
 @lru_cache(maxsize=256)
 def highlighted(lines: tuple[str, ...], language: str) -> tuple[StyledText, ...]:
-    """The same lines, in parts that each have a role. `language`: its name, or a file's ending."""
+    """Split source lines into (text, role) spans. `language` is a language name or a file
+    extension.
+    """
     lexer = lexer_of(language)
     if lexer is None:
         return tuple([(line, PLAIN)] for line in lines)
-    found: list[StyledText] = [[]]
-    for word, text in lexer.get_tokens("\n".join(lines)):
-        short = next((STANDARD_TYPES[w] for w in reversed(word.split()) if w in STANDARD_TYPES), "")
+    rows: list[StyledText] = [[]]
+    for token_type, text in lexer.get_tokens("\n".join(lines)):
+        short = next(
+            (STANDARD_TYPES[w] for w in reversed(token_type.split()) if w in STANDARD_TYPES), ""
+        )
         role = SYNTAX + short if short else ""
-        for place, part in enumerate(text.split("\n")):
-            if place:
-                found.append([])
+        for index, part in enumerate(text.split("\n")):
+            if index:
+                rows.append([])
             if part:
-                found[-1].append((part, role))
-    return tuple(found)
+                rows[-1].append((part, role))
+    return tuple(rows)
 
 
 def lexer_of(language: str) -> Lexer | None:
-    """The reader of a language, by its name or its files' ending; None: there is none."""
+    """Return the Pygments lexer for a language name or file extension, or None if there is none."""
     for find, name in ((get_lexer_by_name, language), (get_lexer_for_filename, f"x.{language}")):
         try:
             return find(name, stripnl=False, ensurenl=False)

@@ -1,6 +1,6 @@
-"""Simulations that pictures of the talk play back: a broadcast through a thousand peers, three pipelines in a flood.
+"""Precomputed simulations for the animated diagrams: overlay broadcasts and overloaded pipelines.
 
-They take seconds, so worker processes make them beside the stage, once for a performance.
+Each simulation takes seconds, so a worker process runs it once per performance.
 """
 
 from __future__ import annotations
@@ -18,40 +18,42 @@ if TYPE_CHECKING:
 
 
 WORK_S: Final = 120
-"""Of processor time: a film that takes more is given up."""
+"""CPU time limit for one simulation, in seconds."""
 Film: TypeAlias = "tuple[BroadcastTrace, ...]"
 Flood: TypeAlias = "tuple[FloodSeries, ...]"
 Played = TypeVar("Played")
 
 
 class FilmError(Exception):
-    """The reason no film was made, in one sentence."""
+    """The simulation for an animation failed."""
 
 
 async def filmed(seed: int) -> Film:
-    """The broadcasts through the overlay. Raises FilmError."""
+    """Simulate the overlay broadcasts in a worker process. Raise `FilmError` on failure."""
     from cluster.experiments.overlay_world import BroadcastTrace
 
-    return await _played(
+    return await _run_in_worker(
         "overlay_world:broadcast_traces", tuple[BroadcastTrace, ...], seed, "thousand peers"
     )
 
 
 async def flooded(seed: int) -> Flood:
-    """The three pipelines. Raises FilmError."""
+    """Simulate the three overloaded pipelines in a worker process. Raise `FilmError` on failure."""
     from cluster.experiments.pairs_overload import FloodSeries
 
-    return await _played("three_queues:flood_series", tuple[FloodSeries, ...], seed, "pipelines")
+    return await _run_in_worker(
+        "three_queues:flood_series", tuple[FloodSeries, ...], seed, "pipelines"
+    )
 
 
-async def _played(function: str, kind: type[Played], seed: int, what: str) -> Played:
+async def _run_in_worker(function: str, kind: type[Played], seed: int, description: str) -> Played:
     worker = WorkerProcess[int, Played](
         f"cluster.experiments.{function}", kind, quiet=True, seconds=WORK_S
     )
     try:
         return await worker.answer(seed)
     except WorkerDiedError:
-        raise FilmError(f"the process that plays the {what} died") from None
+        raise FilmError(f"the process that plays the {description} died") from None
     finally:
         await worker.end()
 
@@ -59,13 +61,13 @@ async def _played(function: str, kind: type[Played], seed: int, what: str) -> Pl
 KIND = "overlay"
 FLOOD = "queues"
 MOVING = frozenset({KIND, "quiz", FLOOD})
-"""Pictures that run while they are on."""
+"""The kinds of diagram that are animated."""
 
 
 class FilmPlayer:
-    """The films of one performance, and how long the picture that is on has been running.
+    """The animation data of one performance, and the playback position of the current diagram.
 
-    A picture that comes on begins anew; while the stage is frozen it stands still.
+    Playback restarts whenever a diagram appears, and pauses while the stage is frozen.
     """
 
     def __init__(self, seed: int) -> None:
@@ -73,19 +75,19 @@ class FilmPlayer:
         self.flood: Flood = ()
         self.film: Film = ()
         self.trouble = ""
-        """Why a film is missing."""
+        """The error from a failed simulation, or an empty string."""
         self._task: asyncio.Task[None] | None = None
-        self._on: Live | None = None
+        self._current: Live | None = None
         self._shown_us = 0
-        self._looked = 0.0
+        self._updated_s = 0.0
 
     def begin(self, deck: Deck) -> None:
-        """Begins to make the films that the deck shows: they are needed minutes later."""
+        """Start computing the animations that the deck uses in the background."""
         kinds = {live.kind for slide in deck.slides for live in pictures_of(slide)}
         if kinds & {KIND, FLOOD} and self._task is None:
-            self._task = asyncio.create_task(self._make(kinds))
+            self._task = asyncio.create_task(self._simulate(kinds))
 
-    async def _make(self, kinds: set[str]) -> None:
+    async def _simulate(self, kinds: set[str]) -> None:
         try:
             if KIND in kinds:
                 self.film = await filmed(self.seed)
@@ -98,22 +100,27 @@ class FilmPlayer:
             self.trouble = str(error)
 
     async def made(self) -> tuple[Film, Flood]:
+        """Wait for the simulations, and return the overlay and pipeline data."""
         if self._task is not None:
             await self._task
         return self.film, self.flood
 
     def shown_us(self, live: Live | None, now_s: float, *, frozen: bool) -> int:
-        """The time that the picture has been running; called each time it is painted."""
-        passed, self._looked = now_s - self._looked, now_s
-        waits = live is not None and live.kind == KIND and live.subject != MESH and not self.film
-        waits |= live is not None and live.kind == FLOOD and not self.flood
-        if live is None or live.kind not in MOVING or waits:
-            self._on = None
-        elif live != self._on:
-            self._on, self._shown_us = live, 0
+        """Update and return the playback position in microseconds. The stage calls this on every
+        repaint.
+        """
+        elapsed_s, self._updated_s = now_s - self._updated_s, now_s
+        not_ready = (
+            live is not None and live.kind == KIND and live.subject != MESH and not self.film
+        )
+        not_ready |= live is not None and live.kind == FLOOD and not self.flood
+        if live is None or live.kind not in MOVING or not_ready:
+            self._current = None
+        elif live != self._current:
+            self._current, self._shown_us = live, 0
         elif not frozen:
-            self._shown_us += round(passed * 1_000_000)
-        return self._shown_us if self._on is not None else 0
+            self._shown_us += round(elapsed_s * 1_000_000)
+        return self._shown_us if self._current is not None else 0
 
     async def stop(self) -> None:
         if self._task is not None:

@@ -1,8 +1,9 @@
-"""Large letters, five pixels high.
+"""A large bitmap font, five pixels high, drawn with block characters.
 
-`large` draws titles and names in capitals, of half or whole blocks. `line` and `code` draw sentences and source as they
-are written, of quarter blocks: three rows high and two columns a letter, so that 57 letters fit 114 columns. What has a
-sign that is not drawn here, or no room, gives `None` and stays ordinary text.
+`large` renders titles and names in capitals, using half or full blocks. `render_line` and
+`render_code` preserve case and use quarter blocks, so a line is three rows high and about 57
+characters fit in 114 columns. The functions return None if the text has an unsupported character or
+doesn't fit, and the caller then uses ordinary text.
 """
 
 from __future__ import annotations
@@ -13,8 +14,8 @@ from unicodedata import normalize
 from tui.draw.frame import QUADRANTS
 
 HEIGHT: Final = 5
-"""Pixels of a letter."""
-_DRAWN: Final = """
+"""Height of a capital letter, in pixels."""
+_CAPITAL_BITMAPS: Final = """
 A .#. #.# ### #.# #.#
 B ##. #.# ##. #.# ##.
 C .## #.. #.. #.. .##
@@ -67,76 +68,81 @@ Z ### ..# .#. #.. ###
 / ..# ..# .#. #.. #..
 + ... .#. ### .#. ...
 """
-_LETTERS: Final = {line[0]: line[2:].split() for line in _DRAWN.split("\n") if line}
+_LETTERS: Final = {line[0]: line[2:].split() for line in _CAPITAL_BITMAPS.split("\n") if line}
 _SPACE: Final = 2
-"""Pixels between words, beside the one after each letter."""
+"""Width of a space in pixels, in addition to the one-pixel gap after each character."""
 
 
 def large(text: str, width: int, height: int) -> list[str] | None:
-    """The rows of a text in at most so many columns and rows; None when it does not fit.
+    """Render text in large capitals within `width` columns and `height` rows, or return None if it
+    doesn't fit.
 
-    Whole blocks where they take no more than half of the rows, else half blocks.
+    Use full blocks if the result takes at most half of the rows, and half blocks otherwise.
     """
     words = normalize("NFC", text).upper().replace("’", "'").split()
-    if not words or any(sign not in _LETTERS for word in words for sign in word):
+    if not words or any(char not in _LETTERS for word in words for char in word):
         return None
-    for columns, rows, room, draw in (
-        (2, HEIGHT, height // 2, _whole),
-        (1, (HEIGHT + 1) // 2, height, _halves),
+    for columns, rows, max_rows, draw in (
+        (2, HEIGHT, height // 2, _full_blocks),
+        (1, (HEIGHT + 1) // 2, height, _half_blocks),
     ):
-        lines = _broken(words, width // columns)
-        if lines is not None and len(lines) * (rows + 1) - 1 <= room:
+        lines = _wrap_balanced(words, width // columns)
+        if lines is not None and len(lines) * (rows + 1) - 1 <= max_rows:
             drawn = [draw(_pixels(line)) for line in lines]
             return [
-                row for place, each in enumerate(drawn) for row in (["", *each] if place else each)
+                row
+                for index, line_rows in enumerate(drawn)
+                for row in (["", *line_rows] if index else line_rows)
             ]
     return None
 
 
-def _broken(words: list[str], pixels: int) -> list[str] | None:
-    """Lines of words, as few as can be and then as even; None when a word alone is too long."""
-    if any(_length(word) > pixels for word in words):
+def _wrap_balanced(words: list[str], pixels: int) -> list[str] | None:
+    """Wrap words into the fewest lines, with balanced lengths. Return None if a single word is too
+    wide.
+    """
+    if any(_pixel_width(word) > pixels for word in words):
         return None
-    count = len(_filled(words, pixels))
+    count = len(_wrap_greedy(words, pixels))
     narrow = next(p for p in range(1, pixels + 1) if _fits(words, p, count))
-    return _filled(words, narrow)
+    return _wrap_greedy(words, narrow)
 
 
 def _fits(words: list[str], pixels: int, count: int) -> bool:
-    return max(map(_length, words)) <= pixels and len(_filled(words, pixels)) <= count
+    return max(map(_pixel_width, words)) <= pixels and len(_wrap_greedy(words, pixels)) <= count
 
 
-def _filled(words: list[str], pixels: int) -> list[str]:
+def _wrap_greedy(words: list[str], pixels: int) -> list[str]:
     lines = [words[0]]
     for word in words[1:]:
         longer = f"{lines[-1]} {word}"
-        if _length(longer) <= pixels:
+        if _pixel_width(longer) <= pixels:
             lines[-1] = longer
         else:
             lines.append(word)
     return lines
 
 
-def _length(text: str) -> int:
+def _pixel_width(text: str) -> int:
     return max(map(len, _pixels(text)))
 
 
 def _pixels(line: str) -> list[str]:
-    """Five rows of `#` and blanks, equally long."""
+    """Return the bitmap of a line as five equally long rows of `#` and spaces."""
     rows = [""] * HEIGHT
-    for sign in line:
-        shape = _LETTERS.get(sign, ["." * _SPACE] * HEIGHT)
+    for char in line:
+        shape = _LETTERS.get(char, ["." * _SPACE] * HEIGHT)
         rows = [row + piece + "." for row, piece in zip(rows, shape, strict=True)]
     return [row[:-1].replace(".", " ") for row in rows]
 
 
-def _whole(pixels: list[str]) -> list[str]:
-    """A pixel is two cells, which is about a square."""
+def _full_blocks(pixels: list[str]) -> list[str]:
+    """Render a bitmap with two cells per pixel, which makes the pixels roughly square."""
     return ["".join("██" if dot == "#" else "  " for dot in row) for row in pixels]
 
 
-def _halves(pixels: list[str]) -> list[str]:
-    """A pixel is half a cell."""
+def _half_blocks(pixels: list[str]) -> list[str]:
+    """Render a bitmap with half a cell per pixel."""
     padded = [*pixels, " " * len(pixels[0])]
     return [
         "".join(
@@ -147,13 +153,13 @@ def _halves(pixels: list[str]) -> list[str]:
     ]
 
 
-# --- sentences and code, as they are written ---------------------------------------------------------
+# --- mixed-case text and code ------------------------------------------------------------------------
 
 ROWS: Final = 3
-"""Of a line."""
+"""Height of a mixed-case line, in rows."""
 ADVANCE: Final = 2
-"""Columns of a letter of code."""
-_SMALL: Final = """
+"""Width of a character of code, in columns."""
+_LOWERCASE_BITMAPS: Final = """
 a ... .## #.# #.# .## ...
 b #.. ##. #.# #.# ##. ...
 c ... .## #.. #.. .## ...
@@ -216,7 +222,7 @@ $ .## ##. .#. .## ##. ...
 · . . # . . .
 … ..... ..... ..... ..... #.#.# .....
 """
-_MARKS: Final = {
+_ACCENTS: Final = {
     "\u0308": "#.#",
     "\u0301": "..#",
     "\u0300": "#..",
@@ -225,8 +231,8 @@ _MARKS: Final = {
     "\u030c": ".#.",
     "\u030a": ".#.",
 }
-"""Accents, which stand where a small letter leaves its first row empty."""
-_EQUAL: Final = """
+"""Bitmaps of combining accents, which occupy the empty top row of a lowercase letter."""
+_FIXED_WIDTH_BITMAPS: Final = """
 m ... ##. ### #.# #.# ...
 w ... #.# #.# ### ### ...
 M #.# ### ### #.# #.# ...
@@ -236,60 +242,64 @@ N ##. #.# #.# #.# #.# ...
 i .#. ... ##. .#. ### ...
 l ##. .#. .#. .#. ### ...
 """
-"""Letters that are too wide for code, or too narrow to be found in it."""
+"""Fixed-width variants of the characters that are too wide or too narrow for code."""
 
 
-def _shapes(drawn: str) -> dict[str, list[str]]:
+def _parse_bitmaps(drawn: str) -> dict[str, list[str]]:
     return {line[0]: line[2:].split() for line in drawn.split("\n") if line}
 
 
 def _accented(shapes: dict[str, list[str]]) -> dict[str, list[str]]:
     marked = {
-        normalize("NFC", sign + mark): [dots, *shape[1:]]
-        for sign, shape in shapes.items()
-        for mark, dots in _MARKS.items()
+        normalize("NFC", char + mark): [dots, *shape[1:]]
+        for char, shape in shapes.items()
+        for mark, dots in _ACCENTS.items()
         if shape[0] == "..."
     }
     return {letter: shape for letter, shape in marked.items() if len(letter) == 1}
 
 
-_WRITTEN: Final = {
-    **{sign: [*shape, "." * len(shape[0])] for sign, shape in _LETTERS.items()},
-    **_shapes(_SMALL),
-    **_accented(_shapes(_SMALL)),
+_PROPORTIONAL: Final = {
+    **{char: [*shape, "." * len(shape[0])] for char, shape in _LETTERS.items()},
+    **_parse_bitmaps(_LOWERCASE_BITMAPS),
+    **_accented(_parse_bitmaps(_LOWERCASE_BITMAPS)),
 }
-_TYPED: Final = {**_WRITTEN, **_shapes(_EQUAL)}
-_PLAIN: Final = str.maketrans("“”‘’", "\"\"''")
+_MONOSPACE: Final = {**_PROPORTIONAL, **_parse_bitmaps(_FIXED_WIDTH_BITMAPS)}
+_STRAIGHT_QUOTES: Final = str.maketrans("“”‘’", "\"\"''")
 
 
 def line(text: str, width: int) -> list[str] | None:
-    """A sentence in three rows of at most so many columns."""
-    text = normalize("NFC", text).translate(_PLAIN)
-    if not text.strip() or any(sign not in _WRITTEN and sign != " " for sign in text):
+    """Render text in three rows, or return None if it exceeds `width` columns or has an unsupported
+    character.
+    """
+    text = normalize("NFC", text).translate(_STRAIGHT_QUOTES)
+    if not text.strip() or any(char not in _PROPORTIONAL and char != " " for char in text):
         return None
-    shapes = [_WRITTEN.get(sign, [".."] * 2 * ROWS) for sign in text]
-    rows = _quarters([".".join(shape[y] for shape in shapes) for y in range(2 * ROWS)])
+    shapes = [_PROPORTIONAL.get(char, [".."] * 2 * ROWS) for char in text]
+    rows = _quarter_blocks([".".join(shape[y] for shape in shapes) for y in range(2 * ROWS)])
     return rows if len(rows[0]) <= width else None
 
 
 def code(text: str) -> list[str] | None:
-    """Source in three rows, each letter in two columns: what is indented alike stands in one line."""
-    if any(sign not in _TYPED and sign != " " for sign in text):
+    """Render a line of code in three rows with two columns per character, or return None if a
+    character is unsupported.
+    """
+    if any(char not in _MONOSPACE and char != " " for char in text):
         return None
-    return _quarters(["".join(_cell(sign)[y] for sign in text) for y in range(2 * ROWS)])
+    return _quarter_blocks(["".join(_cell(char)[y] for char in text) for y in range(2 * ROWS)])
 
 
-def _cell(sign: str) -> list[str]:
-    """A letter in the middle of three pixels, and one that sets it apart."""
-    shape = _TYPED.get(sign, ["..."] * 2 * ROWS)
+def _cell(char: str) -> list[str]:
+    """Return a character's bitmap centered in three pixels, followed by a one-pixel gap."""
+    shape = _MONOSPACE.get(char, ["..."] * 2 * ROWS)
     before = max(0, (2 * ADVANCE - len(shape[0])) // 2)
     return [("." * before + row).ljust(2 * ADVANCE, ".")[: 2 * ADVANCE] for row in shape]
 
 
-def _quarters(pixels: list[str]) -> list[str]:
-    """A pixel is a quarter of a cell."""
+def _quarter_blocks(pixels: list[str]) -> list[str]:
+    """Render a bitmap with a quarter of a cell per pixel."""
     width = len(pixels[0]) + len(pixels[0]) % 2
-    dots = [[sign == "#" for sign in row.ljust(width, ".")] for row in pixels]
+    dots = [[char == "#" for char in row.ljust(width, ".")] for row in pixels]
     return [
         "".join(
             QUADRANTS[dots[y][x] + 2 * dots[y][x + 1] + 4 * dots[y + 1][x] + 8 * dots[y + 1][x + 1]]

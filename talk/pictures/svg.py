@@ -1,4 +1,4 @@
-"""Sends the stage's picture to the audience's page: whole, or the rows that changed. Pure."""
+"""Full and incremental frame updates for the audience's web page. This module does no I/O."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tui.draw.themes import Palette
 
 
 class Painted(Protocol):
-    """The stage, as far as web pages show it."""
+    """The parts of the stage that web pages display."""
 
     @property
     def frame(self) -> Frame: ...
@@ -27,23 +27,23 @@ class Painted(Protocol):
 
 
 DRAWN_BYTES_MAX: Final = 8 * 1_048_576
-"""Of one message: a whole picture of the largest terminal."""
+"""Maximum size of one update in bytes, which allows for a full frame of the largest terminal."""
 CELLS_MAX: Final = 1_000
-"""Columns, and rows."""
+"""Maximum width and height of a frame, in cells."""
 
 
 class SvgUpdate(Struct, frozen=True):
-    """A picture, or what of it has changed."""
+    """A full frame, or the rows of a frame that changed."""
 
     width: int
     height: int
     ground: str
-    """The colour behind everything, #rrggbb."""
+    """The background color, as #rrggbb."""
     title: str
-    """Of the slide: what the page is called."""
+    """The slide's title, which becomes the page title."""
     rows: dict[int, list[TextRun]]
     words: str = ""
-    """What is drawn in large letters."""
+    """Plain-text version of the text that is drawn in the large font."""
 
 
 _encoder = msgspec.json.Encoder()
@@ -51,46 +51,53 @@ drawings: Final = msgspec.json.Decoder(SvgUpdate)
 
 
 def framed(drawn: SvgUpdate) -> bytes:
-    """A message as it goes to the page's server: its length, and JSON."""
+    """Encode an update for the page server as JSON with a four-byte length prefix."""
     body = _encoder.encode(drawn)
     return len(body).to_bytes(4, "big") + body
 
 
 class SvgCanvas:
-    """The latest picture, row by row, each with the number of the picture that changed it last.
+    """The latest frame, with the version at which each row last changed.
 
-    A viewer who missed some pictures gets what differs now, once; all who kept up get the same text.
+    A viewer that missed some frames receives a single update with all changed rows. Viewers at the
+    same version share one encoded message.
     """
 
     def __init__(self) -> None:
         self.version = 0
-        """How many pictures there were; 0: nothing was drawn yet."""
-        self._drawn = SvgUpdate(0, 0, "", "", {})
+        """Number of updates applied so far."""
+        self._latest = SvgUpdate(0, 0, "", "", {})
         self._rows: list[list[TextRun]] = []
-        self._changed: list[int] = []
-        self._texts: dict[int, str] = {}
+        self._row_versions: list[int] = []
+        self._encoded_updates: dict[int, str] = {}
 
     def apply(self, drawn: SvgUpdate) -> None:
-        """Adds an update. One of another size has every row."""
+        """Apply an update. An update that changes the frame size must contain every row."""
         if not (0 <= drawn.width <= CELLS_MAX and 0 <= drawn.height <= CELLS_MAX):
             return
         self.version += 1
-        self._texts.clear()
-        if (drawn.width, drawn.height) != (self._drawn.width, self._drawn.height):
+        self._encoded_updates.clear()
+        if (drawn.width, drawn.height) != (self._latest.width, self._latest.height):
             self._rows = [[] for _ in range(drawn.height)]
-            self._changed = [self.version] * drawn.height
-        self._drawn = drawn
+            self._row_versions = [self.version] * drawn.height
+        self._latest = drawn
         for y, row in drawn.rows.items():
             if 0 <= y < drawn.height:
                 self._rows[y] = row
-                self._changed[y] = self.version
+                self._row_versions[y] = self.version
 
     def since(self, version: int) -> str:
-        """The differences from the picture of that number, 0 from none, as the page reads them."""
-        text = self._texts.get(version)
+        """Return the JSON update with all rows that changed after `version`. Version 0 returns the
+        full frame.
+        """
+        text = self._encoded_updates.get(version)
         if text is None:
-            rows = {y: self._rows[y] for y, at in enumerate(self._changed) if at > version}
-            drawn = self._drawn
-            update = replace(drawn, rows=rows)
-            text = self._texts[version] = _encoder.encode(update).decode()
+            rows = {
+                y: self._rows[y]
+                for y, row_version in enumerate(self._row_versions)
+                if row_version > version
+            }
+            latest = self._latest
+            update = replace(latest, rows=rows)
+            text = self._encoded_updates[version] = _encoder.encode(update).decode()
         return text

@@ -1,1 +1,1 @@
-"""Web pages and terminal beside the stage: the presenter's view, and the stage for the audience."""
+"""The presenter view, for a browser or a terminal, and the audience's web page."""

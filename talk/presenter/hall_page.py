@@ -1,12 +1,13 @@
-"""The audience's web page, on the stage's side: sends what was painted to the process that serves the page.
+"""The stage's side of the audience page, which sends rendered frames to the page's server process.
 
-That process (`talk.presenter.hall_server`) opens a connection when the first viewer comes. Each picture is sent once,
-however many look, with only the rows that changed; while nobody looks nothing is sent. Nothing is read from there:
-viewers can neither turn the slides nor touch the cluster.
+The server (`talk.presenter.hall_server`) connects when the first viewer arrives. The stage sends
+the changed rows of each frame once, regardless of the number of viewers, and sends nothing while
+there are no viewers. It accepts no input from the server, so viewers can't change slides or affect
+the cluster.
 
-Viewers of a dashboard have a process each, because each chooses his own screen. An audience of 200 must see one
-picture, so it is painted once and sent as SVG, which fits any window; a terminal in the page would need the
-stage's exact size in every browser.
+The dashboard uses one process per viewer, because each viewer selects a screen. Here, up to 200
+viewers see the same frame, so it is rendered once and displayed as SVG, which scales to any browser
+window. An embedded terminal would need the stage's exact size in every browser.
 """
 
 from __future__ import annotations
@@ -25,11 +26,13 @@ from tui.web.dashboard_page import ConnectedViewer, SiteProcess
 from tui.web.options import LOOPBACK, SiteOptions, reachable
 
 PICTURES_HZ: Final = 10
-"""Pictures a second at most. More is smoother where messages fly, and costs each phone its battery."""
+"""Maximum frames per second. A higher rate would animate more smoothly but drain phone batteries
+faster.
+"""
 
 
 class HallPage:
-    """The page that `talk --serve` asked for."""
+    """The audience page that `talk --serve` provides."""
 
     def __init__(
         self, stage: Painted, host: str, port: int, clock: Callable[[], float] = monotonic
@@ -37,64 +40,69 @@ class HallPage:
         self._stage = stage
         self._clock = clock
         self._host = host
-        self._served = SiteProcess(
+        self._server = SiteProcess(
             SiteOptions(port, host, "talk"),
-            lambda end, _acts: self._admit(end),
+            lambda connection, _acts: self._accept(connection),
             "talk.presenter.hall_server",
         )
         self._viewers: dict[ConnectedViewer, Frame | None] = {}
-        """Connections, and what each was sent last."""
+        """The last frame that was sent on each connection."""
         self._tasks: set[asyncio.Task[None]] = set()
         self._sent_s = 0.0
 
     @property
     def address(self) -> str:
-        """The page's address; empty before it is served."""
-        port = self._served.address.rpartition(":")[2]
+        """The page's URL, or an empty string before the server has started."""
+        port = self._server.address.rpartition(":")[2]
         return f"http://{reachable(self._host)}:{port}/" if port else ""
 
     @property
     def announcement(self) -> str:
         local = self._host in LOOPBACK
-        who = "anybody on this machine" if local else "ANYBODY WHO REACHES THIS MACHINE"
-        return f"{who} can look on at {self.address}"
+        audience = "anybody on this machine" if local else "ANYBODY WHO REACHES THIS MACHINE"
+        return f"{audience} can look on at {self.address}"
 
     @property
     def watched(self) -> bool:
         return bool(self._viewers)
 
     async def start(self) -> None:
-        """Returns when it is served. Raises ServeError."""
-        await self._served.start()
+        """Start the server process and wait until it's listening. Raise `ServeError` on failure."""
+        await self._server.start()
 
     def changed(self) -> None:
-        """Called after each tick of the stage."""
+        """Send the current frame if it changed and the rate limit allows. The stage calls this
+        after each tick.
+        """
         now = self._clock()
         if not self._viewers or now - self._sent_s < 1 / PICTURES_HZ:
             return
         frame = self._stage.frame
         if not frame.width:
             return
-        for viewer, before in list(self._viewers.items()):
-            if frame is before:
+        for viewer, previous in list(self._viewers.items()):
+            if frame is previous:
                 continue
             self._sent_s = now
-            drawn = self._drawn(frame, before)
-            # A stage paints twice a second also when nothing has changed.
-            if not drawn.rows or viewer.send(framed(drawn)):
+            update = self._build_update(frame, previous)
+            # The stage repaints twice per second even if nothing changed.
+            if not update.rows or viewer.send(framed(update)):
                 self._viewers[viewer] = frame
             else:
                 del self._viewers[viewer]
                 viewer.end()
 
-    def _drawn(self, frame: Frame, before: Frame | None) -> SvgUpdate:
-        same = before is not None and (before.width, before.height) == (frame.width, frame.height)
+    def _build_update(self, frame: Frame, previous: Frame | None) -> SvgUpdate:
+        same_size = previous is not None and (previous.width, previous.height) == (
+            frame.width,
+            frame.height,
+        )
         changed = [
             y
             for y in range(frame.height)
-            if not (same and before is not None)
-            or frame.chars[y] != before.chars[y]
-            or frame.inks[y] != before.inks[y]
+            if not (same_size and previous is not None)
+            or frame.chars[y] != previous.chars[y]
+            or frame.inks[y] != previous.inks[y]
         ]
         palette = self._stage.palette
         theme = Theme("truecolor", palette)
@@ -108,17 +116,18 @@ class HallPage:
             frame.words,
         )
 
-    def _admit(self, end: socket.socket) -> None:
-        task = asyncio.create_task(self._serve(end), name="hall page")
+    def _accept(self, connection: socket.socket) -> None:
+        task = asyncio.create_task(self._serve(connection), name="hall page")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _serve(self, end: socket.socket) -> None:
-        reader, writer = await asyncio.open_unix_connection(sock=end, limit=1)
+    async def _serve(self, connection: socket.socket) -> None:
+        reader, writer = await asyncio.open_unix_connection(sock=connection, limit=1)
         viewer = ConnectedViewer(reader, writer)
         self._viewers[viewer] = None
         try:
-            await reader.read(1)  # it has nothing to say: its first byte, or its end, ends it
+            # The server never sends data, so any byte or EOF ends the connection.
+            await reader.read(1)
         except ConnectionError:
             pass
         finally:
@@ -126,10 +135,10 @@ class HallPage:
             viewer.end()
 
     async def stop(self) -> None:
-        await self._served.stop()
+        await self._server.stop()
         tasks = list(self._tasks)
         for task in tasks:
             task.cancel()
         if tasks:
             await asyncio.wait(tasks)
-            await asyncio.sleep(0)  # what was hung up is closed in the loop's next turn
+            await asyncio.sleep(0)  # Closed transports are released in the next loop iteration.

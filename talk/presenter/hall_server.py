@@ -1,7 +1,9 @@
-"""Serves the audience's web page in a process of its own, so that two hundred viewers cost the stage nothing.
+"""Server for the audience page. It runs in a separate process, so that viewers don't slow the
+stage.
 
-`python -m talk.presenter.hall_server FD`, started and ended as `tui.web.site` says. The picture comes from the stage over
-a socket that opens with the first page and closes with the last. Pages send nothing.
+`tui.web.site` starts it as `python -m talk.presenter.hall_server FD` and stops it. Frames arrive
+from the stage over a socket that is open while at least one viewer is connected. Viewers send no
+input.
 """
 
 from __future__ import annotations
@@ -17,45 +19,46 @@ from tui.web.options import LOOKS, SiteOptions
 from tui.web.site import OpenPage, Site, run
 
 VIEWS_MAX: Final = 200
-"""Pages open at once. Each costs this process some 50 KB."""
+"""Maximum number of concurrent viewers. Each uses about 50 KB in this process."""
 NICE: Final = 5
-"""How far behind the stage and its nodes this stands in the queue for a processor."""
+"""Niceness increment, which gives this process a lower CPU priority than the stage and its nodes.
+"""
 
 
 class HallSite(Site):
     folder = "talk.presenter.page"
     names = ("hall.html", "hall.css", "hall.js")
     viewers_max = VIEWS_MAX
-    compress = False  # it would be done for each page anew
+    compress = False  # Compression would be repeated for every viewer.
 
     def __init__(self, options: SiteOptions, handover: socket.socket) -> None:
         super().__init__(options.host, options.token, SvgCanvas())
         self._handover = handover
-        self._reading: asyncio.Task[None] | None = None
+        self._reader_task: asyncio.Task[None] | None = None
 
     async def end(self, why: str = "") -> None:
         await super().end(why)
-        if self._reading is not None:
-            self._reading.cancel()
+        if self._reader_task is not None:
+            self._reader_task.cancel()
 
     async def receive(self, page: OpenPage) -> None:
-        if self._reading is None:
+        if self._reader_task is None:
             canvas = self.picture = SvgCanvas()
-            self._reading = asyncio.create_task(self._read_pictures(canvas), name="picture")
+            self._reader_task = asyncio.create_task(self._read_pictures(canvas), name="picture")
         await super().receive(page)
 
     def left(self) -> None:
-        if not self.pages and self._reading is not None:
-            self._reading.cancel()
-            self._reading = None  # who comes next asks for the picture anew
+        if not self.pages and self._reader_task is not None:
+            self._reader_task.cancel()
+            self._reader_task = None  # The next viewer requests a full frame again.
 
     async def _read_pictures(self, canvas: SvgCanvas) -> None:
-        """Take pictures from the stage, until it hangs up or nobody looks."""
-        ours, theirs = socket.socketpair()
-        with theirs:
-            socket.send_fds(self._handover, [LOOKS], [theirs.fileno()])
-        ours.setblocking(False)
-        reader, writer = await asyncio.open_unix_connection(sock=ours)
+        """Read frames from the stage until it disconnects or the last viewer leaves."""
+        local_end, stage_end = socket.socketpair()
+        with stage_end:
+            socket.send_fds(self._handover, [LOOKS], [stage_end.fileno()])
+        local_end.setblocking(False)
+        reader, writer = await asyncio.open_unix_connection(sock=local_end)
         try:
             while True:
                 size = int.from_bytes(await reader.readexactly(4), "big")
@@ -67,7 +70,7 @@ class HallSite(Site):
             pass
         finally:
             writer.close()
-        self._reading = None
+        self._reader_task = None
         await self.end()
 
 

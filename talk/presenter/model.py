@@ -1,7 +1,8 @@
-"""Messages of the presenter's view: the deck once, then each moment of the talk; and the keys it may send back.
+"""Messages between the stage and the presenter view.
 
-The web page and the terminal get the same JSON. Seconds are of real time since the talk's second slide was entered,
-except where a field says otherwise.
+The stage sends the deck outline once and then a snapshot whenever its state changes. A view sends
+key presses. The web page and the terminal receive the same JSON. Unless a field says otherwise,
+times are wall-clock seconds since the second slide was entered.
 """
 
 from __future__ import annotations
@@ -13,30 +14,30 @@ from msgspec import Struct
 
 from talk.stage.claims import State
 
-# --- keys that a view sends ------------------------------------------------------------------------
+# --- messages from a view --------------------------------------------------------------------------
 
 ASKED_BYTES_MAX: Final = 256
-"""Of one message: a word and a number."""
+"""Maximum size of a key press message, in bytes."""
 Do = Literal["next", "back", "go", "again", "recording", "still", "black"]
 
 
 class PresenterKey(Struct, frozen=True, forbid_unknown_fields=True):
-    """One key, pressed in a presenter's view."""
+    """A key press in a presenter view."""
 
     do: Do
     slide: int = 0
-    """Of `go`: the slide's number, from 1."""
+    """The target slide of a `go` command, counted from 1."""
 
 
 class StageKeys(Protocol):
-    """The stage, as far as a presenter's view may touch it."""
+    """The stage controls that a presenter view can use."""
 
     @property
     def black(self) -> bool: ...
 
     @property
     def stilled(self) -> bool:
-        """Whether the live part is left away."""
+        """Whether the live diagram is hidden."""
         ...
 
     def press(self, do: Do, slide: int = 0) -> None: ...
@@ -46,11 +47,11 @@ asks: Final = msgspec.json.Decoder(PresenterKey)
 
 
 def asked(text: str | bytes) -> PresenterKey:
-    """The request in a message. Raises msgspec.MsgspecError for one that makes no sense."""
+    """Decode a key press message. Raise `msgspec.MsgspecError` if it's invalid."""
     return asks.decode(text)
 
 
-# --- what a view is sent ---------------------------------------------------------------------------
+# --- messages to a view ----------------------------------------------------------------------------
 
 LineState = Literal["done", "now", "late", "failed", "skipped", "next", "then"]
 CardKind = Literal["walked", "question", "appendix", "still"]
@@ -58,29 +59,31 @@ Against = Literal["plan", "rehearsal", ""]
 
 
 class SlideCard(Struct, frozen=True):
-    """One slide in the strip of all slides."""
+    """One slide's entry in the slide overview."""
 
     number: int
     title: str
     kind: CardKind = "walked"
     live: bool = False
     plan_s: float = 0.0
-    """How long it may take: its own plan, or its share of what is left of the talk's length."""
+    """Planned seconds for the slide: its own plan, or an equal share of the talk's unplanned time.
+    """
     usual_s: float | None = None
-    """Median of the rehearsals."""
+    """Median seconds spent on the slide in rehearsals."""
     stage: int = 0
     label: str = ""
-    """What it is called on the strip: its number, of a slide that answers a question that one's."""
+    """The slide's label in the overview: its number, or the question's number for a question slide.
+    """
 
 
 class Programme(Struct, frozen=True, tag="programme"):
-    """The deck as the presenter's view lists it: sent once."""
+    """The deck outline, which is sent once to each presenter view."""
 
     title: str
     cards: tuple[SlideCard, ...]
     total_s: float
     rehearsals: int
-    """How many rehearsals' times are known."""
+    """Number of rehearsals that have saved timings."""
 
 
 class SlideLine(Struct, frozen=True):
@@ -92,9 +95,9 @@ class StepLine(Struct, frozen=True):
     state: LineState
     text: str
     said: str = ""
-    """What came of it, or how long it may still take."""
+    """The step's result, timeout or trigger."""
     at_s: float = -1.0
-    """When it began, on the talk's clock; below 0: it has not."""
+    """Start time of the step on the talk's timer, or a negative value if it hasn't started."""
 
 
 class ClaimLine(Struct, frozen=True):
@@ -103,11 +106,11 @@ class ClaimLine(Struct, frozen=True):
     found: str
     bound: str
     usual_s: tuple[float, ...] = ()
-    """How long it took in the last rehearsals."""
+    """Seconds that the claim took to become true in recent rehearsals."""
 
 
 class Fallback(Struct, frozen=True):
-    """A way out when something goes wrong."""
+    """A recovery shortcut that the presenter can use if the demo fails."""
 
     key: str
     text: str
@@ -119,65 +122,67 @@ class NextSlide(Struct, frozen=True):
     title: str
     words: tuple[str, ...]
     live: str = ""
-    """What it shows live."""
+    """Description of the slide's live diagrams."""
     begins: str = ""
-    """What it does to the cluster as soon as it is entered."""
+    """Description of what happens to the cluster when the slide is entered."""
 
 
 class TalkClocks(Struct, frozen=True):
-    """The talk's time against its plan."""
+    """The talk's elapsed time compared with its plan."""
 
     elapsed_s: int
     total_s: int
     slide_s: int
-    """On this slide, all visits together."""
+    """Seconds spent on the current slide, summed over all visits."""
     planned_s: int
-    """For this slide."""
+    """Seconds planned for the current slide."""
     behind_s: int
-    """Below 0: ahead."""
+    """Seconds behind schedule. A negative value means ahead of schedule."""
     against: Against
-    """What `behind_s` compares with; empty: with nothing (the timer has not begun, a question)."""
+    """The baseline for `behind_s`. Empty if there is none, as on a question slide or before the
+    timer starts.
+    """
     due: float
-    """Share of the talk's time that has gone, 0 to 1."""
+    """Fraction of the talk's time that has elapsed, from 0 to 1."""
     here: float
-    """Share of the plan that has been told, 0 to 1."""
+    """Fraction of the plan that has been presented, from 0 to 1."""
     running: bool = False
-    """Whether the timer has begun."""
+    """Whether the timer has started."""
 
 
 class PresenterMoment(Struct, frozen=True, tag="desk"):
-    """One moment of the talk, as the presenter sees it. The tag is the page's word for it."""
+    """A snapshot of the talk for the presenter view. The web page identifies it by the tag "desk"."""
 
     number: int
     title: str
     step: int
     steps: int
     notes: tuple[str, ...]
-    """Paragraphs."""
+    """The paragraphs of the speaker notes."""
     words: tuple[SlideLine, ...]
     live: str
-    """What is live on stage: "matrix", "pair two-masters"; empty: words alone."""
+    """The current live diagram, such as "matrix" or "pair two-masters". Empty if there is none."""
     caption: str
     states: tuple[str, ...]
-    """Out of the ordinary: "black", "frozen", "without its live part"."""
+    """Labels for unusual display states, such as "black" or "frozen"."""
     preparing: str
     notice: str
     space: str
-    """What the space bar does now."""
+    """Description of what the space bar does now."""
     following: NextSlide | None
     cues: tuple[StepLine, ...]
     claims: tuple[ClaimLine, ...]
     cluster: str
     verdict: str
     tone: str
-    """The verdict's: plain, good, warn, bad."""
+    """Severity of the verdict: plain, good, warn or bad."""
     machine: str
     clocks: TalkClocks
     spent_s: tuple[int, ...]
-    """On each slide so far."""
+    """Seconds spent on each slide so far."""
     ways: tuple[Fallback, ...]
     viewers: int = 1
-    """Presenter's views that are connected."""
+    """Number of connected presenter views."""
 
 
 StageMessage = Programme | PresenterMoment

@@ -1,8 +1,8 @@
-"""Serves the presenter's view of one performance: a page and a WebSocket, in the stage's own process.
+"""Server for the presenter view: a web page and a WebSocket in the stage's process.
 
-Everything needs the token that is part of the page's address: the notes are for the speaker alone, and whoever has the
-address can lead the talk. The stage calls `changed` after each tick. Moments are computed `MOMENTS_HZ` times a second and
-at once after a key, only while somebody is connected, and sent only when they differ from the one before.
+Every request needs the token in the page's URL, because the notes are private and the view controls
+the talk. The stage calls `changed` after each tick. While a view is connected, the server computes
+a snapshot `MOMENTS_HZ` times per second and after each key press, and sends it only if it changed.
 """
 
 from __future__ import annotations
@@ -33,35 +33,36 @@ from tui.web.options import reachable
 from tui.web.site import LatestText, OpenPage, Site
 
 VIEWS_MAX: Final = 8
-"""Connected at once: a laptop, a phone, a second terminal, and somebody to help. Each costs the
-stage's loop some 0.1 ms a moment."""
+"""Maximum number of connected presenter views. Each adds about 0.1 ms per snapshot to the stage's
+event loop.
+"""
 ASKS_MAX: Final = 20
-"""Keys of one view within a second; more is no human being."""
+"""Maximum key presses per second from one view. A faster client is disconnected."""
 CONNECTIONS_MAX: Final = 64
-"""Open at once. The stage's process needs its files for its cluster."""
+"""Maximum number of open connections, which leaves file descriptors for the cluster."""
 SILENT_S: Final = 10.0
-"""Who asks for nothing in this time is hung up."""
+"""Seconds after which an idle HTTP connection is closed."""
 LETTERS: Final = "abcdefghjkmnpqrstuvwxyz23456789"
-"""Of a token: none that are taken for each other when they are typed on a phone."""
+"""Alphabet for tokens. It omits characters that are easily confused when typed on a phone."""
 GROUPS: Final = 3
-"""Of four letters each: 59 bits."""
+"""Number of four-character groups in a token, which gives 59 bits of entropy."""
 ASK_WITH_TOKEN: Final = (
     "these notes are for the speaker: use the whole address that the stage gave\n"
 )
 
 
 class NotesError(Exception):
-    """The reason the presenter's view cannot be served or reached, in one sentence."""
+    """The presenter view can't be served or reached."""
 
 
 def fresh_token() -> str:
-    """A random token that can be typed."""
+    """Return a random token that is easy to type."""
     groups = ("".join(secrets.choice(LETTERS) for _ in range(4)) for _ in range(GROUPS))
     return "-".join(groups)
 
 
 class NotesSite(Site):
-    """The page, its socket, and who is connected. Served by the stage's own process."""
+    """The presenter view's web page and WebSocket endpoint, served from the stage's process."""
 
     path = "/notes"
     folder = "talk.presenter.page"
@@ -69,7 +70,7 @@ class NotesSite(Site):
     viewers_max = VIEWS_MAX
     message_bytes_max = ASKED_BYTES_MAX
     owner_only = True
-    page_only = False  # the presenter's view in a terminal asks too
+    page_only = False  # The terminal presenter view connects too.
     wrong_token = ASK_WITH_TOKEN
     full = "{} views are connected already\n"
 
@@ -83,15 +84,17 @@ class NotesSite(Site):
     ) -> None:
         self._moment = LatestText()
         super().__init__(host, token, self._moment)
-        self._first = first
-        """What every view is told once."""
-        self._do = do
+        self._initial_message = first
+        """The first message that each view receives."""
+        self._on_key = do
         self._stage = stage
-        """What the audience sees now, as SVG; empty: nothing yet."""
+        """Callback that returns the current slide as SVG, or an empty string before the first
+        frame.
+        """
         self._runner: web.AppRunner | None = None
         self._server: asyncio.Server | None = None
-        self._known: set[web.RequestHandler] = set()
-        """Connections over which the token was given."""
+        self._authenticated: set[web.RequestHandler] = set()
+        """Connections that have presented the token."""
         self.port = 0
 
     def app(self) -> web.Application:
@@ -100,17 +103,19 @@ class NotesSite(Site):
         return app
 
     async def start(self, port: int) -> None:
-        """Returns when it is served. Raises NotesError."""
+        """Start listening on `port`. Raise `NotesError` on failure."""
         runner = self._runner = web.AppRunner(
             self.app(), access_log=None, shutdown_timeout=1.0, keepalive_timeout=SILENT_S
         )
         await runner.setup()
         loop, host = asyncio.get_running_loop(), self.host.strip("[]")
         try:
-            self._server = await loop.create_server(self._connected, host, port)
+            self._server = await loop.create_server(self._accept_connection, host, port)
         except (OSError, OverflowError) as error:
             await self.stop()
-            raise NotesError(f"no notes at {self.host}:{port}: {_why(error)}") from None
+            raise NotesError(
+                f"no notes at {self.host}:{port}: {_describe_bind_error(error)}"
+            ) from None
         self.port = self._server.sockets[0].getsockname()[1]
 
     def publish(self, text: str) -> None:
@@ -125,22 +130,24 @@ class NotesSite(Site):
         if runner is not None:
             await runner.cleanup()
 
-    def _connected(self) -> asyncio.Protocol:
-        """Somebody connects. Where it is crowded, all who have not given the token make room."""
+    def _accept_connection(self) -> asyncio.Protocol:
+        """Return the protocol for a new connection. At the connection limit, first close all
+        unauthenticated connections.
+        """
         server = self._runner.server if self._runner is not None else None
         if server is None:
-            return asyncio.Protocol()  # the talk has just ended
-        there = server.connections
-        self._known.intersection_update(there)
-        if len(there) >= CONNECTIONS_MAX:
-            for connection in there:
-                if connection not in self._known:
+            return asyncio.Protocol()  # The server has just stopped.
+        connections = server.connections
+        self._authenticated.intersection_update(connections)
+        if len(connections) >= CONNECTIONS_MAX:
+            for connection in connections:
+                if connection not in self._authenticated:
                     connection.force_close()
         return server()
 
     def admit(self, request: web.Request) -> bool:
         admitted = super().admit(request)
-        self._known.add(request.protocol)
+        self._authenticated.add(request.protocol)
         return admitted
 
     async def _stage_picture(self, request: web.Request) -> web.Response:
@@ -156,27 +163,29 @@ class NotesSite(Site):
         return web.Response(text=text, content_type="image/svg+xml", headers=headers)
 
     async def attend(self, page: OpenPage, request: web.Request) -> None:
-        await page.line.send_str(self._first)
+        await page.line.send_str(self._initial_message)
         await super().attend(page, request)
 
     async def receive(self, page: OpenPage) -> None:
-        """Do what the view asks for; one that makes no sense, or presses too fast, is let go."""
-        asks: deque[float] = deque(maxlen=ASKS_MAX)
+        """Forward a view's key presses to the stage. Disconnect the view if it sends invalid or too
+        many messages.
+        """
+        press_times: deque[float] = deque(maxlen=ASKS_MAX)
         async for message in page.line:
             now_s = monotonic()
-            hurries = len(asks) == ASKS_MAX and now_s - asks[0] < 1.0
-            asks.append(now_s)
+            too_fast = len(press_times) == ASKS_MAX and now_s - press_times[0] < 1.0
+            press_times.append(now_s)
             try:
-                if message.type is not WSMsgType.TEXT or hurries:
+                if message.type is not WSMsgType.TEXT or too_fast:
                     break
-                ask = asked(message.data)
+                key = asked(message.data)
             except UNDECODABLE:
                 break
-            self._do(ask)
+            self._on_key(key)
         await page.line.close(code=WSCloseCode.POLICY_VIOLATION)
 
 
-def _why(error: OSError | OverflowError) -> str:
+def _describe_bind_error(error: OSError | OverflowError) -> str:
     if isinstance(error, OverflowError):
         return "there is no such port"
     if error.errno == errno.EADDRINUSE:
@@ -187,14 +196,16 @@ def _why(error: OSError | OverflowError) -> str:
 
 
 MOMENTS_HZ: Final = 4
-"""More makes clocks smoother, and costs the stage a verdict and 4 KB of JSON each."""
+"""Snapshots per second. Each snapshot costs the stage one verdict computation and about 4 KB of
+JSON.
+"""
 MACHINE_S: Final = 5.0
-"""The processors and the battery are looked at this often."""
+"""Seconds between readings of the CPU load and battery level."""
 BATTERIES: Final = Path("/sys/class/power_supply")
 
 
 class Notes:
-    """Serves the presenter's view of one performance."""
+    """The presenter view server for one performance."""
 
     def __init__(
         self,
@@ -206,21 +217,21 @@ class Notes:
     ) -> None:
         self._performance = performance
         self._stage = stage
-        self._drawn: tuple[Frame, str] | None = None
+        self._svg_cache: tuple[Frame, str] | None = None
         self._keys = keys
-        self._pace = pace
+        self._timings = pace
         self._clock = clock
         self._programme = programme(performance.deck, pace)
         self.follower = PerformanceFollower(len(performance.deck.slides))
         self._site: NotesSite | None = None
         self._address = ""
-        self._made = -1.0
+        self._snapshot_s = -1.0
         self._text = b""
         self._machine = ("", -MACHINE_S)
 
     @property
     def address(self) -> str:
-        """The view's address, with the token; empty before it is served."""
+        """The view's URL including the token, or an empty string before the server has started."""
         return self._address
 
     @property
@@ -228,20 +239,22 @@ class Notes:
         return len(self._site.pages) if self._site is not None else 0
 
     async def start(self, host: str, port: int) -> None:
-        """Raises NotesError."""
+        """Start the server with a new token. Raise `NotesError` on failure."""
         token = fresh_token()
         first = msgspec.json.encode(self._programme).decode()
-        site = NotesSite(host, token, first, self._obey, self._picture)
+        site = NotesSite(host, token, first, self._forward_key, self._stage_svg)
         await site.start(port)
         self._site = site
         self._address = f"http://{reachable(host)}:{site.port}/notes?token={token}"
 
     def changed(self) -> None:
-        """Called after each tick of the stage."""
+        """Update the timers and send a snapshot if one is due. The stage calls this after each
+        tick.
+        """
         performance, now_s = self._performance, self._clock()
         self.follower.observe(performance.director, performance.backend.now, now_s)
-        if self.views and now_s - self._made >= 1 / MOMENTS_HZ:
-            self._made = now_s
+        if self.views and now_s - self._snapshot_s >= 1 / MOMENTS_HZ:
+            self._snapshot_s = now_s
             self._send(now_s)
 
     def _send(self, now_s: float) -> None:
@@ -252,9 +265,9 @@ class Notes:
                 self.follower,
                 self._keys,
                 self._programme,
-                self._pace,
+                self._timings,
                 now_s,
-                machine=self._looked_at(now_s),
+                machine=self._cached_machine_load(now_s),
                 viewers=len(self._site.pages),
             )
         )
@@ -262,25 +275,27 @@ class Notes:
             self._text = text
             self._site.publish(text.decode())
 
-    def _obey(self, ask: PresenterKey) -> None:
-        self._keys.press(ask.do, ask.slide)
-        self._made = -1.0
+    def _forward_key(self, key: PresenterKey) -> None:
+        self._keys.press(key.do, key.slide)
+        self._snapshot_s = -1.0
 
-    def _picture(self) -> str:
-        """The audience's picture as SVG; drawn once for all who ask. Empty: there is nothing yet."""
+    def _stage_svg(self) -> str:
+        """Return the current slide as SVG, cached per frame, or an empty string before the first
+        frame.
+        """
         frame = self._stage.frame if self._stage is not None else Frame(0, 0)
         if not frame.width or self._stage is None:
             return ""
-        if self._drawn is None or self._drawn[0] is not frame:
-            self._drawn = (frame, svg(frame, self._stage.palette))
-        return self._drawn[1]
+        if self._svg_cache is None or self._svg_cache[0] is not frame:
+            self._svg_cache = (frame, svg(frame, self._stage.palette))
+        return self._svg_cache[1]
 
-    def _looked_at(self, now_s: float) -> str:
-        said, at = self._machine
-        if now_s - at >= MACHINE_S:
-            said = machine_load()
-            self._machine = (said, now_s)
-        return said
+    def _cached_machine_load(self, now_s: float) -> str:
+        load, measured_s = self._machine
+        if now_s - measured_s >= MACHINE_S:
+            load = machine_load()
+            self._machine = (load, now_s)
+        return load
 
     async def stop(self) -> None:
         site, self._site = self._site, None
@@ -289,11 +304,11 @@ class Notes:
 
 
 def machine_load(batteries: Path = BATTERIES) -> str:
-    """The load of this machine, and its battery where it has one."""
+    """Describe this machine's load average and, if it has a battery, the charge level."""
     parts: list[str] = []
     try:
-        busy = os.getloadavg()[0]
-        parts.append(f"load {busy:.1f} on {os.cpu_count() or 1} processors")
+        load = os.getloadavg()[0]
+        parts.append(f"load {load:.1f} on {os.cpu_count() or 1} processors")
     except OSError:
         pass
     for capacity in sorted(batteries.glob("BAT*/capacity"))[:1]:

@@ -1,1 +1,1 @@
-"""The stage: slides and cues as a state machine, clusters behind them, claims, and the picture."""
+"""The running talk: the slide and cue state machine, cluster backends, claims and rendering."""

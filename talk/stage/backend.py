@@ -1,7 +1,8 @@
-"""Interface between the stage and what it runs on: real processes, simulated nodes or a recording.
+"""The interface between the stage and its cluster: real processes, a simulation or a recording.
 
-A backend makes clusters, does what cues say and hands over facts. Its clock is its cluster's: real time passes
-on real processes, while on simulated nodes time passes only in `pass_time`.
+A backend creates clusters, performs the actions of cues and supplies facts. Its clock is the
+cluster's clock. Real processes use wall-clock time, whereas simulated time advances only in
+`pass_time`.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from talk.deck.model import Act, Need
 from tui.view.model import ClusterView
 
 Progress = Callable[[str], None]
-"""Called with progress in a few words, for the presenter who waits."""
+"""A callback that receives short progress messages for the presenter."""
 
 SIMULATED_PREFIX: Final = "simulated"
 """The start of a simulated backend's label. Rehearsal recordings store the label, so this prefix is
@@ -25,80 +26,91 @@ part of their format."""
 
 
 class TalkBackendError(Exception):
-    """One sentence: why it cannot be done, and what can."""
+    """A backend can't prepare a cluster or perform an action."""
 
 
 class ActResult(Struct, frozen=True):
+    """The result of an action that a backend performed."""
+
     said: str
-    """One past-tense sentence."""
+    """A past-tense description of what was done."""
     played: PairRecord | None = None
-    """Of the act `play`: the pair's record."""
+    """The experiment's result, if the action was `play`."""
 
 
 class TalkBackend(Protocol):
     makes: bool
-    """Whether clusters are made; else a recording of some is shown."""
+    """Whether the backend runs clusters, as opposed to replaying a recording."""
     missing: frozenset[int]
-    """Numbers of slides that were added to the deck after it was recorded."""
+    """Numbers of the slides that the recording lacks, because they were added later."""
 
     @property
     def simulated(self) -> bool:
-        """Whether no processes run, or ran when it was recorded."""
+        """Whether the nodes are simulated, or were simulated when the recording was made."""
         ...
 
     def label(self) -> str:
-        """The words that the audience reads: "live cluster, 5 processes"."""
+        """Return the backend's description for the audience, such as "live cluster, 5 processes"."""
         ...
 
     @property
     def now(self) -> int:
-        """The cluster's clock, microseconds."""
+        """The cluster's current time, in microseconds."""
         ...
 
     @property
     def stretch(self) -> float:
-        """The factor by which things take longer than planned on this machine, as measured; at least 1."""
+        """The measured slowdown factor of this machine, by which timeouts are multiplied. It is at
+        least 1.
+        """
         ...
 
     @property
     def stands(self) -> str | None:
-        """A recording's clock stands before each act until a cue asks for that act: the act in the deck's
-        words; empty: at the slide's end. None: the clock goes on, as any cluster's does."""
+        """The action, in deck syntax, before which a recording is paused until a cue requests it.
+
+        An empty string means that playback reached the end of the slide. None means that the clock
+        is running.
+        """
         ...
 
     def take(self) -> list[Fact]:
-        """Facts since the last call."""
+        """Return the facts that arrived since the last call."""
         ...
 
     async def prepare(self, need: Need, *, fresh: bool, progress: Progress, slide: int = 0) -> bool:
-        """Makes the cluster that a slide needs, agreed and without faults. True when it is another cluster:
-        all facts before are void then. `slide`: the slide's number. Raises TalkBackendError."""
+        """Provide a converged, fault-free cluster that meets the requirements of slide number
+        `slide`.
+
+        Return True if a new cluster was started, which invalidates all earlier facts. Raise
+        `TalkBackendError` on failure.
+        """
         ...
 
     def beginning(self) -> ClusterView:
-        """The view of a new cluster before its first fact."""
+        """Return the view of a new cluster before any facts are applied."""
         ...
 
     async def perform(self, act: Act, progress: Progress) -> ActResult:
-        """Does an act. Raises TalkBackendError."""
+        """Perform a cue's action on the cluster. Raise `TalkBackendError` on failure."""
         ...
 
     async def pass_time(self, us: int) -> None:
-        """Lets about this much of the cluster's time pass."""
+        """Advance the cluster's clock by about `us` microseconds."""
         ...
 
     async def stop(self) -> None:
-        """Ends every process. May be called twice."""
+        """Stop all processes. This method is idempotent."""
         ...
 
 
 class SeekableBackend(TalkBackend, Protocol):
-    """A recorded performance, in which any slide can be sought."""
+    """A backend that replays a recording and can seek to any slide."""
 
     def seek(self, slide: int) -> None:
-        """Goes to the beginning of a slide, by its number. Raises TalkBackendError."""
+        """Seek to the start of the slide with this number. Raise `TalkBackendError` on failure."""
         ...
 
     def skip(self, act: Act) -> None:
-        """Goes to where this act had been done on that slide. Raises TalkBackendError."""
+        """Seek to just after an action on the current slide. Raise `TalkBackendError` on failure."""
         ...

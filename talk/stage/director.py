@@ -1,10 +1,12 @@
-"""The director: a state machine for which slide is on, which words are shown, and how far each cue is. Pure.
+"""The state machine that tracks the current slide, its revealed steps and the progress of its cues.
 
-Inputs are what happened: a key, an act done, a moment. Outputs are orders: prepare a cluster, perform an act, go on
-from the recording. Whether a condition holds is asked through `StageMoment.met`; the director knows no cluster, no
-clock and no terminal. On the way back cues wait for the key, so that no fault is done twice by itself.
+The inputs are key presses, finished actions and clock ticks. The outputs are commands (`Order`) to
+prepare a cluster, perform an action or switch to the recording. The director does no I/O and
+evaluates conditions through `StageMoment.met`, so the same deck runs on real processes, in virtual
+time and from a recording, and tests can use random decks and keys.
 
-So the same deck runs on processes, in virtual time and from a recording, and tests can feed it random decks and keys.
+When the presenter returns to a slide, its cues wait for a key press, so that no fault is repeated
+automatically.
 """
 
 from __future__ import annotations
@@ -35,28 +37,32 @@ from talk.deck.model import (
 )
 from talk.stage.claims import aimed_at, awaited
 
-# --- inputs and orders -----------------------------------------------------------------------------
+# --- inputs and commands ---------------------------------------------------------------------------
 
 State = Literal["pending", "running", "waiting", "holding", "late", "done", "failed", "skipped"]
 OVER: Final[frozenset[State]] = frozenset({"done", "failed", "skipped"})
 
 
 class StageMoment(Struct, frozen=True):
-    """The stage at one moment, as the director sees it."""
+    """The time and cluster state that the director receives with each input."""
 
     now: int
-    """Microseconds, the cluster's clock."""
+    """The cluster's current time, in microseconds."""
     met: Callable[[Predicate], bool | None]
-    """Whether a condition holds now; None: it cannot be known yet."""
+    """Callback that returns whether a condition is true, or None if that isn't known yet."""
     stretch: float = 1.0
-    """How many times longer things may take on this machine, as measured; at least 1."""
+    """The measured slowdown factor of this machine, at least 1."""
     stands: str | None = None
-    """The act in front of which the clock stands until a cue asks for it: a recording's. Empty: it
-    stands for good; None: it goes on."""
+    """The action before which a recording is paused. Empty at the end of the slide's recording, and
+    None while the clock is running.
+    """
 
     def stands_for(self, run: CueRun) -> bool:
-        """Whether the clock stands until this cue goes on. Played back, a cue may fall asleep a little
-        later than at the rehearsal: when what it slept for is there, it has slept enough."""
+        """Return whether the recording is paused until this cue continues.
+
+        During playback, a `sleep` can start slightly later than in the rehearsal. It must then end
+        when the recording reaches the cue's next action.
+        """
         if not self.stands:
             return self.stands is not None
         ahead = next((step for step in run.cue.steps[run.at :] if isinstance(step, Act)), None)
@@ -64,31 +70,39 @@ class StageMoment(Struct, frozen=True):
 
 
 class Prepare(Struct, frozen=True, tag="prepare"):
-    """Make a cluster as the slide needs it. Answered by `Director.prepared`."""
+    """A command to prepare the cluster for a slide. The caller reports the result with
+    `Director.prepared`.
+    """
 
     need: Need
     fresh: bool
-    """A new one, whatever runs; else the one that runs will do if it can be mended."""
+    """Whether to start a new cluster. Otherwise, the running cluster is reused if its faults can be
+    undone.
+    """
     slide: int = 0
-    """The number of the slide that it is for."""
+    """Number of the slide that needs the cluster."""
 
 
 class Perform(Struct, frozen=True, tag="perform"):
-    """Do something to the cluster. Answered by `Director.did`."""
+    """A command to perform an action on the cluster. The caller reports the result with
+    `Director.did`.
+    """
 
     run: int
     act: Act
 
 
 class Enter(Struct, frozen=True, tag="enter"):
-    """A slide begins: its claims count from now."""
+    """A notification that a slide has started, so its claims count from now."""
 
     slide: int
-    """Place in the deck."""
+    """Index of the slide in the deck."""
 
 
 class Finish(Struct, frozen=True, tag="finish"):
-    """A cue's act has been done: claims and marks count from here."""
+    """A notification that a cue's first action has finished, so claims that name the cue count from
+    now.
+    """
 
     slide: int
     run: int
@@ -96,7 +110,7 @@ class Finish(Struct, frozen=True, tag="finish"):
 
 
 class FallBack(Struct, frozen=True, tag="fall back"):
-    """Go on from the recording, at this slide and step."""
+    """A command to continue from the recording at the current slide and step."""
 
     slide: int
     why: str
@@ -106,19 +120,19 @@ Order = Prepare | Perform | Enter | Finish | FallBack
 
 
 class CueRun(Struct, frozen=True):
-    """One cue of the slide that is on."""
+    """The progress of one cue on the current slide."""
 
     cue: Cue
     state: State = "pending"
     at: int = 0
-    """Place among its steps."""
+    """Index of the current step."""
     began: int = 0
     step_began: int = 0
     ended: int = 0
     said: str = ""
-    """What its last act did, or why it could not."""
+    """The result or error message of the cue's last action."""
     late_by: int = 0
-    """How much longer than allowed its longest wait took, microseconds."""
+    """The longest time by which a wait exceeded its timeout, in microseconds."""
 
     @property
     def step(self) -> Step | None:
@@ -126,41 +140,43 @@ class CueRun(Struct, frozen=True):
 
     @property
     def names_it(self) -> bool:
-        """Whether its step is what a cue is called by, its first act: claims count from there."""
+        """Whether the current step is the cue's first action, from which claims are timed."""
         before = self.cue.steps[: self.at]
         return isinstance(self.step, Act) and not any(isinstance(s, Act) for s in before)
 
     @property
     def over(self) -> bool:
-        """Whether nothing more will come of it."""
+        """Whether the cue has finished, failed or been skipped."""
         return self.state in OVER
 
     @property
     def only_shows(self) -> bool:
-        """Whether it is held and all that it still does is to show something: what counts at the end counts now."""
+        """Whether the cue is on hold with only display steps left, so that `at end` claims can be
+        evaluated.
+        """
         left = self.cue.steps[self.at :]
         return self.state == "holding" and not any(isinstance(s, Act | Wait | Sleep) for s in left)
 
 
 HARMLESS: Final = frozenset({"play", "put", "audit", "beam"})
-"""Acts after which a cluster is still what it was."""
+"""Actions after which the cluster can be reused without a reset."""
 INSIST_US: Final = 30 * SECOND
-"""A second key within this goes on although something is still awaited: as long as its sentence stands."""
+"""Microseconds within which a second key press skips a running cue."""
 INSISTED: Final = "once more goes on without waiting for this"
 AT_LAST_SLIDE: Final = "this was the last slide"
 AT_FIRST_SLIDE: Final = "this is the first slide"
 TOO_SOON: Final = "not yet: the nodes are still starting"
 GIVE_UP: Final = 2
-"""Where nobody presses keys, a wait is given up after so many times its bound."""
+"""Multiple of a wait's timeout after which an unattended run fails the cue."""
 TURN_MAX: Final = 64
-"""Steps that one input may bring about: a deck cannot make the director spin."""
+"""Maximum number of consecutive display steps that a cue runs for one input."""
 
 
 Waits = Literal["key", "cue", "cluster", "end"]
 
 
-def _aimed(step: Step, swap: Mapping[str, str]) -> Step:
-    """The same step, done to or waiting for other nodes."""
+def _retarget_step(step: Step, swap: Mapping[str, str]) -> Step:
+    """Return a copy of a step with its node names replaced according to `swap`."""
     match step:
         case Act(args=args):
             named = (",".join(swap.get(name, name) for name in arg.split(",")) for arg in args)
@@ -172,36 +188,40 @@ def _aimed(step: Step, swap: Mapping[str, str]) -> Step:
 
 
 class Director:
+    """The state machine that moves through a deck's slides and runs their cues."""
+
     def __init__(self, deck: Deck, *, alone: bool = False) -> None:
         self.deck = deck
         self.alone = alone
-        """Nobody is there to press a key: what is late for too long is given up."""
+        """Whether the run is unattended, so that an overdue wait eventually fails."""
         self.place = -1
         self.step = 0
-        """How many pauses of the slide have been passed."""
+        """Number of pauses that have been passed on the current slide."""
         self.runs: list[CueRun] = []
         self.caption = ""
         self.live: Live | None = None
         self.frozen = False
         self.preparing = False
         self.need: Need | None = None
-        """What the cluster was last made for."""
+        """The requirement that the cluster was last prepared for."""
         self.dirty = False
-        """Something was done to it since."""
+        """Whether an action has changed the cluster since it was prepared."""
         self.entered = 0
-        """When the slide was entered, the cluster's clock."""
+        """Time at which the current slide was entered, on the cluster's clock."""
         self.notice = ""
-        """Why the key did not go on, or what went wrong."""
+        """A message for the presenter, such as an error or the reason why a key had no effect."""
         self.trouble = ""
-        """Why there is no cluster, when there is none."""
+        """The error from preparing the cluster, or an empty string."""
         self.visit = 0
-        """Counts up with each slide that is opened: what was begun for an earlier one is void."""
+        """Counter that increases whenever a slide is opened. It identifies results of earlier
+        visits as stale.
+        """
         self.every = False
-        """Every slide is prepared for, also one that goes on with what runs: a recording is sought."""
-        self._back = False
-        self._left: int | None = None
-        """The slide on the way that was left for a question or for the appendix."""
-        self._insisted: int | None = None
+        """Whether to issue `Prepare` for every slide, which a recording needs in order to seek."""
+        self._revisited = False
+        self._return_index: int | None = None
+        """Index of the main-sequence slide to return to after a question or the appendix."""
+        self._skip_warned_at: int | None = None
         self._orders: list[Order] = []
 
     @property
@@ -210,105 +230,118 @@ class Director:
 
     @property
     def total(self) -> int:
-        """The number of the last slide on the way."""
-        way = (slide.number for slide in self.deck.slides if self._walked(slide))
-        return max(way, default=len(self.deck.slides))
+        """The number of the last slide in the main sequence."""
+        numbers = (slide.number for slide in self.deck.slides if self._is_main_slide(slide))
+        return max(numbers, default=len(self.deck.slides))
 
     @property
     def part(self) -> int:
-        """The part of the deck that is on, from 1; 0: none has begun."""
+        """The number of the current part of the talk, counted from 1, or 0 before the first part."""
         return sum(bool(slide.part) for slide in self.deck.slides[: self.place + 1])
 
     @property
     def following(self) -> Slide | None:
-        place = self._following() if self.place >= 0 else 0
+        place = self._next_index() if self.place >= 0 else 0
         return self.deck.slides[place] if place is not None else None
 
     @property
     def late(self) -> str:
-        """The thing that is waited for longer than was meant, in a sentence; empty: nothing."""
+        """A message about the first overdue wait, or an empty string if there is none."""
         for run in self.runs:
             if run.state == "late" and isinstance(run.step, Wait):
-                given = run.step.within_us / 1e6
-                what = awaited(run.step.predicate)
-                return f"It was given {given:g} s and has not come yet ({what})."
+                timeout_s = run.step.within_us / 1e6
+                condition = awaited(run.step.predicate)
+                return f"It was given {timeout_s:g} s and has not come yet ({condition})."
         return ""
 
     @property
     def came_back(self) -> bool:
-        """Whether the slide was come back to: each of its cues waits for the key."""
-        return self._back
+        """Whether the presenter returned to this slide, so that each cue waits for a key press."""
+        return self._revisited
 
     def waits_for(self) -> Waits:
-        """The event that the talk waits for before it goes on."""
+        """Return what the talk is waiting for: a key, a cue, the cluster, or nothing because it has
+        ended.
+        """
         if self.preparing:
             return "cluster"
-        if any(run.state in ("running", "waiting", "late") or self._soon(run) for run in self.runs):
+        if any(
+            run.state in ("running", "waiting", "late") or self._starts_automatically(run)
+            for run in self.runs
+        ):
             return "cue"
         if any(run.state == "holding" for run in self.runs) or self.step < self.slide.steps:
             return "key"
         if any(run.state == "pending" and run.cue.trigger.kind == "key" for run in self.runs):
             return "key"
-        return "end" if self._following() is None else "key"
+        return "end" if self._next_index() is None else "key"
 
-    def _soon(self, run: CueRun) -> bool:
-        """Whether a cue begins by itself before long."""
-        alone = run.cue.trigger.kind in ("enter", "after")
-        return run.state == "pending" and alone and not self._back
+    def _starts_automatically(self, run: CueRun) -> bool:
+        """Return whether a pending cue will start automatically, on entry or after a delay."""
+        automatic = run.cue.trigger.kind in ("enter", "after")
+        return run.state == "pending" and automatic and not self._revisited
 
-    # --- keys ------------------------------------------------------------------------------------
+    # --- key presses -----------------------------------------------------------------------------
 
     def go(self, place: int, moment: StageMoment, *, back: bool = False) -> list[Order]:
-        """To a slide. `back`: its words are all shown, and its cues wait for the key."""
-        if self.place >= 0 and self._walked(self.slide):
-            self._left = self.place
-        return self._collected(lambda: self._open(place, moment, back=back, fresh=False))
+        """Open the slide at index `place`. If `back` is set, reveal all its text and make its cues
+        wait for a key press.
+        """
+        if self.place >= 0 and self._is_main_slide(self.slide):
+            self._return_index = self.place
+        return self._collect_orders(lambda: self._open_slide(place, moment, back=back, fresh=False))
 
     def again(self, moment: StageMoment) -> list[Order]:
-        """The slide from its beginning, on a new cluster."""
-        return self._collected(lambda: self._open(self.place, moment, back=False, fresh=True))
+        """Restart the current slide on a new cluster."""
+        return self._collect_orders(
+            lambda: self._open_slide(self.place, moment, back=False, fresh=True)
+        )
 
     def forward(self, moment: StageMoment) -> list[Order]:
-        """The presenter's one key: let go of what is held, else show more, else the next slide."""
-        return self._collected(lambda: self._forward(moment))
+        """Advance the talk: release a hold, reveal the next step, start a cue or open the next
+        slide, in that order of priority.
+        """
+        return self._collect_orders(lambda: self._forward(moment))
 
     def backward(self, moment: StageMoment) -> list[Order]:
-        """One step back: fewer words, else the slide before."""
-        return self._collected(lambda: self._backward(moment))
+        """Hide the last revealed step, or return to the previous slide if there is none."""
+        return self._collect_orders(lambda: self._backward(moment))
 
     def _forward(self, moment: StageMoment) -> None:
         self.notice = ""
         if self.place < 0:
-            self._open(0, moment, back=False, fresh=False)
+            self._open_slide(0, moment, back=False, fresh=False)
             return
         if self.preparing and not (self.slide.words_alone and self.step < self.slide.steps):
             self.notice = TOO_SOON
             return
-        holding = self._first("holding")
+        holding = self._find_cue("holding")
         if holding is not None:
-            self._on(holding, moment)
+            self._advance_cue(holding, moment)
         elif self.step < self.slide.steps:
             self.step += 1
-        elif (pending := self._pending_key()) is not None:
-            self._begin(pending, moment)
-        elif (busy := self._first("running", "waiting", "late")) is not None:
-            self._insist(busy, moment)
+        elif (pending := self._next_key_cue()) is not None:
+            self._start_cue(pending, moment)
+        elif (busy := self._find_cue("running", "waiting", "late")) is not None:
+            self._request_skip(busy, moment)
         else:
-            following = self._following()
+            following = self._next_index()
             if following is None:
                 self.notice = AT_LAST_SLIDE
             else:
-                returns = following == self._left and not self._walked(self.slide)
-                self._open(following, moment, back=returns, fresh=False)
+                returns = following == self._return_index and not self._is_main_slide(self.slide)
+                self._open_slide(following, moment, back=returns, fresh=False)
 
-    def _insist(self, run: int, moment: StageMoment) -> None:
-        """A key while something is awaited: the first one warns, the second goes on."""
-        if self._insisted is None or not 0 <= moment.now - self._insisted <= INSIST_US:
-            self._insisted = moment.now
+    def _request_skip(self, run: int, moment: StageMoment) -> None:
+        """Handle a key press during a running cue. The first press shows a warning, and the second
+        skips the cue.
+        """
+        if self._skip_warned_at is None or not 0 <= moment.now - self._skip_warned_at <= INSIST_US:
+            self._skip_warned_at = moment.now
             self.notice = INSISTED
             return
-        self._insisted = None
-        self._end(run, "skipped", moment)
+        self._skip_warned_at = None
+        self._end_cue(run, "skipped", moment)
         self._forward(moment)
 
     def _backward(self, moment: StageMoment) -> None:
@@ -319,65 +352,74 @@ class Director:
         before = [
             place
             for place in range(self.place)
-            if self._walked(self.deck.slides[place])
+            if self._is_main_slide(self.deck.slides[place])
         ]  # fmt: skip
-        if self._left is not None and not self._walked(self.slide):
-            before = [self._left]
+        if self._return_index is not None and not self._is_main_slide(self.slide):
+            before = [self._return_index]
         if before:
-            self._open(before[-1], moment, back=True, fresh=False)
+            self._open_slide(before[-1], moment, back=True, fresh=False)
         else:
             self.notice = AT_FIRST_SLIDE
 
-    def _walked(self, slide: Slide) -> bool:
-        """Whether a slide is on the way from the first to the last."""
+    def _is_main_slide(self, slide: Slide) -> bool:
+        """Return whether a slide is in the main sequence."""
         return not (slide.still or slide.question or slide.appendix)
 
-    def _following(self) -> int | None:
-        """The next slide on the way; behind a question or in the appendix, the next of its kind."""
+    def _next_index(self) -> int | None:
+        """Return the index of the next slide, or None at the end.
+
+        A question or appendix slide is followed by the next slide of the same question or of the
+        appendix, if there is one.
+        """
         here = self.deck.slides[self.place]
         for place in range(self.place + 1, len(self.deck.slides)):
             slide = self.deck.slides[place]
             if slide.still:
                 continue
-            if self._walked(slide) or (here.appendix and slide.appendix):
+            if self._is_main_slide(slide) or (here.appendix and slide.appendix):
                 return place
             if here.question and slide.question == here.question:
                 return place
-        return None if self._walked(here) else self._left
+        return None if self._is_main_slide(here) else self._return_index
 
-    # --- the node that the audience names -------------------------------------------------------------
+    # --- letting the audience choose a node -----------------------------------------------------------
 
     @property
     def aimed(self) -> str:
-        """The node that the next key does something to; empty: it does nothing to one."""
-        if self.preparing or self.step < self.slide.steps or self._first("holding") is not None:
+        """The node that the next key press will act on, or an empty string."""
+        if self.preparing or self.step < self.slide.steps or self._find_cue("holding") is not None:
             return ""
-        number = self._pending_key()
+        number = self._next_key_cue()
         steps = self.runs[number].cue.steps if number is not None else ()
         acts = (step for step in steps if isinstance(step, Act))
         return next((act.args[0] for act in acts if act.args and is_node(act.args[0])), "")
 
     def aim(self, node: str) -> None:
-        """Does to this node what the slide's cues do to the one that is `aimed` at, and to that one what they
-        do to this."""
+        """Swap `node` and the current target node in all pending cues of the slide."""
         swap = {self.aimed: node, node: self.aimed}
         self.runs = [
-            replace(run, cue=replace(run.cue, steps=tuple(_aimed(s, swap) for s in run.cue.steps)))
+            replace(
+                run,
+                cue=replace(run.cue, steps=tuple(_retarget_step(s, swap) for s in run.cue.steps)),
+            )
             if run.state == "pending"
             else run
             for run in self.runs
         ]
 
-    # --- another backend ----------------------------------------------------------------------------
+    # --- switching backends -------------------------------------------------------------------------
 
     def moved(self, now: int) -> list[int]:
-        """Goes on with the same slide and step on another backend, whose clock says `now`. Orders to the one
-        before are void. Returns the numbers of cues whose act has to be done again."""
+        """Continue the current slide and step on another backend, whose current time is `now`.
+
+        Commands to the previous backend become stale. Return the indexes of the cues whose action
+        must be repeated.
+        """
         self.visit += 1
         self.preparing = False
         self.trouble = self.notice = ""
         self.entered = now
-        self._insisted = None
+        self._skip_warned_at = None
         for number, run in enumerate(self.runs):
             if run.state != "pending" and not run.over:
                 state = "waiting" if run.state == "late" else run.state
@@ -388,50 +430,52 @@ class Director:
             if run.state == "running" and isinstance(run.step, Act)
         ]
 
-    # --- what happened ---------------------------------------------------------------------------
+    # --- events ----------------------------------------------------------------------------------
 
     def prepared(self, moment: StageMoment, trouble: str = "") -> list[Order]:
-        """The cluster stands, or why it does not."""
+        """Handle the end of cluster preparation. `trouble` is the error message if it failed."""
 
-        def then() -> None:
+        def apply() -> None:
             self.preparing = False
             self.trouble = self.notice = trouble
             if trouble:
                 self.need = None
                 self._orders.append(FallBack(self.place, trouble))
-            self._entered(moment)
+            self._enter_slide(moment)
 
-        return self._collected(then)
+        return self._collect_orders(apply)
 
     def did(self, run: int, moment: StageMoment, said: str, *, done: bool = True) -> list[Order]:
-        """An act has been done, or could not be."""
+        """Handle the result of a cue's action. `said` describes the result, and `done` is false if
+        the action failed.
+        """
 
-        def then() -> None:
+        def apply() -> None:
             if run >= len(self.runs) or self.runs[run].state != "running":
-                return  # of a slide that was left
+                return  # The result belongs to an earlier slide.
             self.runs[run] = replace(self.runs[run], said=said)
             if not done:
                 self.notice = said
-                self._end(run, "failed", moment)
+                self._end_cue(run, "failed", moment)
             else:
-                self._on(run, moment)
+                self._advance_cue(run, moment)
 
-        return self._collected(then)
+        return self._collect_orders(apply)
 
     def tick(self, moment: StageMoment) -> list[Order]:
-        return self._collected(lambda: self._tick(moment))
+        return self._collect_orders(lambda: self._tick(moment))
 
     def _tick(self, moment: StageMoment) -> None:
         if self.preparing:
             return
         for number, run in enumerate(self.runs):
-            if run.state == "pending" and self._due(run.cue, moment):
-                self._begin(number, moment)
+            if run.state == "pending" and self._is_triggered(run.cue, moment):
+                self._start_cue(number, moment)
         for number in range(len(self.runs)):
-            self._look(number, moment)
+            self._poll_cue(number, moment)
 
-    def _due(self, cue: Cue, moment: StageMoment) -> bool:
-        if self._back:
+    def _is_triggered(self, cue: Cue, moment: StageMoment) -> bool:
+        if self._revisited:
             return False
         match cue.trigger.kind:
             case "enter":
@@ -444,8 +488,10 @@ class Director:
             case "key":
                 return False
 
-    def _look(self, number: int, moment: StageMoment) -> None:
-        """Whether what a cue waits for has come."""
+    def _poll_cue(self, number: int, moment: StageMoment) -> None:
+        """Advance a waiting cue if its condition is met or its sleep has ended, and handle
+        timeouts.
+        """
         run = self.runs[number]
         if run.state not in ("waiting", "late"):
             return
@@ -453,88 +499,91 @@ class Director:
         match run.step:
             case Sleep(us=us):
                 if waited >= us or moment.stands_for(run):
-                    self._on(number, moment)
+                    self._advance_cue(number, moment)
             case Wait() as wait:
                 allowed = round(wait.within_us * moment.stretch)
                 if moment.met(wait.predicate) is True:
                     self.runs[number] = replace(run, late_by=max(run.late_by, waited - allowed))
-                    self._on(number, moment)
+                    self._advance_cue(number, moment)
                 elif waited > allowed and run.state == "waiting":
                     self.runs[number] = replace(run, state="late", late_by=waited - allowed)
                     if wait.fallback and not self.alone:
-                        why = f"{wait.predicate.text} did not come in time"
-                        self._orders.append(FallBack(self.place, why))
+                        reason = f"{wait.predicate.text} did not come in time"
+                        self._orders.append(FallBack(self.place, reason))
                 elif self.alone and waited > GIVE_UP * allowed:
                     self.runs[number] = replace(run, said=f"never: {wait.predicate.text}")
-                    self._end(number, "failed", moment)
+                    self._end_cue(number, "failed", moment)
             case Say() | Show() | Freeze() | Hold() | Act() | None:
-                self._do(number, moment)  # more of them than one turn may bring about
+                self._run_steps(number, moment)  # Resume a cue that reached `TURN_MAX` steps.
 
     # --- slides ----------------------------------------------------------------------------------
 
-    def _open(self, place: int, moment: StageMoment, *, back: bool, fresh: bool) -> None:
+    def _open_slide(self, place: int, moment: StageMoment, *, back: bool, fresh: bool) -> None:
         self.place = max(0, min(place, len(self.deck.slides) - 1))
         slide = self.slide
         self.step = slide.steps if back else 0
-        self._back = back
+        self._revisited = back
         self.runs = [CueRun(cue) for cue in slide.cues]
         self.caption = ""
         self.frozen = False
         self.live = slide.lives[0] if slide.lives else None
-        self._insisted = None
+        self._skip_warned_at = None
         self.visit += 1
-        wanted = self.deck.needed(self.place)
-        if wanted is not None and slide.need is None and not fresh and slide.words_alone:
-            # Words can stand beside whatever runs; where nothing does, what comes next is made ready.
-            wanted = self.deck.needed_after(self.place) if self.need is None else None
-        if wanted is None and self.every:
-            wanted = Need()
-        if wanted is None:
-            # A cluster that is still being made for the slide before is waited for: it enters then.
+        need = self.deck.needed(self.place)
+        if need is not None and slide.need is None and not fresh and slide.words_alone:
+            # A static slide keeps the running cluster. If there is none, prepare the next one in
+            # advance.
+            need = self.deck.needed_after(self.place) if self.need is None else None
+        if need is None and self.every:
+            need = Need()
+        if need is None:
+            # If a cluster is still being prepared, the slide is entered when that finishes.
             if not self.preparing:
-                self._entered(moment)
+                self._enter_slide(moment)
             return
-        stands = self.need is not None and self.need.same_as(wanted)
-        # A slide of words alone can be shown on the way to the next while nothing is touched.
-        touched = self.dirty and (back or slide.need is not None)
-        again = fresh or (wanted.fresh and slide.need is not None)
-        if stands and not touched and not again and not self.every:
+        matches = self.need is not None and self.need.same_as(need)
+        # A modified cluster is reset only if this slide declares a requirement or is revisited.
+        needs_reset = self.dirty and (back or slide.need is not None)
+        restart = fresh or (need.fresh and slide.need is not None)
+        if matches and not needs_reset and not restart and not self.every:
             if not self.preparing:
-                self._entered(moment)
+                self._enter_slide(moment)
             return
         self.preparing = True
-        self.need, self.dirty = wanted, False
-        self._orders.append(Prepare(wanted, again, slide.number))
+        self.need, self.dirty = need, False
+        self._orders.append(Prepare(need, restart, slide.number))
 
-    def _entered(self, moment: StageMoment) -> None:
-        """Its cues begin with the next tick: what they wait for is not judged by the slide before."""
+    def _enter_slide(self, moment: StageMoment) -> None:
+        """Mark the slide as entered. Its cues start at the next tick, so they don't see the
+        previous slide's facts.
+        """
         self.entered = moment.now
-        self._insisted = None
+        self._skip_warned_at = None
         self._orders.append(Enter(self.place))
 
     # --- cues ------------------------------------------------------------------------------------
 
-    def _begin(self, number: int, moment: StageMoment) -> None:
+    def _start_cue(self, number: int, moment: StageMoment) -> None:
         self.runs[number] = run = replace(self.runs[number], state="running", began=moment.now)
         if not any(isinstance(step, Act) for step in run.cue.steps):
             self._orders.append(Finish(self.place, number, run.cue.alias))
-        self._do(number, moment)
+        self._run_steps(number, moment)
 
-    def _on(self, number: int, moment: StageMoment) -> None:
+    def _advance_cue(self, number: int, moment: StageMoment) -> None:
         run = self.runs[number]
         self.runs[number] = replace(run, at=run.at + 1, state="running")
         if run.names_it:
             self._orders.append(Finish(self.place, number, run.cue.alias))
-        self._do(number, moment)
+        self._run_steps(number, moment)
 
-    def _do(self, number: int, moment: StageMoment) -> None:
-        """Do what comes next, as far as nothing is awaited."""
+    def _run_steps(self, number: int, moment: StageMoment) -> None:
+        """Run a cue's steps until one has to wait or the cue ends."""
         for _ in range(TURN_MAX):
             run = self.runs[number]
             self.runs[number] = run = replace(run, step_began=moment.now)
             match run.step:
                 case None:
-                    self._end(number, "done", moment)
+                    self._end_cue(number, "done", moment)
                     return
                 case Act() as act:
                     self.dirty |= act.verb not in HARMLESS
@@ -542,7 +591,7 @@ class Director:
                     return
                 case Wait() | Sleep():
                     self.runs[number] = replace(run, state="waiting")
-                    self._look(number, moment)
+                    self._poll_cue(number, moment)
                     return
                 case Hold():
                     self.runs[number] = replace(run, state="holding")
@@ -556,24 +605,26 @@ class Director:
             self.runs[number] = replace(run, at=run.at + 1)
         self.runs[number] = replace(
             self.runs[number], state="waiting"
-        )  # the rest with the next tick
+        )  # The remaining steps run at the next tick.
 
-    def _end(self, number: int, state: State, moment: StageMoment) -> None:
+    def _end_cue(self, number: int, state: State, moment: StageMoment) -> None:
         self.runs[number] = replace(self.runs[number], state=state, ended=moment.now)
-        if self.notice == INSISTED and self._first("running", "waiting", "late") is None:
-            self.notice = ""  # there is nothing to go on without
+        if self.notice == INSISTED and self._find_cue("running", "waiting", "late") is None:
+            self.notice = ""  # No cue is left to skip.
 
-    def _first(self, *states: State) -> int | None:
+    def _find_cue(self, *states: State) -> int | None:
         return next((n for n, run in enumerate(self.runs) if run.state in states), None)
 
-    def _pending_key(self) -> int | None:
-        """The next cue that a key begins; of a slide that was come back to, any."""
+    def _next_key_cue(self) -> int | None:
+        """Return the index of the next cue that a key press starts. On a revisited slide, any
+        pending cue qualifies.
+        """
         for number, run in enumerate(self.runs):
-            if run.state == "pending" and (self._back or run.cue.trigger.kind == "key"):
+            if run.state == "pending" and (self._revisited or run.cue.trigger.kind == "key"):
                 return number
         return None
 
-    def _collected(self, work: Callable[[], None]) -> list[Order]:
+    def _collect_orders(self, work: Callable[[], None]) -> list[Order]:
         work()
         orders, self._orders = self._orders, []
         return orders

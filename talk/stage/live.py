@@ -1,8 +1,9 @@
-"""Runs a talk on real processes of this machine, with the cluster of `masterless demo`.
+"""The backend that runs a talk on local processes, using the cluster of `masterless demo`.
 
-One cluster is kept as long as slides need the same one: between slides everything done to it is undone. Else it
-ends and another starts. Facts come through the nodes' HTTP APIs. Bounds of waits and claims stretch with the
-measured lag of this process and of the nodes, so that a slow machine does not break a claim.
+Consecutive slides with the same requirements reuse one cluster, and its faults are undone when a
+slide needs a clean start. Otherwise, the cluster is replaced. Facts arrive through the nodes' HTTP
+APIs. Timeouts of waits and claims are extended by the measured event loop lag of this process and
+the nodes, so that a slow machine doesn't break a claim.
 """
 
 from __future__ import annotations
@@ -29,27 +30,29 @@ from tui.view.model import ClusterView
 
 UNDO_MAX: Final = 40
 FACTS_MAX: Final = 200_000
-"""Facts that wait to be taken; beyond that the oldest are dropped."""
+"""Maximum number of buffered facts. When the buffer is full, the oldest facts are dropped."""
 LAG_US: Final = 20_000
-"""Up to this lag bounds are not stretched."""
+"""Event loop lag up to which timeouts aren't extended, in microseconds."""
 LAG_WHOLE_US: Final = 250_000
-"""This much more lag doubles a bound: a probe's whole period."""
+"""Additional lag that doubles a timeout, in microseconds. It equals one probe period."""
 STRETCH_MAX: Final = 4.0
 EASE: Final = 0.9
-"""Share of the measured lag that is left after a quarter of a second."""
+"""Decay factor of the measured lag per quarter of a second."""
 COUNTED_S: Final = 0.6
 AUDITED_MAX: Final = 1_000
-"""Acknowledged answers that are read back, chosen by chance when there are more: however long the speaker talked,
-the audience waits for a moment."""
+"""Maximum number of acknowledged answers that an audit reads back. A random sample keeps the audit
+short.
+"""
 TICK_S: Final = 0.05
 SERVED_S: Final = 2.0
-"""A master by majority has answered for so long before a slide may hurt it: of one that dies before most have copied it
-nobody can take over."""
+"""Seconds of traffic that a majority master must serve before a slide can inject faults. If the
+master dies before most nodes have replicated its data, no node can take over.
+"""
 SERVED_WITHIN_S: Final = 20.0
 
 
 class LiveBackend:
-    """One cluster of real processes at a time."""
+    """A talk backend that runs one cluster of real processes at a time."""
 
     simulated = False
     makes = True
@@ -59,38 +62,38 @@ class LiveBackend:
     def __init__(self, seed: int, players: PairWorkers | None = None) -> None:
         self.seed = seed
         self.players = players or PairWorkers(seed)
-        self._show: Demo | None = None
+        self._demo: Demo | None = None
         self._need: Need | None = None
         self._master: NodeId | None = None
-        """The master when the slide first named it."""
+        """The node that was the master when the slide first referred to `master`."""
         self._facts: deque[Fact] = deque(maxlen=FACTS_MAX)
-        self._following: asyncio.Task[None] | None = None
+        self._follow_task: asyncio.Task[None] | None = None
         self._lag_us = 0.0
-        self._pulse: asyncio.Task[None] | None = None
+        self._lag_task: asyncio.Task[None] | None = None
 
     def label(self) -> str:
-        if self._show is None:
+        if self._demo is None:
             return "no cluster"
-        count = len(self._show.windows())
+        count = len(self._demo.windows())
         return f"live cluster, {count} process{'' if count == 1 else 'es'}"
 
     @property
     def now(self) -> int:
-        """The same clock as the lab's own facts have."""
+        """The current time in microseconds, on the clock that the local cluster's facts use."""
         return clock.now()
 
     @property
     def stretch(self) -> float:
-        """From the measured lag of this process and of the nodes' event loops."""
-        more = max(0.0, self._lag_us - LAG_US) / LAG_WHOLE_US
-        return min(STRETCH_MAX, 1.0 + more)
+        """The slowdown factor, derived from the event loop lag of this process and the nodes."""
+        extra = max(0.0, self._lag_us - LAG_US) / LAG_WHOLE_US
+        return min(STRETCH_MAX, 1.0 + extra)
 
     def take(self) -> list[Fact]:
         facts = list(self._facts)
         self._facts.clear()
         return facts
 
-    # --- a cluster as a slide needs it -----------------------------------------------------------
+    # --- preparing the cluster -------------------------------------------------------------------
 
     async def prepare(
         self,
@@ -100,38 +103,45 @@ class LiveBackend:
         progress: Progress,
         slide: int = 0,  # noqa: ARG002
     ) -> bool:
-        """Mends the cluster that runs, or starts another."""
+        """Reset the running cluster, or start a new one. Return True if a new cluster was started."""
         self._master = None
-        if self._pulse is None:
-            self._pulse = asyncio.create_task(self._beat(), name="lag")
+        if self._lag_task is None:
+            self._lag_task = asyncio.create_task(self._measure_lag(), name="lag")
         same = self._need is not None and self._need.same_as(need)
-        if self._show is not None and same and not fresh and await self._mended(self._show, need):
+        if (
+            self._demo is not None
+            and same
+            and not fresh
+            and await self._reset_cluster(self._demo, need)
+        ):
             return False
-        await self._end()
+        await self._stop_cluster()
         progress(f"starting {need.nodes} node{'' if need.nodes == 1 else 's'}")
-        await self._begin(need)
+        await self._start_cluster(need)
         return True
 
     def beginning(self) -> ClusterView:
         return ClusterView()
 
-    async def _mended(self, show: Demo, need: Need) -> bool:
-        """Undoes every fault and act; False when the cluster cannot be made as it was."""
+    async def _reset_cluster(self, demo: Demo, need: Need) -> bool:
+        """Undo all actions on the cluster. Return False if it can't be restored to its initial
+        state.
+        """
         try:
             for _ in range(UNDO_MAX):
-                if not show.can_undo():
+                if not demo.can_undo():
                     break
-                await show.undo()
+                await demo.undo()
         except LabError:
             return False
-        if len(show.windows()) != need.nodes:
+        if len(demo.windows()) != need.nodes:
             return False
-        return await show.lab.serving() and await show.lab.hints_home()
+        return await demo.lab.serving() and await demo.lab.hints_home()
 
-    async def _begin(self, need: Need) -> None:
+    async def _start_cluster(self, need: Need) -> None:
         live = LiveSource()
 
-        def noticed(fact: Fact) -> None:
+        def on_fact(fact: Fact) -> None:
             self._observe(fact)
             live.notice(fact)
 
@@ -142,111 +152,113 @@ class LiveBackend:
             architecture=need.architecture,
             rooms=need.rooms,
         )
-        self._show = show = Demo(options, noticed)
+        self._demo = demo = Demo(options, on_fact)
         self._need = need
-        self._following = asyncio.create_task(live.run(self._observe), name="follow")
+        self._follow_task = asyncio.create_task(live.run(self._observe), name="follow")
         try:
-            await show.start()
+            await demo.start()
         except LabError as error:
-            await self._end()
+            await self._stop_cluster()
             raise TalkBackendError(str(error)) from None
-        if not await show.lab.serving():
+        if not await demo.lab.serving():
             raise TalkBackendError("the nodes started, but do not agree on one ring: try N again")
         if need.architecture == "majority":
-            await self._served(show, round(options.answers_per_s * SERVED_S))
+            await self._wait_for_writes(demo, round(options.answers_per_s * SERVED_S))
 
-    async def _served(self, show: Demo, answers: int) -> None:
-        """Until so many players were answered, or it takes too long: the slide's own waits say so then."""
+    async def _wait_for_writes(self, demo: Demo, answers: int) -> None:
+        """Wait until `answers` writes are acknowledged. On timeout, return normally and let the
+        slide's waits report the problem.
+        """
         for _ in range(round(SERVED_WITHIN_S / TICK_S)):
-            if show.workload.acknowledged >= answers:
+            if demo.workload.acknowledged >= answers:
                 return
             await asyncio.sleep(TICK_S)
 
     def _observe(self, fact: Fact) -> None:
         self._facts.append(fact)
         payload = fact.payload
-        # A node that was stopped on purpose reports its whole pause as lag: not the machine's.
+        # Ignore very large values, because a paused node reports its whole pause as lag.
         if isinstance(payload, PulseReported) and payload.lag_us < 4 * LAG_WHOLE_US:
             self._lag_us = max(self._lag_us, float(payload.lag_us))
 
-    async def _beat(self) -> None:
-        """Measures the lag of this process's event loop, and lets old lag fade."""
+    async def _measure_lag(self) -> None:
+        """Continuously measure this process's event loop lag, and decay older measurements."""
         while True:
             before = monotonic_ns()
             await asyncio.sleep(TICK_S)
-            late = (monotonic_ns() - before) / 1_000 - TICK_S * 1e6
-            self._lag_us = max(self._lag_us * EASE ** (TICK_S / 0.25), late)
+            lag_us = (monotonic_ns() - before) / 1_000 - TICK_S * 1e6
+            self._lag_us = max(self._lag_us * EASE ** (TICK_S / 0.25), lag_us)
 
-    # --- acts ------------------------------------------------------------------------------------
+    # --- actions ---------------------------------------------------------------------------------
 
     async def perform(self, act: Act, progress: Progress) -> ActResult:
         if act.verb == "play":
             played = await self.players.play(act.args[0], progress)
             return ActResult(f"played {played.name} both ways", played)
-        if self._show is None:
+        if self._demo is None:
             raise TalkBackendError("there is no cluster: the slide names none (`start` in a cue)")
         try:
-            args = [await self._named(self._show, arg) for arg in act.args]
-            return ActResult(await self._performed(self._show, replace(act, args=tuple(args))))
+            args = [await self._resolve_node(self._demo, arg) for arg in act.args]
+            return ActResult(await self._perform_action(self._demo, replace(act, args=tuple(args))))
         except LabError as error:
             raise TalkBackendError(str(error)) from None
 
-    async def _named(self, show: Demo, arg: str) -> str:
+    async def _resolve_node(self, demo: Demo, arg: str) -> str:
         if arg != MASTER:
             return arg
-        self._master = self._master or await show.lab.master()
+        self._master = self._master or await demo.lab.master()
         if self._master is None:
             raise LabError("No node acts as master here: name one, as in n1.")
         return self._master
 
-    async def _performed(self, show: Demo, act: Act) -> str:
+    async def _perform_action(self, demo: Demo, act: Act) -> str:
         match act.verb, [NodeId(arg) for arg in act.args]:
-            case "pause", [name]:  # a cue that pauses never lets go on
-                return await show.lab.pause(name)
+            case "pause", [name]:  # In a cue, `pause` must never toggle to resume.
+                return await demo.lab.pause(name)
             case "isolate", [name]:
-                return await show.lab.links.isolate(name)
+                return await demo.lab.links.isolate(name)
             case "partition", [side]:
-                return await show.partition(tuple(map(NodeId, side.split(","))))
+                return await demo.partition(tuple(map(NodeId, side.split(","))))
             case verb, names if verb in ORDERS and verb not in ("lose", "slow", "drain"):
-                return await show.inject(ORDERS[verb], *names)
+                return await demo.inject(ORDERS[verb], *names)
             case _:
-                return await self._done_to_all(show, act)
+                return await self._perform_cluster_action(demo, act)
 
-    async def _done_to_all(self, show: Demo, act: Act) -> str:
+    async def _perform_cluster_action(self, demo: Demo, act: Act) -> str:
         match act.verb, act.args:
             case "lose", (share,):
-                return await show.lab.links.lose(percent_of(share))
+                return await demo.lab.links.lose(percent_of(share))
             case "slow", (name, time):
-                return await show.lab.links.slow(NodeId(name), late_ms_of(time))
+                return await demo.lab.links.slow(NodeId(name), late_ms_of(time))
             case "drain", (name,):
-                return await self._drain(show, NodeId(name))
+                return await self._drain(demo, NodeId(name))
             case "put", (count,):
-                before = show.workload.acknowledged
-                await show.workload.answer(int(count))
-                return f"{show.workload.acknowledged - before:,} answers acknowledged"
+                before = demo.workload.acknowledged
+                await demo.workload.answer(int(count))
+                return f"{demo.workload.acknowledged - before:,} answers acknowledged"
             case "audit", ():
-                await show.lab.serving()
-                await show.lab.hints_home()
-                audit = await show.audit(AUDITED_MAX)
-                await asyncio.sleep(COUNTED_S)  # its result is told with the next count
+                await demo.lab.serving()
+                await demo.lab.hints_home()
+                audit = await demo.audit(AUDITED_MAX)
+                await asyncio.sleep(COUNTED_S)  # The result arrives with the next workload report.
                 return f"read {audit.asked:,} acknowledged answers back"
-            case verb, (room, *how) if verb in ("fill", "count", "crash"):
-                return await self._done_to_a_room(show, verb, room, *how)
+            case verb, (room, *options) if verb in ("fill", "count", "crash"):
+                return await self._perform_room_action(demo, verb, room, *options)
             case verb, _:
                 raise LabError(f"A live cluster cannot {verb}.")
 
-    async def _done_to_a_room(self, show: Demo, verb: str, room: str, keep: str = "") -> str:
+    async def _perform_room_action(self, demo: Demo, verb: str, room: str, keep: str = "") -> str:
         if verb == "fill":
-            return await show.quiz(room, KEEPS[keep])
+            return await demo.quiz(room, KEEPS[keep])
         if verb == "count":
-            return await show.count(room)
-        await show.players.crash(room)
+            return await demo.count(room)
+        await demo.players.crash(room)
         return f"made {room} crash"
 
-    async def _drain(self, show: Demo, name: NodeId) -> str:
+    async def _drain(self, demo: Demo, name: NodeId) -> str:
         from cluster.api.http_client import HttpApiClient, HttpApiError
 
-        api = show.windows().get(name)
+        api = demo.windows().get(name)
         if api is None:
             raise LabError(f"{name} is not running.")
         try:
@@ -259,22 +271,22 @@ class LiveBackend:
     async def pass_time(self, us: int) -> None:
         await asyncio.sleep(us / 1e6)
 
-    # --- the end ---------------------------------------------------------------------------------
+    # --- shutdown --------------------------------------------------------------------------------
 
-    async def _end(self) -> None:
-        following, self._following = self._following, None
-        if following is not None:
-            following.cancel()
-            await asyncio.wait([following])
-        show, self._show = self._show, None
+    async def _stop_cluster(self) -> None:
+        follow_task, self._follow_task = self._follow_task, None
+        if follow_task is not None:
+            follow_task.cancel()
+            await asyncio.wait([follow_task])
+        demo, self._demo = self._demo, None
         self._need = None
-        if show is not None:
-            await show.stop()
+        if demo is not None:
+            await demo.stop()
         self._facts.clear()
 
     async def stop(self) -> None:
-        pulse, self._pulse = self._pulse, None
-        if pulse is not None:
-            pulse.cancel()
-        await self._end()
+        lag_task, self._lag_task = self._lag_task, None
+        if lag_task is not None:
+            lag_task.cancel()
+        await self._stop_cluster()
         await self.players.stop()

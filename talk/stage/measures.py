@@ -1,11 +1,13 @@
-"""The measures that claims and cues are written with: a name, its arguments, one number.
+"""The measures that claims and cues can refer to. Each has a name and arguments, and yields one
+number.
 
-A measure reads `Evidence` and nothing else. What cannot be known now is `UNKNOWN`, which is neither true nor
-false: no node has reported, no audit has ended, nothing happened that could be measured. To add a measure, write its
-function, a row in `MEASURES`, and a test in which it holds and in which it does not.
+A measure reads only its `Evidence`. If a value isn't available, for example because no node has
+reported or no audit has finished, the measure returns `UNKNOWN`, which is neither true nor false.
+To add a measure, write its function, add a row to `MEASURES`, and test it with both a passing and a
+failing case.
 
-Do not measure by a number that is told late: "at most 20 answers after the kill" failed on a busy machine,
-"nobody is answered for two seconds" cannot.
+Avoid claims about counts that are reported with a delay. "At most 20 answers after the kill" can
+fail on a busy machine, whereas "no answers for two seconds" can't.
 """
 
 from __future__ import annotations
@@ -54,58 +56,61 @@ from tui.view.model import ClusterView
 
 _Key = TypeVar("_Key")
 KEPT_MAX: Final = 10_000
-"""Facts remembered one by one for a slide; beyond that they are only counted."""
+"""Maximum number of entries that a slide keeps in each per-fact collection."""
 
 
 class MeasuredValue(Struct, frozen=True):
+    """The value of a measure, with the total that it refers to."""
+
     value: float | None
-    """None: it cannot be known now."""
+    """The value, or None if it isn't known."""
     of: int = 0
-    """The denominator: of how many."""
+    """The total or sample size. `of_what` names its unit."""
     of_what: str = ""
     fact: Fact | None = None
-    """The fact that decided it, where one did."""
+    """The fact that determined the value, if there is one."""
 
 
 UNKNOWN: Final = MeasuredValue(None)
 
 
 class FactsSince:
-    """Facts counted since a moment."""
+    """Counters and samples accumulated from the facts since a point in time."""
 
     def __init__(self, view: ClusterView, at: int) -> None:
         self.view = view
-        """As it was then."""
+        """The cluster view at the start time."""
         self.at = at
         self._earliest = at - 500 * MS
-        """Facts that happened before do not count, whenever they come."""
+        """Facts with an earlier timestamp are ignored, regardless of when they arrive."""
         self.facts = 0
         self.deaths: dict[tuple[NodeId, NodeId], Fact] = {}
-        """Who declared whom dead: (observer, subject)."""
+        """The first fact in which each observer declared a node dead, keyed by (observer, subject).
+        """
         self.suspicions: dict[tuple[NodeId, NodeId], Fact] = {}
         self.refutations: dict[NodeId, Fact] = {}
         self.last: dict[str, Fact] = {}
-        """The latest fact of each sort counted in `counts`."""
+        """The latest fact for each key in `counts`."""
         self.counts: Counter[str] = Counter()
         self.restarts_us: list[int] = []
-        """How long rooms took to start again after a crash or a death."""
+        """Durations of room restarts after a crash or a node failure, in microseconds."""
         self.lost_us: list[int] = []
-        """How long nobody served each room that was handed over."""
+        """Downtime of each room that was handed over, in microseconds."""
         self.merged: set[str] = set()
-        """Rooms of which there were two, and whose states were merged."""
+        """Names of duplicate rooms whose states were merged."""
         self.rooms_counted: dict[str, Fact] = {}
-        """The last count of each room whose answers were counted."""
+        """The latest `RoomCounted` fact for each room."""
         self.lag_us = 0
         self.sent: Counter[str] = Counter()
-        """Messages by kind, from pulses."""
+        """Number of messages sent, by kind, from the nodes' periodic reports."""
         self.pulses_us: Counter[NodeId] = Counter()
-        """Of how much time each node's pulses have told."""
+        """Microseconds covered by each node's periodic reports."""
         self.load: WorkloadCounted | None = None
         self.attempts = self.successes = 0
         self.audits = 0
-        """Audits that ended."""
+        """Number of finished audits."""
         self.silence_us = self._silent_us = 0
-        """The longest time in which operations came due and none was answered, and that until now."""
+        """The longest and the current period without a successful operation, in microseconds."""
 
     def observe(self, facts: Iterable[Fact]) -> None:
         for fact in facts:
@@ -117,67 +122,67 @@ class FactsSince:
         match fact.payload:
             case MemberChanged(claim=claim):
                 if claim.state is MemberState.DEAD:
-                    self._keep(self.deaths, (fact.node, claim.name), fact)
+                    self._keep_first(self.deaths, (fact.node, claim.name), fact)
             case SuspicionRaised(subject=subject):
-                self._keep(self.suspicions, (fact.node, subject), fact)
+                self._keep_first(self.suspicions, (fact.node, subject), fact)
             case SuspicionRefuted():
-                self._keep(self.refutations, fact.node, fact)
-                self._note("refutations", fact)
+                self._keep_first(self.refutations, fact.node, fact)
+                self._increment("refutations", fact)
             case PulseReported() as pulse:
                 self.lag_us = max(self.lag_us, pulse.lag_us)
                 self.sent.update(pulse.sent)
                 self.pulses_us[fact.node] += pulse.interval_us
             case WorkloadCounted() as load:
-                self._counted(load)
+                self._count_workload(load)
             case StallNoticed():
-                self._note("stalls", fact)
+                self._increment("stalls", fact)
             case _:
-                self._count_more(fact)
+                self._count_storage(fact)
 
-    def _count_more(self, fact: Fact) -> None:
+    def _count_storage(self, fact: Fact) -> None:
         match fact.payload:
             case HintStored():
-                self._note("hints-stored", fact)
+                self._increment("hints-stored", fact)
             case HintsDelivered(delivered=delivered):
-                self._note("hints-delivered", fact, delivered)
+                self._increment("hints-delivered", fact, delivered)
             case TreeCompared(keys_repaired=keys):
-                self._note("keys-repaired", fact, keys)
+                self._increment("keys-repaired", fact, keys)
             case PartitionFilled():
-                self._note("partitions-filled", fact)
+                self._increment("partitions-filled", fact)
             case RingChanged():
-                self._note("ring-changes", fact)
+                self._increment("ring-changes", fact)
             case TermRefused():
-                self._note("terms-refused", fact)
+                self._increment("terms-refused", fact)
             case WritesDiscarded(count=count):
-                self._note("writes-discarded", fact, count)
+                self._increment("writes-discarded", fact, count)
             case _:
                 self._count_rooms(fact)
 
     def _count_rooms(self, fact: Fact) -> None:
         match fact.payload:
-            case RoomStarted(why=why, took_us=took):
-                self._note(f"rooms-{why}", fact)
+            case RoomStarted(why=why, took_us=duration_us):
+                self._increment(f"rooms-{why}", fact)
                 if why in ("crashed", "died", "escalated") and len(self.restarts_us) < KEPT_MAX:
-                    self.restarts_us.append(took)
+                    self.restarts_us.append(duration_us)
             case RoomExited(why=why):
-                self._note(f"exits-{why}", fact)
+                self._increment(f"exits-{why}", fact)
             case RoomMoved(lost_us=lost):
-                self._note("rooms-handed-over", fact)
+                self._increment("rooms-handed-over", fact)
                 if len(self.lost_us) < KEPT_MAX:
                     self.lost_us.append(lost)
             case RoomCounted(room=room):
                 self.rooms_counted[room] = fact
             case NameLost():
-                self._note("names-lost", fact)
+                self._increment("names-lost", fact)
             case NameWon(room=room):
-                self._note("names-won", fact)
+                self._increment("names-won", fact)
                 self.merged.add(room)
             case SupervisorEscalated():
-                self._note("escalations", fact)
+                self._increment("escalations", fact)
             case _:
                 pass
 
-    def _counted(self, load: WorkloadCounted) -> None:
+    def _count_workload(self, load: WorkloadCounted) -> None:
         before = self.load or self.view.load
         self.load = load
         self.attempts += load.attempts
@@ -187,14 +192,14 @@ class FactsSince:
         self.audits += max(0, load.audits - (before.audits if before is not None else 0))
 
     def counted(self, sort: str) -> MeasuredValue:
-        """The number of facts of a sort, and the latest of them."""
+        """Return the count for a category of facts, together with the latest such fact."""
         return MeasuredValue(float(self.counts[sort]), self.facts, "reports", self.last.get(sort))
 
-    def _note(self, sort: str, fact: Fact, count: int = 1) -> None:
-        self.counts[sort] += count
-        self.last[sort] = fact
+    def _increment(self, category: str, fact: Fact, count: int = 1) -> None:
+        self.counts[category] += count
+        self.last[category] = fact
 
-    def _keep(self, kept: dict[_Key, Fact], key: _Key, fact: Fact) -> None:
+    def _keep_first(self, kept: dict[_Key, Fact], key: _Key, fact: Fact) -> None:
         if len(kept) < KEPT_MAX:
             kept.setdefault(key, fact)
 
@@ -207,24 +212,24 @@ class Evidence(Struct, frozen=True):
     since: FactsSince
 
 
-# --- data: what was acknowledged, what is lost, where copies are -----------------------------------
+# --- data: acknowledged writes, lost writes and replicas -------------------------------------------
 
 Args = tuple[str, ...]
 
 
 def answers(evidence: Evidence, _args: Args) -> MeasuredValue:
-    now, then = evidence.since.load, evidence.since.view.load
+    now, before = evidence.since.load, evidence.since.view.load
     if now is None:
         return UNKNOWN
-    count = now.acknowledged - (then.acknowledged if then is not None else 0)
+    count = now.acknowledged - (before.acknowledged if before is not None else 0)
     return MeasuredValue(float(count), evidence.since.attempts, "operations")
 
 
 def answers_failed(evidence: Evidence, _args: Args) -> MeasuredValue:
-    now, then = evidence.since.load, evidence.since.view.load
+    now, before = evidence.since.load, evidence.since.view.load
     if now is None:
         return UNKNOWN
-    count = now.failed - (then.failed if then is not None else 0)
+    count = now.failed - (before.failed if before is not None else 0)
     return MeasuredValue(float(count), evidence.since.attempts, "operations")
 
 
@@ -236,7 +241,7 @@ def availability(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def silence(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """In seconds, of the time since in which players were counted."""
+    """Measure the longest period without a successful operation, in seconds."""
     since = evidence.since
     if since.load is None:
         return UNKNOWN
@@ -244,14 +249,16 @@ def silence(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def lost(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """Known only once an audit has ended since."""
+    """Measure the acknowledged answers that an audit couldn't read. The value is unknown until an
+    audit finishes.
+    """
     load = evidence.since.load
     if load is None or not evidence.since.audits or load.unreadable < 0:
         return UNKNOWN
     return MeasuredValue(float(load.unreadable), load.audited, "answers read back")
 
 
-def _depth(evidence: Evidence, target: str) -> MeasuredValue:
+def _hint_count(evidence: Evidence, target: str) -> MeasuredValue:
     observers = live_observers(evidence.view.nodes, evidence.now)
     if not observers:
         return UNKNOWN
@@ -261,11 +268,11 @@ def _depth(evidence: Evidence, target: str) -> MeasuredValue:
 
 
 def hints(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return _depth(evidence, "")
+    return _hint_count(evidence, "")
 
 
 def hints_for(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _depth(evidence, args[0])
+    return _hint_count(evidence, args[0])
 
 
 def hints_stored(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -276,18 +283,18 @@ def hints_delivered(evidence: Evidence, _args: Args) -> MeasuredValue:
     return evidence.since.counted("hints-delivered")
 
 
-def _serving(evidence: Evidence) -> tuple[int, ...]:
-    judged = agreement(evidence.view, evidence.now)
-    return served(evidence.view.nodes, judged, evidence.now)
+def _replica_counts(evidence: Evidence) -> tuple[int, ...]:
+    consensus = agreement(evidence.view, evidence.now)
+    return served(evidence.view.nodes, consensus, evidence.now)
 
 
 def unserved(evidence: Evidence, _args: Args) -> MeasuredValue:
-    counts = _serving(evidence)
+    counts = _replica_counts(evidence)
     return MeasuredValue(float(counts[0]), sum(counts), "partitions") if counts else UNKNOWN
 
 
 def short(evidence: Evidence, _args: Args) -> MeasuredValue:
-    counts = _serving(evidence)
+    counts = _replica_counts(evidence)
     return MeasuredValue(float(sum(counts[:-1])), sum(counts), "partitions") if counts else UNKNOWN
 
 
@@ -300,7 +307,9 @@ def filling(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def unequal(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """Pairs that were not compared since count as unequal."""
+    """Measure the replica pairs whose Merkle trees differ or haven't been compared since the start
+    time.
+    """
     observers = live_observers(evidence.view.nodes, evidence.now)
     rows = [
         row
@@ -310,8 +319,8 @@ def unequal(evidence: Evidence, _args: Args) -> MeasuredValue:
     ]
     if not rows:
         return UNKNOWN
-    wrong = sum(not row.clean or row.at < evidence.since.at for row in rows)
-    return MeasuredValue(float(wrong), len(rows), "pairs of owners")
+    unequal_count = sum(not row.clean or row.at < evidence.since.at for row in rows)
+    return MeasuredValue(float(unequal_count), len(rows), "pairs of owners")
 
 
 def repaired(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -322,91 +331,95 @@ def share(evidence: Evidence, args: Args) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
     if ring is None:
         return UNKNOWN
-    held = places(ring)
-    whole = sum(held.values())
+    replica_counts = places(ring)
+    total = sum(replica_counts.values())
     return (
-        MeasuredValue(100 * held.get(NodeId(args[0]), 0) / whole, whole, "places")
-        if whole
+        MeasuredValue(100 * replica_counts.get(NodeId(args[0]), 0) / total, total, "places")
+        if total
         else UNKNOWN
     )
 
 
 def largest(evidence: Evidence, _args: Args) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
-    held = places(ring) if ring is not None else {}
-    whole = sum(held.values())
-    if not whole:
+    replica_counts = places(ring) if ring is not None else {}
+    total = sum(replica_counts.values())
+    if not total:
         return UNKNOWN
-    return MeasuredValue(max(held.values()) * len(held) / whole, whole, "places")
+    return MeasuredValue(
+        max(replica_counts.values()) * len(replica_counts) / total, total, "places"
+    )
 
 
-# --- membership: who believes what, how fast it was noticed, what it costs -------------------------
+# --- membership: views, failure detection and its cost ---------------------------------------------
 
 
 def views(evidence: Evidence, _args: Args) -> MeasuredValue:
-    judged = agreement(evidence.view, evidence.now)
-    if not judged.observers:
+    consensus = agreement(evidence.view, evidence.now)
+    if not consensus.observers:
         return UNKNOWN
-    different = set(judged.differing.values())
-    return MeasuredValue(float(len(different)), len(judged.observers), "nodes")
+    different = set(consensus.differing.values())
+    return MeasuredValue(float(len(different)), len(consensus.observers), "nodes")
 
 
 def rings(evidence: Evidence, _args: Args) -> MeasuredValue:
     observers = live_observers(evidence.view.nodes, evidence.now)
-    held = [evidence.view.nodes[name].ring for name in observers]
-    digests = {ring.digest for ring in held if ring is not None}
-    return MeasuredValue(float(len(digests)), len(held), "nodes") if digests else UNKNOWN
+    node_rings = [evidence.view.nodes[name].ring for name in observers]
+    digests = {ring.digest for ring in node_rings if ring is not None}
+    return MeasuredValue(float(len(digests)), len(node_rings), "nodes") if digests else UNKNOWN
 
 
 def members(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """Nodes that most others hold alive."""
-    judged = agreement(evidence.view, evidence.now)
-    alive = sum(judged.state(name) is MemberState.ALIVE for name in judged.subjects)
+    """Measure the number of nodes that most of their peers consider alive."""
+    consensus = agreement(evidence.view, evidence.now)
+    alive = sum(consensus.state(name) is MemberState.ALIVE for name in consensus.subjects)
     return (
-        MeasuredValue(float(alive), len(judged.subjects), "nodes ever seen") if alive else UNKNOWN
+        MeasuredValue(float(alive), len(consensus.subjects), "nodes ever seen")
+        if alive
+        else UNKNOWN
     )
 
 
-def _holding(evidence: Evidence, args: Args, *states: MemberState) -> MeasuredValue:
+def _count_beliefs(evidence: Evidence, args: Args, *states: MemberState) -> MeasuredValue:
     name = NodeId(args[0])
     observers = live_observers(evidence.view.nodes, evidence.now)
     others = [other for other in observers if other != name]
     if not others:
         return UNKNOWN
-    held = [evidence.view.nodes[other].beliefs.get(name) for other in others]
-    count = sum(belief is not None and belief.state in states for belief in held)
+    beliefs = [evidence.view.nodes[other].beliefs.get(name) for other in others]
+    count = sum(belief is not None and belief.state in states for belief in beliefs)
     return MeasuredValue(float(count), len(others), "others")
 
 
 def suspecting(evidence: Evidence, args: Args) -> MeasuredValue:
     doubted = (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
-    return _holding(evidence, args, *doubted)
+    return _count_beliefs(evidence, args, *doubted)
 
 
 def believing_dead(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _holding(evidence, args, MemberState.DEAD, MemberState.REMOVED)
+    return _count_beliefs(evidence, args, MemberState.DEAD, MemberState.REMOVED)
 
 
 def believing_alive(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _holding(evidence, args, MemberState.ALIVE)
+    return _count_beliefs(evidence, args, MemberState.ALIVE)
 
 
 def suspicions(evidence: Evidence, _args: Args) -> MeasuredValue:
-    found = evidence.since.suspicions
-    fact = next(iter(found.values()), None)
-    return MeasuredValue(float(len(found)), evidence.since.facts, "reports", fact)
+    facts = evidence.since.suspicions
+    fact = next(iter(facts.values()), None)
+    return MeasuredValue(float(len(facts)), evidence.since.facts, "reports", fact)
 
 
 def deaths(evidence: Evidence, _args: Args) -> MeasuredValue:
-    found = evidence.since.deaths
-    fact = next(iter(found.values()), None)
-    return MeasuredValue(float(len(found)), evidence.since.facts, "reports", fact)
+    facts = evidence.since.deaths
+    fact = next(iter(facts.values()), None)
+    return MeasuredValue(float(len(facts)), evidence.since.facts, "reports", fact)
 
 
 def deaths_of(evidence: Evidence, args: Args) -> MeasuredValue:
-    found = [f for (_, subject), f in evidence.since.deaths.items() if subject == args[0]]
+    facts = [f for (_, subject), f in evidence.since.deaths.items() if subject == args[0]]
     return MeasuredValue(
-        float(len(found)), evidence.since.facts, "reports", found[0] if found else None
+        float(len(facts)), evidence.since.facts, "reports", facts[0] if facts else None
     )
 
 
@@ -418,23 +431,23 @@ def refutations(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 def incarnations(evidence: Evidence, args: Args) -> MeasuredValue:
     name = NodeId(args[0])
-    now, then = evidence.view.nodes.get(name), evidence.since.view.nodes.get(name)
-    if now is None or then is None or now.epoch != then.epoch:
+    now, before = evidence.view.nodes.get(name), evidence.since.view.nodes.get(name)
+    if now is None or before is None or now.epoch != before.epoch:
         return UNKNOWN
-    return MeasuredValue(float(now.incarnation - then.incarnation), 1, "life")
+    return MeasuredValue(float(now.incarnation - before.incarnation), 1, "life")
 
 
-def _incident(evidence: Evidence, args: Args) -> Incident | None:
-    """The latest of a node that is no older than the moment that counts."""
+def _latest_incident(evidence: Evidence, args: Args) -> Incident | None:
+    """Return a node's latest incident, unless it began more than two seconds before the start time."""
     began = evidence.since.at - 2_000_000
-    mine = [
+    candidates = [
         i for i in evidence.view.incidents if i.subject == args[0] and i.began >= began
     ]  # fmt: skip
-    return mine[-1] if mine else None
+    return candidates[-1] if candidates else None
 
 
-def _span(evidence: Evidence, args: Args, first: str, last: str) -> MeasuredValue:
-    incident = _incident(evidence, args)
+def _stage_duration(evidence: Evidence, args: Args, first: str, last: str) -> MeasuredValue:
+    incident = _latest_incident(evidence, args)
     if incident is None:
         return UNKNOWN
     stages = {str(stage.name): stage for stage in incident.stages}
@@ -443,27 +456,27 @@ def _span(evidence: Evidence, args: Args, first: str, last: str) -> MeasuredValu
     if not began or not stage.ended or stage.skipped or stage.overtaken:
         return UNKNOWN
     if last == "suspected" and (incident.false_alarm or not stages["dead"].began):
-        return UNKNOWN  # the suspicion ended, and nobody had declared it dead
+        return UNKNOWN  # The suspicion ended without any node declaring the subject dead.
     return MeasuredValue((stage.ended - began) / 1e6, 1, "incident")
 
 
 def noticed(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _span(evidence, args, "fault", "silent")
+    return _stage_duration(evidence, args, "fault", "silent")
 
 
 def declared(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _span(evidence, args, "fault", "suspected")
+    return _stage_duration(evidence, args, "fault", "suspected")
 
 
 def spread(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _span(evidence, args, "suspected", "dead")
+    return _stage_duration(evidence, args, "suspected", "dead")
 
 
 def back(evidence: Evidence, args: Args) -> MeasuredValue:
-    # It may have gone long before the moment that counts: what counts is when it returned.
+    # Filter by the time of the node's return, because its failure can be much older.
     began = evidence.since.at - 2_000_000
-    mine = [i.stage("back") for i in evidence.view.incidents if i.subject == args[0]]
-    stage = next((stage for stage in reversed(mine) if stage.began >= began), None)
+    candidates = [i.stage("back") for i in evidence.view.incidents if i.subject == args[0]]
+    stage = next((stage for stage in reversed(candidates) if stage.began >= began), None)
     if stage is None or not stage.began or not stage.ended:
         return UNKNOWN
     return MeasuredValue((stage.ended - stage.began) / 1e6, 1, "incident")
@@ -493,7 +506,7 @@ def lag(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def running(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """The number of running processes, as the lab sees them from outside."""
+    """Measure the number of running node processes, as observed by the launcher."""
     seen = [node.process for node in evidence.view.nodes.values()]
     if not any(state != "unknown" for state in seen):
         return UNKNOWN
@@ -501,7 +514,9 @@ def running(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def masters(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """By the nodes' own reports; unknown where none reports."""
+    """Measure the number of nodes that report being the master. The value is unknown if no node
+    reports.
+    """
     observers = live_observers(evidence.view.nodes, evidence.now)
     if not observers:
         return UNKNOWN
@@ -509,7 +524,7 @@ def masters(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def two_masters(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """Seconds since the moment that counts in which more than one node acted as master."""
+    """Measure the seconds since the start time during which more than one node acted as master."""
     terms = [
         (max(term.began, evidence.since.at), term.ended or evidence.now)
         for term in evidence.view.court.reigns
@@ -527,7 +542,7 @@ def two_masters(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def terms_refused(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """A master that slept through an election wrote on."""
+    """Measure the writes that were rejected because they came from a master with an old term."""
     return evidence.since.counted("terms-refused")
 
 
@@ -549,34 +564,36 @@ def rooms(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def rooms_served(evidence: Evidence, _args: Args) -> MeasuredValue:
-    found = check_rooms(evidence.view, evidence.now)
-    if not found.total:
+    status = check_rooms(evidence.view, evidence.now)
+    if not status.total:
         return UNKNOWN
-    odd = len(found.twice) + len(found.failed) + len(found.waiting)
-    return MeasuredValue(float(found.total - odd), found.total, "rooms")
+    unhealthy = len(status.twice) + len(status.failed) + len(status.waiting)
+    return MeasuredValue(float(status.total - unhealthy), status.total, "rooms")
 
 
 def rooms_unserved(evidence: Evidence, _args: Args) -> MeasuredValue:
-    found = check_rooms(evidence.view, evidence.now)
-    if not found.total:
+    status = check_rooms(evidence.view, evidence.now)
+    if not status.total:
         return UNKNOWN
-    return MeasuredValue(float(len(found.waiting) + len(found.failed)), found.total, "rooms")
+    return MeasuredValue(float(len(status.waiting) + len(status.failed)), status.total, "rooms")
 
 
 def rooms_twice(evidence: Evidence, _args: Args) -> MeasuredValue:
-    found = check_rooms(evidence.view, evidence.now)
-    return MeasuredValue(float(len(found.twice)), found.total, "rooms") if found.total else UNKNOWN
+    status = check_rooms(evidence.view, evidence.now)
+    return (
+        MeasuredValue(float(len(status.twice)), status.total, "rooms") if status.total else UNKNOWN
+    )
 
 
 def rooms_on(evidence: Evidence, args: Args) -> MeasuredValue:
-    """By its own report, while it is alive."""
+    """Measure the number of rooms that a node reports running, or 0 if the node isn't alive."""
     view, name = evidence.view, NodeId(args[0])
     total = len(view.rooms.by_name)
     if not total or name not in view.nodes:
         return UNKNOWN
     alive = counting(view, evidence.now, agreement(view, evidence.now))
-    held = view.rooms.held.get(name, 0) if alive.get(name) else 0
-    return MeasuredValue(float(held), total, "rooms")
+    room_count = view.rooms.held.get(name, 0) if alive.get(name) else 0
+    return MeasuredValue(float(room_count), total, "rooms")
 
 
 def crashes(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -584,14 +601,20 @@ def crashes(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def restarts(evidence: Evidence, _args: Args) -> MeasuredValue:
-    took = evidence.since.restarts_us
-    return MeasuredValue(float(len(took)), evidence.since.facts, "reports")
+    durations_us = evidence.since.restarts_us
+    return MeasuredValue(float(len(durations_us)), evidence.since.facts, "reports")
 
 
 def restart(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """From when a node began to start it until it served."""
-    took = evidence.since.restarts_us
-    return MeasuredValue(max(took) / 1e3, len(took), "restarts") if took else UNKNOWN
+    """Measure the longest room restart in milliseconds, from the start of the restart until the
+    room served requests.
+    """
+    durations_us = evidence.since.restarts_us
+    return (
+        MeasuredValue(max(durations_us) / 1e3, len(durations_us), "restarts")
+        if durations_us
+        else UNKNOWN
+    )
 
 
 def answers_in(evidence: Evidence, args: Args) -> MeasuredValue:
@@ -611,7 +634,7 @@ def handed_over(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def handover(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """By the clock of the node that gives the room away."""
+    """Measure the longest downtime of a room handover in milliseconds, on the sending node's clock."""
     lost = evidence.since.lost_us
     return MeasuredValue(max(lost) / 1e3, len(lost), "handovers") if lost else UNKNOWN
 
@@ -627,16 +650,19 @@ Read = Callable[[Evidence, tuple[str, ...]], MeasuredValue]
 
 
 class Measure(Struct, frozen=True):
+    """The definition of a measure: its name, unit, description (`says`) and function (`read`)."""
+
     name: str
     args: tuple[str, ...]
-    """Names of its arguments."""
+    """The names of the measure's arguments."""
     unit: str
-    """What one of it is, as written behind a number; empty: a plain count."""
+    """The unit that follows the value, or an empty string for a plain count."""
     says: str
     read: Read
     whole: float = 0.0
-    """What it is where nothing is missing, if a slow machine alone makes something missing. That much
-    more may then be missing as the machine is slow: as times stretch, so does what ran out of time."""
+    """The ideal value of a measure that a slow machine alone can reduce, such as 100 for
+    availability, or 0. The permitted shortfall is multiplied by the slowdown factor.
+    """
     counted: str = ""
     """The noun after the value, as in "0 unserved of 64 partitions". Text in parentheses is omitted
     if the value is 1."""
@@ -646,13 +672,13 @@ class Measure(Struct, frozen=True):
     """A form of `says` with `{}` in place of the argument. Empty if it doesn't mention one."""
 
     def allowed(self, bound: float, relation: Relation, stretch: float) -> float:
-        """The bound on a machine that takes `stretch` times as long as planned."""
+        """Return a bound adjusted for a machine that is `stretch` times slower than planned."""
         if not self.whole or relation not in (">", ">="):
             return bound
         return max(0.0, self.whole - (self.whole - bound) * stretch)
 
 
-def _about(
+def _parameterized(
     name: str, args: tuple[str, ...], unit: str, template: str, read: Read, **wording: str
 ) -> Measure:
     """Return a measure whose description mentions its argument."""
@@ -660,39 +686,39 @@ def _about(
     return replace(measure, **wording)
 
 
-def _all(*measures: Measure) -> dict[str, Measure]:
+def _by_name(*measures: Measure) -> dict[str, Measure]:
     return {measure.name: measure for measure in measures}
 
 
 NODE: Final = ("NODE",)
-MEASURES: Final = _all(
-    # who is alive
+MEASURES: Final = _by_name(
+    # Membership
     Measure("views", (), "", "different views of the members among nodes that report", views, counted="view(s)", preposition="at"),
     Measure("rings", (), "", "different rings among nodes that report", rings, counted="ring(s)", preposition="at"),
     Measure("members", (), "", "nodes that the others hold alive", members, counted="alive"),
-    _about("suspecting", NODE, "", "nodes that suspect {} now, or hold it dead", suspecting),
-    _about("believing-dead", NODE, "", "nodes that hold {} dead now", believing_dead),
-    _about("believing-alive", NODE, "", "nodes that hold {} alive now", believing_alive),
+    _parameterized("suspecting", NODE, "", "nodes that suspect {} now, or hold it dead", suspecting),
+    _parameterized("believing-dead", NODE, "", "nodes that hold {} dead now", believing_dead),
+    _parameterized("believing-alive", NODE, "", "nodes that hold {} alive now", believing_alive),
     Measure("suspicions", (), "", "suspicions raised", suspicions, counted="suspicion(s)", preposition="in"),
     Measure("deaths", (), "", "times that a node declared another dead", deaths, counted="verdict(s)", preposition="in"),
-    _about("deaths-of", NODE, "", "nodes that declared {} dead", deaths_of, counted="verdict(s)", preposition="in"),
+    _parameterized("deaths-of", NODE, "", "nodes that declared {} dead", deaths_of, counted="verdict(s)", preposition="in"),
     Measure("refutations", (), "", "accusations that the accused answered", refutations, counted="refutation(s)", preposition="in"),
-    _about("incarnations", NODE, "", "how much {} raised its incarnation", incarnations),
+    _parameterized("incarnations", NODE, "", "how much {} raised its incarnation", incarnations),
     Measure("noticed-s", NODE, "s", "from the fault to the first suspicion", noticed),
-    _about("declared-s", NODE, "s", "from the fault to the first that declared {} dead", declared),
-    _about("spread-s", NODE, "s", "from the first that declared {} dead to the last", spread),
-    _about("back-s", NODE, "s", "from its return until every node holds {} alive", back),
+    _parameterized("declared-s", NODE, "s", "from the fault to the first that declared {} dead", declared),
+    _parameterized("spread-s", NODE, "s", "from the first that declared {} dead to the last", spread),
+    _parameterized("back-s", NODE, "s", "from its return until every node holds {} alive", back),
     Measure("ring-changes", (), "", "times that a node took another ring", ring_changes, counted="change(s)", preposition="in"),
     Measure("messages-per-node", (), "/s", "messages that one node sends a second", messages),
     Measure("lag", (), "ms", "the worst lateness of any node's loop", lag),
-    # data
+    # Data
     Measure("answers", (), "", "answers acknowledged", answers, counted="answer(s)", preposition="in"),
     Measure("answers-failed", (), "", "answers refused", answers_failed, counted="refused"),
     Measure("availability", (), "%", "operations answered, of all that ended", availability, whole=100),
     Measure("silence", (), "s", "the longest time in which no player was answered", silence),
     Measure("lost", (), "", "acknowledged answers that the audit could not read back", lost, counted="lost"),
     Measure("hints", (), "", "writes kept for somebody absent", hints, counted="hint(s)", preposition="at"),
-    _about("hints-for", NODE, "", "writes kept for {}", hints_for, counted="hint(s)", preposition="at"),
+    _parameterized("hints-for", NODE, "", "writes kept for {}", hints_for, counted="hint(s)", preposition="at"),
     Measure("hints-stored", (), "", "writes that a fallback took (of traced ones)", hints_stored, counted="hint(s)", preposition="in"),
     Measure("hints-delivered", (), "", "of them, brought home", hints_delivered, counted="hint(s)", preposition="in"),
     Measure("unserved", (), "", "partitions that no owner serves", unserved, counted="unserved"),
@@ -700,9 +726,9 @@ MEASURES: Final = _all(
     Measure("filling", (), "", "partitions being filled", filling, counted="to fill,", preposition="at"),
     Measure("unequal-trees", (), "", "pairs of owners whose hash trees are not known to be equal", unequal, counted="unequal"),
     Measure("keys-repaired", (), "", "keys that a comparison of trees brought back", repaired, counted="key(s)", preposition="in"),
-    _about("share", NODE, "%", "of all places on the ring, held by {}", share),
+    _parameterized("share", NODE, "%", "of all places on the ring, held by {}", share),
     Measure("largest-share", (), "x", "the most that one node holds, over the mean", largest),
-    # of masters and of rooms
+    # Masters and rooms
     Measure("running", (), "", "processes that run", running),
     Measure("masters", (), "", "nodes that act as master now", masters, counted="master(s)", preposition="among"),
     Measure("two-masters", (), "s", "time with more than one master", two_masters),
@@ -713,11 +739,11 @@ MEASURES: Final = _all(
     Measure("rooms-served", (), "", "rooms that exactly one node serves", rooms_served),
     Measure("rooms-unserved", (), "", "rooms that nobody serves", rooms_unserved, counted="unserved"),
     Measure("rooms-twice", (), "", "rooms that two nodes serve", rooms_twice, counted="served twice"),
-    _about("rooms-on", NODE, "", "rooms that {} runs", rooms_on),
+    _parameterized("rooms-on", NODE, "", "rooms that {} runs", rooms_on),
     Measure("crashes", (), "", "room processes that crashed", crashes, counted="crash(es)", preposition="in"),
     Measure("restarts", (), "", "rooms started again after a crash or a death", restarts, counted="restart(s)", preposition="in"),
     Measure("restart", (), "ms", "the longest of these restarts", restart),
-    _about("answers-in", ("ROOM",), "", "answers that {} had when it was last counted", answers_in),
+    _parameterized("answers-in", ("ROOM",), "", "answers that {} had when it was last counted", answers_in),
     Measure("escalations", (), "", "times that a supervisor gave its children up", escalations, counted="escalation(s)", preposition="in"),
     Measure("handed-over", (), "", "rooms that moved alive, with their state", handed_over, counted="moved", preposition="in"),
     Measure("handover", (), "ms", "the longest time that nobody served one of them", handover),
@@ -726,5 +752,5 @@ MEASURES: Final = _all(
 
 
 def measure(name: str, evidence: Evidence, args: tuple[str, ...]) -> MeasuredValue:
-    """A measure's present value. Raises KeyError for a name that is none."""
+    """Return the current value of a measure. Raise `KeyError` if the name is unknown."""
     return MEASURES[name].read(evidence, args)

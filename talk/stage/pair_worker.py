@@ -1,6 +1,7 @@
-"""Plays do/don't pairs in worker processes, which report each step as they do it.
+"""Runs do/don't experiments in worker processes that report their progress.
 
-The stage must not stand still while two worlds are computed, nor end with one that goes wrong.
+Separate processes keep the stage responsive during a simulation, and protect it if the simulation
+crashes.
 """
 
 from __future__ import annotations
@@ -17,16 +18,20 @@ from cluster.sim.workers import WorkerDiedError, WorkerProcess, WorkFailedError
 from talk.stage.backend import Progress, TalkBackendError
 
 WORK_S: Final = 120
-"""Of the processor's time: a pair that takes more is ended; they take seconds."""
+"""CPU time limit for one experiment, in seconds. An experiment normally takes a few seconds."""
 
 
 class PairOrder(Struct, frozen=True):
+    """A request for a worker to run one experiment."""
+
     name: str
     seed: int
 
 
 def play_pair(order: PairOrder, tell: Progress) -> PairRecord:
-    """Runs in a worker process, which passes `tell` by its name (`cluster.sim.workers.serve`)."""
+    """Run an experiment in a worker process. `cluster.sim.workers.serve` passes the progress
+    callback by the name `tell`.
+    """
     try:
         return play(order.name, order.seed, tell)
     except NotReachedError as error:
@@ -34,46 +39,55 @@ def play_pair(order: PairOrder, tell: Progress) -> PairRecord:
 
 
 class PairWorkers:
-    """Plays pairs, one process each, and keeps their records: a seed always gives the same one."""
+    """Runs each experiment in its own process and caches the results, which are deterministic for a
+    seed.
+    """
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self._records: dict[str, PairRecord] = {}
         self._running: set[WorkerProcess[PairOrder, PairRecord]] = set()
-        self._ahead: dict[str, asyncio.Task[PairRecord]] = {}
-        self._known: dict[str, PairRecord] = {}
+        self._prefetch_tasks: dict[str, asyncio.Task[PairRecord]] = {}
+        self._preloaded: dict[str, PairRecord] = {}
 
     def know(self, records: Iterable[PairRecord]) -> None:
-        """Records that were made before, with the same seed: each is given out at once, the first time. Whoever
-        asks again sees the pair played."""
-        self._known |= {record.name: record for record in records if record.seed == self.seed}
+        """Preload saved results that have the same seed.
+
+        Each result is returned immediately on its first request. A second request runs the
+        experiment.
+        """
+        self._preloaded |= {record.name: record for record in records if record.seed == self.seed}
 
     async def play(self, name: str, progress: Progress) -> PairRecord:
-        """The record of one pair. Raises TalkBackendError."""
+        """Return the result of an experiment, running it if necessary. Raise `TalkBackendError` on
+        failure.
+        """
         if name not in PAIRS:
             raise TalkBackendError(f"there is no pair {name!r}; they are {', '.join(PAIRS)}")
-        if name in self._known:
-            return self._known.pop(name)
-        ahead = self._ahead.get(name)
-        if ahead is not None:
-            return await asyncio.shield(ahead)
+        if name in self._preloaded:
+            return self._preloaded.pop(name)
+        task = self._prefetch_tasks.get(name)
+        if task is not None:
+            return await asyncio.shield(task)
         if name not in self._records:
-            self._records[name] = await self._played(name, progress)
+            self._records[name] = await self._run_in_worker(name, progress)
         return self._records[name]
 
     def ahead(self, names: list[str], at_once: int = 2) -> None:
-        """Begins to play pairs before cues ask for them, where nobody watches."""
-        gate = asyncio.Semaphore(at_once)
+        """Start experiments in the background before cues request them. Their progress isn't
+        reported.
+        """
+        semaphore = asyncio.Semaphore(at_once)
 
-        async def one(name: str) -> PairRecord:
-            async with gate:
-                return await self._played(name, lambda _word: None)
+        async def run_limited(name: str) -> PairRecord:
+            async with semaphore:
+                return await self._run_in_worker(name, lambda _message: None)
 
         for name in names:
-            if name in PAIRS and name not in self._ahead:
-                self._ahead[name] = asyncio.create_task(one(name))
+            if name in PAIRS and name not in self._prefetch_tasks:
+                self._prefetch_tasks[name] = asyncio.create_task(run_limited(name))
 
-    async def _played(self, name: str, progress: Progress) -> PairRecord:
+    async def _run_in_worker(self, name: str, progress: Progress) -> PairRecord:
         worker = WorkerProcess[PairOrder, PairRecord](
             "talk.stage.pair_worker:play_pair", PairRecord, quiet=True, seconds=WORK_S
         )
@@ -83,14 +97,14 @@ class PairWorkers:
         except WorkFailedError as error:
             raise TalkBackendError(str(error)) from None
         except WorkerDiedError:
-            died = f"the process that plays the pair died, or worked for over {WORK_S} s"
-            raise TalkBackendError(died) from None
+            message = f"the process that plays the pair died, or worked for over {WORK_S} s"
+            raise TalkBackendError(message) from None
         finally:
             self._running.discard(worker)
             await worker.end()
 
     async def stop(self) -> None:
-        tasks, self._ahead = list(self._ahead.values()), {}
+        tasks, self._prefetch_tasks = list(self._prefetch_tasks.values()), {}
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)

@@ -1,9 +1,11 @@
-"""Plays a talk from the recording of a rehearsal: the same pictures, and the claims judged again.
+"""The backend that replays a rehearsal's recording. Claims are reevaluated from the recorded facts.
 
-Slides are found by title, so that a deck whose order changed still finds them. Of several visits to a slide the
-one with the most acts counts, of equals the last. Time plays on from the slide's mark and stands before each act
-until a cue asks for it: the speaker may be slower or quicker than at the rehearsal. At the end of a slide's
-recording the picture stands still. What was not recorded is refused with a sentence.
+Slides are matched by title, so reordering the deck doesn't invalidate a recording. If a slide was
+visited several times, the visit with the most actions is used, and the latest one breaks a tie.
+
+Playback pauses before each action until a cue requests it, so the speaker can be slower or faster
+than in the rehearsal. It also stops at the end of each slide. A slide or action that wasn't
+recorded raises `TalkBackendError`.
 """
 
 from __future__ import annotations
@@ -37,78 +39,82 @@ _SLIDE: Final = re.compile(r"slide \d+: (.*)", re.DOTALL)
 
 
 class RecordedAct(Struct):
-    """An act of a slide. `t` and `seq`: the file's time, and its place among the facts."""
+    """An action in a recording. `t` is its timestamp in the file, and `seq` is its position among
+    the facts.
+    """
 
     label: str
     t: int
     seq: int
     done_t: int = 0
-    """0: the recording does not have its end."""
+    """Time at which the action finished, or 0 if that wasn't recorded."""
 
 
 class SlideVisit(Struct):
-    """One visit to a slide; times and places as in `RecordedAct`."""
+    """One recorded visit to a slide. `t` is its timestamp in the file, and `seq` is its position
+    among the facts.
+    """
 
     name: str
     t: int
     seq: int
     later: int = 0
-    """How much later than the cluster's clock the file's time is."""
+    """Offset of the file's timestamps from the cluster's clock, in microseconds."""
     label: str = ""
-    """What it was recorded on: "simulated, 3 nodes"."""
+    """The label of the recorded backend, such as "simulated, 3 nodes"."""
     acts: list[RecordedAct] = []
     stretches: list[tuple[int, float]] = []
-    """How slow the machine was: since when, and how many times longer things took."""
+    """Changes of the machine's slowdown factor, as (time, factor)."""
     end_t: int = 0
-    """0: it was on when the recording ended."""
+    """Time at which the slide was left, or 0 if the recording ended first."""
     end_seq: int = 0
 
 
 class _MarkReader:
     def __init__(self) -> None:
         self.found: list[SlideVisit] = []
-        self._later = 0
+        self._offset_us = 0
         self._label = ""
         self._stretch = 1.0
 
     @property
-    def _here(self) -> SlideVisit | None:
+    def _current_visit(self) -> SlideVisit | None:
         return self.found[-1] if self.found and not self.found[-1].end_t else None
 
     def read(self, note: RecordedMark) -> None:
         if match := _CLUSTER.fullmatch(note.label):
-            self._later, self._label = int(match[1]), match[2]
+            self._offset_us, self._label = int(match[1]), match[2]
         elif match := _SLIDE.fullmatch(note.label):
             self._leave(note)
             stretches = [(note.t, self._stretch)]
             self.found.append(
-                SlideVisit(match[1], note.t, note.seq, self._later, self._label, [], stretches)
+                SlideVisit(match[1], note.t, note.seq, self._offset_us, self._label, [], stretches)
             )
         elif note.label == LEFT:
             self._leave(note)
         else:
-            self._happened(note)
+            self._read_event(note)
 
     def _leave(self, note: RecordedMark) -> None:
-        if (here := self._here) is not None:
-            here.end_t, here.end_seq = note.t, note.seq
+        if (visit := self._current_visit) is not None:
+            visit.end_t, visit.end_seq = note.t, note.seq
 
-    def _happened(self, note: RecordedMark) -> None:
-        word, _, rest = note.label.partition(" ")
-        here = self._here
-        if word == "stretch":
-            self._stretch = _number(rest)
-        if here is None:
+    def _read_event(self, note: RecordedMark) -> None:
+        keyword, _, rest = note.label.partition(" ")
+        visit = self._current_visit
+        if keyword == "stretch":
+            self._stretch = _parse_stretch(rest)
+        if visit is None:
             return
-        match word:
+        match keyword:
             case "stretch":
-                here.stretches.append((note.t, self._stretch))
+                visit.stretches.append((note.t, self._stretch))
             case "act" if rest.startswith(f"{BEAM} "):
-                pass  # done again, to the BEAM nodes that run beside the recording
+                pass  # BEAM actions run again on the BEAM nodes during playback.
             case "act":
-                here.acts.append(RecordedAct(rest, note.t, note.seq))
+                visit.acts.append(RecordedAct(rest, note.t, note.seq))
             case "did":
-                for recorded in here.acts:
+                for recorded in visit.acts:
                     if recorded.label == rest and not recorded.done_t:
                         recorded.done_t = note.t
                         return
@@ -117,15 +123,17 @@ class _MarkReader:
 
 
 def visits(notes: Iterable[RecordedMark]) -> list[SlideVisit]:
-    """All visits, in their order. The last one has no end if the recording was cut off."""
-    log = _MarkReader()
+    """Return the slide visits in a recording's marks, in order. If the recording is truncated, the
+    last visit has no end time.
+    """
+    reader = _MarkReader()
     for note in notes:
         if note.kind == KIND:
-            log.read(note)
-    return log.found
+            reader.read(note)
+    return reader.found
 
 
-def _number(text: str) -> float:
+def _parse_stretch(text: str) -> float:
     try:
         return max(1.0, float(text))
     except ValueError:
@@ -134,13 +142,15 @@ def _number(text: str) -> float:
 
 TICK_S: Final = 0.05
 BEHIND_US: Final = 250_000
-"""At most this much is played at once, however long ago the last look was: more would be a jump."""
+"""Maximum playback advance per call, in microseconds. A larger step would be visible as a jump."""
 MENDS: Final = "--rehearse FILE.rec records the talk anew"
 PAIRS_BYTES_MAX: Final = 16 * 1_048_576
 
 
 class RecordedBackend:
-    """`real`: plays at the pace of real time; else only in `pass_time`."""
+    """A talk backend that replays a recording, at wall-clock speed if `real` is set, and otherwise
+    only in `pass_time`.
+    """
 
     makes = False
 
@@ -159,47 +169,49 @@ class RecordedBackend:
         self._real = real
         self._clock_ns = clock_ns
         self._last_ns = clock_ns()
-        self._called = names(deck.slides)
-        found = visits(recording.marks)
-        if found and not found[-1].end_t:  # cut off
-            found[-1].end_t, found[-1].end_seq = recording.end_us, recording.count
+        self._slide_names = names(deck.slides)
+        all_visits = visits(recording.marks)
+        if all_visits and not all_visits[-1].end_t:  # The recording is truncated.
+            all_visits[-1].end_t, all_visits[-1].end_seq = recording.end_us, recording.count
         self._visits: dict[str, SlideVisit] = {}
-        for visit in found:
+        for visit in all_visits:
             best = self._visits.get(visit.name)
             if best is None or len(visit.acts) >= len(best.acts):
                 self._visits[visit.name] = visit
         absent = frozenset(
             slide.number
-            for slide, name in zip(deck.slides, self._called, strict=True)
+            for slide, name in zip(deck.slides, self._slide_names, strict=True)
             if not slide.still and name not in self._visits
         )
-        # Of a recording that was cut off they may just as well have been lost: then a check says so.
+        # Slides that a truncated recording lacks might have been lost, so a check must report them.
         self.missing = frozenset() if recording.cut_off else absent
-        self.trouble = self._trouble(records, len(absent))
+        self.trouble = self._describe_gaps(records, len(absent))
         self._visit = SlideVisit("", recording.begin_us, recording.first, 0, "", [], [])
-        self._todo: list[RecordedAct] = []
+        self._pending_actions: list[RecordedAct] = []
         self._t = recording.begin_us
-        self._place = recording.first
-        self._doing: RecordedAct | None = None
-        """The act that is being played."""
+        self._position = recording.first
+        self._current_action: RecordedAct | None = None
+        """The action that is being replayed."""
 
-    def _trouble(self, records: dict[str, PairRecord], absent: int) -> str:
-        """The parts of the deck that it does not have, and why; empty: it has all."""
+    def _describe_gaps(self, records: dict[str, PairRecord], absent: int) -> str:
+        """Return a warning about the slides and experiments that the recording lacks, or an empty
+        string.
+        """
         names = {claim.pair for slide in self._deck.slides for claim in slide.claims if claim.pair}
         shown = sum(not slide.still for slide in self._deck.slides)
-        said: list[str] = []
+        problems: list[str] = []
         if self.recording.cut_off:
-            goes_on = self.recording.being_written
-            said.append("it is still being written" if goes_on else "it was cut off")
+            being_written = self.recording.being_written
+            problems.append("it is still being written" if being_written else "it was cut off")
         elif self.recording.trouble:
-            said.append(self.recording.trouble)
+            problems.append(self.recording.trouble)
         if absent:
-            said.append(f"{absent} of the deck's {shown} slides are not in it")
+            problems.append(f"{absent} of the deck's {shown} slides are not in it")
         if names - set(records):
-            beside_it = beside(self.recording.path).name
+            results_name = beside(self.recording.path).name
             count = len(names - set(records))
-            said.append(f"{count} of {len(names)} pairs are not in {beside_it} beside it")
-        return f"{self.recording.path}: {'; '.join(said)}: {MENDS}" if said else ""
+            problems.append(f"{count} of {len(names)} pairs are not in {results_name} beside it")
+        return f"{self.recording.path}: {'; '.join(problems)}: {MENDS}" if problems else ""
 
     @property
     def simulated(self) -> bool:
@@ -210,8 +222,8 @@ class RecordedBackend:
 
     @property
     def slides(self) -> int:
-        """The number of the deck's slides that are in it."""
-        return sum(name in self._visits for name in self._called)
+        """The number of the deck's slides that the recording contains."""
+        return sum(name in self._visits for name in self._slide_names)
 
     @property
     def now(self) -> int:
@@ -223,43 +235,45 @@ class RecordedBackend:
 
     # --- time ------------------------------------------------------------------------------------
 
-    def _next(self) -> RecordedAct | None:
-        """The next act of this slide; None: there is no other."""
-        ahead = (recorded for recorded in self._todo if recorded.t >= self._t)
+    def _next_action(self) -> RecordedAct | None:
+        """Return the next recorded action of the current slide, or None."""
+        ahead = (recorded for recorded in self._pending_actions if recorded.t >= self._t)
         return min(ahead, key=lambda recorded: recorded.t, default=None)
 
     def _limit(self) -> int:
-        """The moment where time stops: the end of the act that is played, the next act, or the end of the slide."""
-        recorded = self._next()
+        """Return the time at which playback must pause: the end of the current action, the next
+        action or the slide's end.
+        """
+        recorded = self._next_action()
         limit = recorded.t if recorded is not None else self._visit.end_t
-        if self._doing is not None:  # what it brought about counts from its end on
-            limit = min(limit, self._doing.done_t)
+        if self._current_action is not None:  # Claims count from the end of the action.
+            limit = min(limit, self._current_action.done_t)
         return max(self._t, limit)
 
     @property
     def stands(self) -> str | None:
         if self._t < self._limit():
             return None
-        recorded = self._next()
+        recorded = self._next_action()
         return recorded.label if recorded is not None else ""
 
     def _play(self, us: int) -> None:
         self._t = min(self._t + us, self._limit())
 
-    def _pass(self) -> None:
-        """Plays what has gone by since the last call."""
+    def _catch_up(self) -> None:
+        """Advance playback by the wall-clock time since the last call."""
         now = self._clock_ns()
         passed_us, self._last_ns = (now - self._last_ns) // 1_000, now
         if self._real:
             self._play(min(passed_us, BEHIND_US))
 
     def take(self) -> list[Fact]:
-        self._pass()
-        ahead = [recorded.seq for recorded in self._todo if recorded.t >= self._t]
-        most = min(ahead, default=self._visit.end_seq)
-        place = max(self._place, min(self.recording.place_at(self._t), most))
-        facts = self.recording.between(self._place, place)
-        self._place = place
+        self._catch_up()
+        ahead = [recorded.seq for recorded in self._pending_actions if recorded.t >= self._t]
+        limit = min(ahead, default=self._visit.end_seq)
+        position = max(self._position, min(self.recording.place_at(self._t), limit))
+        facts = self.recording.between(self._position, position)
+        self._position = position
         return facts
 
     async def pass_time(self, us: int) -> None:
@@ -268,16 +282,16 @@ class RecordedBackend:
         else:
             self._play(us)
 
-    # --- slides and acts ---------------------------------------------------------------------------
+    # --- slides and actions ------------------------------------------------------------------------
 
     def seek(self, slide: int) -> None:
-        name = self._called[slide - 1]
+        name = self._slide_names[slide - 1]
         visit = self._visits.get(name)
         if visit is None:
             raise TalkBackendError(f"the recording has no slide “{name}”: rehearse it again")
         self._visit = visit
-        self._todo = list(visit.acts)
-        self._t, self._place = visit.t, visit.seq
+        self._pending_actions = list(visit.acts)
+        self._t, self._position = visit.t, visit.seq
         self._last_ns = self._clock_ns()
 
     async def prepare(
@@ -293,47 +307,50 @@ class RecordedBackend:
         return True
 
     def beginning(self) -> ClusterView:
-        return self.recording.view(self._place)
+        return self.recording.view(self._position)
 
-    def _only_asks(self, act: Act) -> bool:
-        """Whether it is an audit that the rehearsal did not have. That changes nothing, so the recording still is one of
-        this slide."""
-        return act.verb == "audit" and all(recorded.label != act.words for recorded in self._todo)
+    def _is_unrecorded_audit(self, act: Act) -> bool:
+        """Return whether an action is an audit that wasn't recorded. An audit is read-only, so
+        playback can skip it.
+        """
+        return act.verb == "audit" and all(
+            recorded.label != act.words for recorded in self._pending_actions
+        )
 
     def skip(self, act: Act) -> None:
-        if self._only_asks(act):
+        if self._is_unrecorded_audit(act):
             return
-        recorded = self._recorded(act)
-        self._todo.remove(recorded)
+        recorded = self._find_action(act)
+        self._pending_actions.remove(recorded)
         self._t = max(self._t, recorded.done_t or recorded.t)
 
     async def perform(self, act: Act, progress: Progress) -> ActResult:
-        """Plays on to where this act had been done."""
+        """Replay the recording up to the end of an action."""
         if act.verb == "play":
             record = self._records.get(act.args[0])
             if record is None:
                 raise TalkBackendError(f"the recording has no record of the pair {act.args[0]}")
-            if any(recorded.label == f"play {record.name}" for recorded in self._todo):
+            if any(recorded.label == f"play {record.name}" for recorded in self._pending_actions):
                 self.skip(act)
             return ActResult(f"played {record.name} both ways", record)
-        if self._only_asks(act):
+        if self._is_unrecorded_audit(act):
             return ActResult("the recording has no other audit here")
-        recorded = self._recorded(act)
-        self._todo.remove(recorded)
+        recorded = self._find_action(act)
+        self._pending_actions.remove(recorded)
         self._t = max(self._t, recorded.t)
         progress(recorded.label)
-        self._doing = recorded
+        self._current_action = recorded
         try:
             while self._real and self._t < self._limit():
                 await asyncio.sleep(TICK_S)
-                self._pass()
+                self._catch_up()
         finally:
-            self._doing = None
+            self._current_action = None
         self._t = max(self._t, recorded.done_t)
         return ActResult(f"{recorded.label}, as recorded")
 
-    def _recorded(self, act: Act) -> RecordedAct:
-        for recorded in self._todo:
+    def _find_action(self, act: Act) -> RecordedAct:
+        for recorded in self._pending_actions:
             if recorded.label == act.words:
                 return recorded
         raise TalkBackendError(f"nobody did “{act.words}” here in the recording: rehearse it again")
@@ -343,7 +360,7 @@ class RecordedBackend:
 
 
 def open_recording(path: Path, deck: Deck, *, real: bool = True) -> RecordedBackend:
-    """Opens a rehearsal's file and the records of pairs beside it. Raises TalkBackendError."""
+    """Open a rehearsal's recording and its experiment results. Raise `TalkBackendError` on failure."""
     try:
         recording = Recording(path)
     except NotARecordingError as error:
@@ -362,13 +379,15 @@ def open_recording(path: Path, deck: Deck, *, real: bool = True) -> RecordedBack
             )
         return backend
     except BaseException:
-        # Also on Ctrl-C: a file that tells no talk must not stay open.
+        # Close the file on any failure, including Ctrl-C.
         recording.close()
         raise
 
 
 def records(path: Path) -> dict[str, PairRecord]:
-    """Records of pairs; none without a file. Raises TalkBackendError."""
+    """Load saved experiment results, or return an empty dictionary if the file is missing. Raise
+    `TalkBackendError` if it's invalid.
+    """
     try:
         data = read_file(path, PAIRS_BYTES_MAX)
         return msgspec.json.decode(data, type=dict[str, PairRecord])
@@ -377,5 +396,7 @@ def records(path: Path) -> dict[str, PairRecord]:
     except OSError as error:
         raise TalkBackendError(f"{path}: {error.strerror or error}") from None
     except UNDECODABLE as error:
-        why = f"{path} does not hold the records of pairs: {error}"
-        raise TalkBackendError(f"{why}; put back the one that was written, or {MENDS}") from None
+        message = f"{path} does not hold the records of pairs: {error}"
+        raise TalkBackendError(
+            f"{message}; put back the one that was written, or {MENDS}"
+        ) from None

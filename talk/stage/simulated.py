@@ -1,8 +1,9 @@
-"""Runs a talk on simulated nodes in this process, in virtual time.
+"""The backends that run a talk on simulated nodes, in this process and in virtual time.
 
-The same nodes and acts as on real processes, as fast as the processor can. `SimulatedBackend` lets time pass only
-when asked, for `--check`; `PacedBackend` keeps pace with real time, for a stage. Every `prepare` makes a new
-world: there is no cheaper way to be sure of its state.
+They use the same node code and actions as real processes. `SimulatedBackend` advances time only on
+request, so `--check` runs as fast as the CPU allows. `PacedBackend` follows wall-clock time for a
+presentation. Each `prepare` creates a new simulation, which is the cheapest way to get a known
+state.
 """
 
 from __future__ import annotations
@@ -32,11 +33,11 @@ PUTS_WITHIN_US: Final = 60 * SECOND
 AUDIT_WITHIN_US: Final = 30 * SECOND
 STEP_US: Final = 50 * MS
 PUT_EVERY_US: Final = 4 * MS
-"""Time between the answers of `put`."""
+"""Interval between the writes of a `put` action, in microseconds."""
 
 
 class SimulatedBackend:
-    """Plays on only in `pass_time` and in acts that need time."""
+    """A simulated talk backend whose clock advances only in `pass_time` and during actions."""
 
     simulated = True
     makes = True
@@ -50,11 +51,13 @@ class SimulatedBackend:
         self._nodes = 0
         self._worlds = 0
         self._idle_us = 0
-        """How long there has been no world: real BEAM nodes need none."""
+        """Virtual time that has passed without a simulation, in microseconds. Slides about BEAM
+        nodes don't need one.
+        """
         self._master = ""
-        """The master when the slide first named it."""
+        """The node that was the master when the slide first referred to `master`."""
         self._quizzes: dict[str, tuple[Keep, int]] = {}
-        """Rooms of `fill`: how they keep their state, and how many answers they acknowledged."""
+        """The keep mode and the number of acknowledged answers for each room that `fill` opened."""
 
     def label(self) -> str:
         count = len(self._watched.faults.expected) if self._watched is not None else self._nodes
@@ -79,7 +82,7 @@ class SimulatedBackend:
         progress: Progress,
         slide: int = 0,  # noqa: ARG002
     ) -> bool:
-        """Makes another world and plays on until its nodes agree and its rooms run."""
+        """Start a new simulation, and run it until the nodes converge and the rooms have started."""
         self._worlds += 1
         self._master = ""
         self._quizzes = {}
@@ -94,8 +97,8 @@ class SimulatedBackend:
         self._watched = watched = WatchedWorld(setup)
         progress(f"{need.nodes} simulated nodes")
         watched.world.run(START + STANDS_US)
-        what = "the nodes agree"
-        self._until(lambda: self._stands(watched), AGREES_WITHIN_US, what)
+        description = "the nodes agree"
+        self._run_until(lambda: self._has_converged(watched), AGREES_WITHIN_US, description)
         if need.rooms and need.architecture in ("masterless", "single"):
             self.play(need.rooms * 50 * MS + 2 * SECOND)
         return True
@@ -103,7 +106,7 @@ class SimulatedBackend:
     def beginning(self) -> ClusterView:
         return ClusterView()
 
-    def _stands(self, watched: WatchedWorld) -> bool:
+    def _has_converged(self, watched: WatchedWorld) -> bool:
         nodes = [watched.world.host(name).node for name in watched.faults.expected]
         if not watched.calm():
             return False
@@ -122,30 +125,30 @@ class SimulatedBackend:
         watched = self._watched
         if watched is None:
             raise TalkBackendError("there is no cluster: the slide names none (`start` in a cue)")
-        act = replace(act, args=tuple(self._named(watched, arg) for arg in act.args))
+        act = replace(act, args=tuple(self._resolve_node(watched, arg) for arg in act.args))
         match act.verb:
             case "put":
                 return ActResult(self._put(watched, int(act.args[0])))
             case "audit":
                 return ActResult(self._audit(watched))
             case "fill":
-                return ActResult(self._quiz(watched, *act.args))
+                return ActResult(self._fill_room(watched, *act.args))
             case "count":
                 return ActResult(self._count(watched, act.args[0]))
             case "crash":
                 watched.players.crash(act.args[0])
                 return ActResult(f"made {act.args[0]} crash")
             case "lose":
-                return ActResult(self._fault(watched, "lose", str(percent_of(act.args[0]))))
+                return ActResult(self._inject_fault(watched, "lose", str(percent_of(act.args[0]))))
             case "slow":
                 name, time = act.args
-                return ActResult(self._fault(watched, "slow", f"{name},{late_ms_of(time)}"))
+                return ActResult(self._inject_fault(watched, "slow", f"{name},{late_ms_of(time)}"))
             case verb if verb in ORDERS:
-                return ActResult(self._fault(watched, ORDERS[verb], ",".join(act.args)))
+                return ActResult(self._inject_fault(watched, ORDERS[verb], ",".join(act.args)))
             case verb:
                 raise TalkBackendError(f"a simulated world cannot {verb}")
 
-    def _named(self, watched: WatchedWorld, arg: str) -> str:
+    def _resolve_node(self, watched: WatchedWorld, arg: str) -> str:
         if arg != MASTER:
             return arg
         if not self._master:
@@ -157,7 +160,7 @@ class SimulatedBackend:
             raise TalkBackendError("no node acts as master here: name one, as in n1")
         return self._master
 
-    def _fault(self, watched: WatchedWorld, verb: FaultOrder, subject: str) -> str:
+    def _inject_fault(self, watched: WatchedWorld, verb: FaultOrder, subject: str) -> str:
         try:
             return watched.act(ManualFault(verb, subject))
         except FaultRefusedError as error:
@@ -166,40 +169,44 @@ class SimulatedBackend:
     def _put(self, watched: WatchedWorld, count: int) -> str:
         players = watched.players
 
-        def ended() -> int:
+        def finished_count() -> int:
             return players.acknowledged + players.maybe + players.failed
 
-        before, good = ended(), players.acknowledged
-        for place in range(count):
-            watched.world.after((place + 1) * PUT_EVERY_US, players.write)
-        self._until(lambda: ended() >= before + count, PUTS_WITHIN_US, f"{count} answers end")
-        return f"{players.acknowledged - good:,} answers acknowledged"
+        before, acknowledged_before = finished_count(), players.acknowledged
+        for index in range(count):
+            watched.world.after((index + 1) * PUT_EVERY_US, players.write)
+        self._run_until(
+            lambda: finished_count() >= before + count, PUTS_WITHIN_US, f"{count} answers end"
+        )
+        return f"{players.acknowledged - acknowledged_before:,} answers acknowledged"
 
-    def _quiz(self, watched: WatchedWorld, room: str, keep: str) -> str:
+    def _fill_room(self, watched: WatchedWorld, room: str, keep: str) -> str:
         if room in self._quizzes:
             raise TalkBackendError(f"{room} is open already: name another")
-        given: list[int] = []
-        watched.players.quiz(room, KEEPS[keep], given.append)
-        self._until(lambda: bool(given), PUTS_WITHIN_US, f"{room} has its answers")
-        self._quizzes[room] = (KEEPS[keep], given[0])
+        answer_counts: list[int] = []
+        watched.players.quiz(room, KEEPS[keep], answer_counts.append)
+        self._run_until(lambda: bool(answer_counts), PUTS_WITHIN_US, f"{room} has its answers")
+        self._quizzes[room] = (KEEPS[keep], answer_counts[0])
         self._count(watched, room)
-        return f"{room} has acknowledged {given[0]} answers (kept: {keep})"
+        return f"{room} has acknowledged {answer_counts[0]} answers (kept: {keep})"
 
     def _count(self, watched: WatchedWorld, room: str) -> str:
         if room not in self._quizzes:
             raise TalkBackendError(f"nobody knows what {room} had: `fill {room} heir` opens it")
         before = watched.players.counts
         watched.players.count(room, *self._quizzes[room])
-        self._until(lambda: watched.players.counts > before, PUTS_WITHIN_US, f"{room} is counted")
+        self._run_until(
+            lambda: watched.players.counts > before, PUTS_WITHIN_US, f"{room} is counted"
+        )
         return f"asked {room} how many answers it has"
 
     def _audit(self, watched: WatchedWorld) -> str:
-        self._until(watched.calm, AUDIT_WITHIN_US, "nothing is owed any more")
+        self._run_until(watched.calm, AUDIT_WITHIN_US, "nothing is owed any more")
         audits = watched.players.audits
         watched.players.audit()
-        what = "acknowledged answers are read back"
-        self._until(lambda: watched.players.audits > audits, AUDIT_WITHIN_US, what)
-        self.play(SECOND // 2)  # until it has been counted
+        description = "acknowledged answers are read back"
+        self._run_until(lambda: watched.players.audits > audits, AUDIT_WITHIN_US, description)
+        self.play(SECOND // 2)  # Wait for the next workload report.
         return f"read {watched.players.audited:,} acknowledged answers back"
 
     async def pass_time(self, us: int) -> None:
@@ -212,11 +219,13 @@ class SimulatedBackend:
         world = self._watched.world
         world.run(world.now + us)
 
-    def _until(self, condition: Callable[[], bool], within_us: int, what: str) -> None:
+    def _run_until(self, condition: Callable[[], bool], within_us: int, description: str) -> None:
         end = self.now + within_us
         while not condition():
             if self.now >= end:
-                raise TalkBackendError(f"not within {within_us / SECOND:g} virtual seconds: {what}")
+                raise TalkBackendError(
+                    f"not within {within_us / SECOND:g} virtual seconds: {description}"
+                )
             self.play(STEP_US)
 
     async def stop(self) -> None:
@@ -225,11 +234,13 @@ class SimulatedBackend:
 
 
 BEHIND_US: int = 250_000
-"""At most this much is played at once: more would hold up the picture."""
+"""Maximum virtual time to simulate per call, in microseconds. More would delay the next frame."""
 
 
 class PacedBackend:
-    """A simulated backend at the pace of real time: `take` plays what has gone by since the last call."""
+    """A simulated backend that follows wall-clock time. Each `take` simulates the time since the
+    previous call.
+    """
 
     simulated = True
     makes = True
@@ -238,7 +249,7 @@ class PacedBackend:
 
     def __init__(self, world: SimulatedBackend) -> None:
         self._world = world
-        self._last = monotonic_ns()
+        self._last_ns = monotonic_ns()
 
     def label(self) -> str:
         return self._world.label()
@@ -253,22 +264,22 @@ class PacedBackend:
 
     def take(self) -> list[Fact]:
         now = monotonic_ns()
-        passed_us, self._last = (now - self._last) // 1_000, now
+        passed_us, self._last_ns = (now - self._last_ns) // 1_000, now
         self._world.play(min(passed_us, BEHIND_US))
         return self._world.take()
 
     async def prepare(self, need: Need, *, fresh: bool, progress: Progress, slide: int = 0) -> bool:
-        made = await self._world.prepare(need, fresh=fresh, progress=progress, slide=slide)
-        self._last = monotonic_ns()
-        return made
+        is_new = await self._world.prepare(need, fresh=fresh, progress=progress, slide=slide)
+        self._last_ns = monotonic_ns()
+        return is_new
 
     def beginning(self) -> ClusterView:
         return self._world.beginning()
 
     async def perform(self, act: Act, progress: Progress) -> ActResult:
-        done = await self._world.perform(act, progress)
-        self._last = monotonic_ns()
-        return done
+        result = await self._world.perform(act, progress)
+        self._last_ns = monotonic_ns()
+        return result
 
     async def pass_time(self, us: int) -> None:
         await self._world.pass_time(us)

@@ -169,7 +169,7 @@ async def test_an_act_plays_on_to_its_end_and_no_further(made: tuple[Path, DeckR
     whole = Recording(made[0])
     backend = RecordedBackend(whole, read(TWO), {}, clock_ns=lambda: next(clock))
     backend.seek(2)
-    (act,) = getattr(backend, "_todo")  # noqa: B009
+    (act,) = getattr(backend, "_pending_actions")  # noqa: B009
     act.done_t = act.t + 1_000  # as long as a real kill takes
     await backend.perform(Act("kill", ("n3",)), print)
     assert backend.now == act.done_t

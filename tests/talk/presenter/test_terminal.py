@@ -141,7 +141,7 @@ async def test_the_twin_sees_the_talk_and_leads_it() -> None:
             await shown(app, lambda text: "black, " in text or "black" in text.partition("NEXT")[0])
             assert hand.pressed == [("next", 0), ("go", 4), ("back", 0), ("black", 0)]
             await notes.stop()
-            await shown(app, lambda _: bool(app._broken))
+            await shown(app, lambda _: bool(app._disconnect_reason))
             await pilot.press("q")
 
 
