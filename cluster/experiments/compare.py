@@ -160,7 +160,9 @@ class ComparedCluster:
         self.faults.found(list(FOUNDERS))
         if not self.world.until(self.agreed, FORMED_WITHIN_US):
             kind = self.architecture.kind
-            raise NotFormedError(f"seed {self.world.seed}: five {kind} nodes found no agreement")
+            raise NotFormedError(
+                f"seed {self.world.seed}: the five {kind} nodes failed to form a cluster"
+            )
         self.plan = with_master(self.plan, self.master)
         self.faults.intend(self.plan.episodes)
 

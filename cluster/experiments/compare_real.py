@@ -250,7 +250,7 @@ class RealComparison:
         for name in FOUNDERS:
             self._subscriptions.follow(self._lab, NodeId(name))
         if not await self._lab.serving() or await self._settle() is None:
-            raise LabError(f"Five {order.architecture} nodes did not begin to serve; try again.")
+            raise LabError(f"The five {order.architecture} nodes did not become ready. Try again.")
         master = (await self._node_snapshot("n1")).rule.master
         schedule_plan = self._plan = with_master(self._plan, master)
         moves = OwnerMoves(
@@ -345,7 +345,7 @@ class RealComparison:
             case "partition":
                 await lab.links.partition((name, *map(NodeId, episode.peers)))
             case other:
-                raise LabError(f"No schedule does {other!r} to real processes.")
+                raise LabError(f"The fault {other!r} is not supported on real processes.")
 
     async def _undo_fault(self, episode: Episode) -> None:
         name, lab = NodeId(episode.subject), self._lab

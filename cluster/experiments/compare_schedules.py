@@ -82,7 +82,7 @@ def plan(name: ScheduleName, seed: int, lasting_us: int = 0) -> SchedulePlan:
     lasting_us = lasting_us or default_us
     if lasting_us < LASTING_LEAST_US:
         minimum_s = LASTING_LEAST_US // SECOND
-        raise ValueError(f"a schedule lasts at least {minimum_s} s, or nothing can be seen of it")
+        raise ValueError(f"the duration is too short: a schedule needs at least {minimum_s} s")
     rng = RandomStreams(seed).stream(f"schedule/{name}")
     begins = BEFORE_US + rng.randrange(500 * MS)
     ends = lasting_us - AFTER_US

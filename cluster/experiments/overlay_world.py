@@ -337,7 +337,7 @@ class QuestionRound:
 
     def _write(self, author: PeerId, body: bytes) -> Dot:
         broadcast = self._causal_buffers[author].write(self._world.peers[author].next_dot(), body)
-        assert broadcast is not None, "a few questions are never too many to depend on"
+        assert broadcast is not None, "a broadcast exceeded the limit on dependencies"
         self._read[author].add(broadcast.dot)
         return self._world.push(author, broadcast)
 

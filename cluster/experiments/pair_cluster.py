@@ -87,7 +87,10 @@ class PairCluster(SimulatedCluster):
         answers = self.load(puts, "keys written", at_once)
         written = sum(answer.written for answer in answers)
         if written != len(answers):
-            raise NotReachedError(f"only {written} of {len(answers)} keys were written, in calm")
+            raise NotReachedError(
+                f"only {written} of {len(answers)} keys were written, although no fault was "
+                "injected"
+            )
 
     def order(self, name: str, request: Request) -> None:
         """Send a request that is expected to succeed. Raises NotReachedError if the node rejects
@@ -95,7 +98,7 @@ class PairCluster(SimulatedCluster):
         """
         (answer,) = self.ask_all([(name, request)])
         if isinstance(answer.response, Refusal):
-            raise NotReachedError(f"{name} refused: {answer.response.detail}")
+            raise NotReachedError(f"{name} rejected the request: {answer.response.detail}")
 
     def owned_keys(self, owner: str, rng: Random) -> Iterator[bytes]:
         """Yield an endless sequence of random keys that the given node owns."""
@@ -196,7 +199,7 @@ class QuizRooms:
         (answer,) = self._cluster.ask_all([(at, room_call(room, {"scores": {}}, again=True))])
         response = answer.response
         if not isinstance(response, RoomResponse):
-            raise NotReachedError(f"{room} does not answer at {at}: {response}")
+            raise NotReachedError(f"{room} did not respond through {at}: {response}")
         return sum(json.loads(response.reply)["scores"].values()), response
 
     def processes(self, room: str) -> list[tuple[NodeId, RoomProcess]]:

@@ -524,7 +524,9 @@ class _OldBackupRun:
         partition = partition_of(key, world.config.ring.partitions)
         record = world.host(self._replica).disk.record(partition, key)
         if record is None:
-            raise NotReachedError(f"{self._replica} does not hold {key!r}, in a calm world")
+            raise NotReachedError(
+                f"{self._replica} does not store {key!r}, although no fault was injected"
+            )
         return record
 
     def _count_stale(self) -> int:

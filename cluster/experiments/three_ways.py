@@ -65,7 +65,7 @@ class StepScheduler:
         """
         while ready := [index for index, (_, is_ready) in enumerate(self._tasks) if is_ready()]:
             if self.taken >= STEPS_MAX:
-                raise EndlessError(f"not at rest after {STEPS_MAX:,} steps")
+                raise EndlessError(f"the tasks did not finish within {STEPS_MAX:,} steps")
             self.taken += 1
             index = self._rng.choice(ready)
             task, _ = self._tasks[index]

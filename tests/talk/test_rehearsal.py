@@ -282,9 +282,9 @@ async def test_a_rehearsal_that_was_cut_off_is_shown_as_far_as_it_goes(
 @pytest.mark.parametrize(
     ("data", "sentence"),
     [
-        (b"", "is no recording: it does not begin like one"),
-        (b"# A deck\n", "is no recording"),
-        (b"\x89TREC1\r\n", "is cut off before its first record"),
+        (b"", "is not a recording: it doesn't start with the .rec file signature"),
+        (b"# A deck\n", "is not a recording"),
+        (b"\x89TREC1\r\n", "is truncated before its first record"),
     ],
 )
 @pytest.mark.wording

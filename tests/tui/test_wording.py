@@ -46,9 +46,9 @@ def test_notices_start_with_these_words() -> None:
 @pytest.mark.parametrize(
     ("content", "phrase"),
     [
-        (b"hello", "is no recording: it does not begin like one"),
+        (b"hello", "is not a recording: it doesn't start with the .rec file signature"),
         (MAGIC, "nothing was recorded"),
-        (gzip.compress(MAGIC, mtime=0), "packed with gzip, unpack it first"),
+        (gzip.compress(MAGIC, mtime=0), "compressed with gzip. Decompress it first."),
     ],
     ids=["other-format", "empty", "compressed"],
 )

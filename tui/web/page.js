@@ -1,9 +1,9 @@
 "use strict";
-const LETTERS = 20;  // before them only a blank screen was drawn
+const LETTERS = 20;  // The screen counts as blank until this many letters have arrived.
 const ORDERS = /\x1b(\[[0-9;?<=>]*[a-zA-Z]|[^[])/g;
 let line = null;
 
-// textual's script keeps its socket to itself.
+// Capture the WebSocket, because Textual's script doesn't expose it.
 window.WebSocket = class extends WebSocket {
   constructor(...where) {
     super(...where);
@@ -21,7 +21,7 @@ window.WebSocket = class extends WebSocket {
   }
 };
 
-// Keys go to the terminal as soon as it listens, and whenever the page comes back to the front.
+// Focus the terminal as soon as it has loaded, and whenever the page regains focus.
 const letters = () => document.querySelector(".xterm-helper-textarea");
 const listens = () => document.body.classList.contains("-loaded");
 const focus = () => listens() && letters()?.focus();
@@ -31,13 +31,13 @@ const refit = new ResizeObserver(() => requestAnimationFrame(() => dispatchEvent
 
 addEventListener("DOMContentLoaded", () => {
   new MutationObserver(() => {
-    // A phone's keyboard would hide half of the picture at each touch.
+    // Suppress a phone's keyboard, which would cover half of the dashboard on every touch.
     letters()?.setAttribute("inputmode", fingers.matches ? "none" : "text");
     focus();
     const cells = document.querySelector(".xterm-screen");
     if (cells) refit.observe(cells);
   }).observe(document.body, {attributeFilter: ["class"]});
-  // 80 columns where that leaves letters to be read, on a phone some 55; one is 0.6 of its height wide.
+  // Fit 80 columns if the font stays readable (a phone fits about 55). A cell's width is 0.6 times the font size.
   const terminal = document.getElementById("terminal").dataset;
   terminal.fontSize ||= Math.max(12, Math.min(16, Math.floor(innerWidth / 80 / 0.6)));
   for (const button of document.querySelectorAll("nav button")) {

@@ -122,7 +122,7 @@ class DashboardSite(Site):
     names = ("page.html", "page.css", "page.js")
     message_bytes_max = INPUT_MAX
     viewers_max = VIEWERS_MAX
-    no_page = "a terminal is opened by this server's page\n"
+    no_page = "only this server's web page can open a terminal\n"
 
     def __init__(self, options: SiteOptions, handover: socket.socket) -> None:
         super().__init__(options.host, options.token)

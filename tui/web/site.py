@@ -111,9 +111,11 @@ class Site:
     """Whether the token is required even to view the page."""
     page_only: ClassVar[bool] = True
     """Whether `/ws` rejects clients that send no Origin header, which means non-browser clients."""
-    wrong_token: ClassVar[str] = "this token is not good here; without one, you can look\n"
-    no_page: ClassVar[str] = "the picture is shown by this server's page\n"
-    full: ClassVar[str] = "{} are looking already\n"
+    wrong_token: ClassVar[str] = (
+        "invalid token. Remove the token from the URL for read-only access.\n"
+    )
+    no_page: ClassVar[str] = "only this server's web page can open this connection\n"
+    full: ClassVar[str] = "the limit of {} viewers has been reached\n"
 
     def __init__(self, host: str, token: str, picture: Picture | None = None) -> None:
         self.host = host
@@ -266,9 +268,11 @@ def guarded(host: str) -> Middleware:
         handler: Callable[[web.Request], Awaitable[web.StreamResponse]],
     ) -> web.StreamResponse:
         if not is_our_name(request.host, host):
-            raise web.HTTPForbidden(text="this server is asked by its address, not by this name\n")
+            raise web.HTTPForbidden(
+                text="unknown host name. Use this server's IP address in the URL.\n"
+            )
         if is_other_origin(request.headers.get("Origin"), request.host):
-            raise web.HTTPForbidden(text="only this server's own page may look\n")
+            raise web.HTTPForbidden(text="cross-origin requests are not allowed\n")
         return await handler(request)
 
     return guard
@@ -304,7 +308,7 @@ async def run(make: Callable[[SiteOptions, socket.socket], Site]) -> int:
         return 1
     # These errors occur when the host name cannot be encoded for the resolver.
     except (UnicodeError, ValueError):
-        print(f"error {options.host!r} is no name of a host", flush=True)  # noqa: T201  # verbatim
+        print(f"error {options.host!r} is not a valid host name", flush=True)  # noqa: T201  # verbatim
         return 1
     port: int = runner.addresses[0][1]
     print(f"port {port}", flush=True)  # noqa: T201  # verbatim

@@ -32,9 +32,9 @@ def wrong_calls(tmp_path: Path) -> list[tuple[tuple[str, ...], int, str]]:
         (("record", "127.0.0.1:1", str(there)), 2, "already exists"),
         (("record", "127.0.0.1:1", str(tmp_path / "new.rec")), 3, "cannot connect to"),
         (("record", "127.0.0.1:1", "--repair", str(there)), 2, "cannot be used with an address"),
-        (("record", "--repair", str(there)), 1, "is no recording"),
+        (("record", "--repair", str(there)), 1, "is not a recording"),
         (("record", "--repair", str(tmp_path / "none")), 1, "No such file"),
-        (("replay", str(there)), 1, "is no recording"),
+        (("replay", str(there)), 1, "is not a recording"),
         (("replay", str(tmp_path / "none")), 1, "No such file"),
         (("replay", str(tmp_path)), 1, "Is a directory"),
         (("demo", "--host", "0.0.0.0"), 2, "--host requires --serve PORT"),
@@ -103,6 +103,6 @@ def test_a_full_disk_leaves_the_file_and_says_where_room_is_needed(
     assert (code, text.count("\n")) == (1, 1)
     assert str(path) in text
     assert "File too large" in text
-    assert f" {tmp_path}: " in text
+    assert f" {tmp_path}. " in text
     assert path.read_bytes() == before
     assert list(tmp_path.iterdir()) == [path]

@@ -339,4 +339,4 @@ async def test_message_for_a_server_that_sends_no_facts() -> None:
         window.junk = b"\xc1 nonsense"
         async with following(window.address) as source:
             await soon(lambda: bool(source.lines()[0].refused))
-            assert source.lines()[0].refused.startswith("it does not speak in facts: ")
+            assert source.lines()[0].refused.startswith("the response is not a valid fact stream: ")

@@ -390,7 +390,7 @@ ERRORS = {
     "no epmd": "no port mapper (epmd) responds at 127.0.0.1:PORT (Connection refused), so n1@127.0.0.1 cannot be located; start epmd, and running nodes will register again",
 }
 ADDRESS_ERRORS = {
-    "erlang://n1": "'erlang://n1' is no address; write erlang://NAME@HOST[,NAME@HOST...]",
+    "erlang://n1": "invalid address 'erlang://n1'. Use erlang://NAME@HOST[,NAME@HOST...]",
     "erlang://käse@host": "Erlang node names must be ASCII, and 'ä' is not; specify another node of that cluster",
     "erlang://a@h?cookie=x": "don't put a cookie in the address, where other users can read it; use --cookie FILE",
     "erlang://a@h": "cannot connect to Erlang nodes because ~/.erlang.cookie does not exist; specify the cookie file with --cookie FILE (- for standard input)",

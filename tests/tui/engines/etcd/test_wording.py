@@ -42,7 +42,7 @@ async def test_home_screen() -> None:
 def test_invalid_addresses() -> None:
     messages = (
         "don't put a password in the address",
-        "is no address",
+        "invalid address",
         "cannot use a TLS file",
         "cannot read the password file /nowhere",
     )

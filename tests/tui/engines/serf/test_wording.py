@@ -129,8 +129,8 @@ def test_labels_of_an_agent():
 @pytest.mark.parametrize(
     ("address", "start"),
     [
-        ("serf://", "'serf://' is no address; write serf://HOST:PORT"),
-        ("erl://n@h", "erl:// is no engine this program reads; it reads serf://HOST:PORT"),
+        ("serf://", "invalid address 'serf://'. Use serf://HOST:PORT"),
+        ("erl://n@h", "unsupported scheme erl://. The supported forms are serf://HOST:PORT"),
     ],
 )
 def test_address_error(address, start):
