@@ -70,7 +70,9 @@ async def test_invalid_input_sends_nothing() -> None:
         for keys, notice in (((), EMPTY_KEY), (("a", "enter"), EMPTY_VALUE)):
             await pilot.press("w", *keys, "enter")
             assert app.seen().notice == notice
-        for opener, text in (("colon", "put a "), ("w", "")):
+        commands = [("colon", text) for text in ("put a ", "put ", 'get "', "room ", "mark ")]
+        for opener, text in (*commands, ("w", "")):
+            app.say("")
             await pilot.press(opener)
             app.on_paste(Paste(text + "x" * (LINE_MAX + 1)))
             await pilot.press("enter")
