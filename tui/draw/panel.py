@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from tui.draw.frame import Button, Frame, Ink, StyledText, ink_index
 from tui.names import TAB_DIGITS, ScreenName
+from tui.view.text_width import clip, text_width
 
 _STATUS_MARGIN: Final = 5
 """Columns that a status needs beside its text: two spaces, a dash on each side and the corner."""
@@ -63,13 +64,13 @@ class Box(NamedTuple):
 
 def fit(text: str, width: int) -> str:
     """Return the text, or as much of it as fits with an ellipsis."""
-    return text if len(text) <= width else text[: max(0, width - 1)].rstrip() + "…"
+    return text if text_width(text) <= width else clip(text, max(0, width - 1)).rstrip() + "…"
 
 
 def first_fitting(variants: Sequence[str], width: int) -> str:
     """Return the first variant of a label that fits, or an empty string if none does."""
     for text in variants:
-        if len(text) <= width:
+        if text_width(text) <= width:
             return text
     return ""
 
@@ -98,10 +99,10 @@ def paint_panel(
     label = first_fitting(
         [status] if isinstance(status, str) else status, box.right - x - _STATUS_MARGIN
     )
-    end = box.right - 2 - (len(label) + 2 if label else 0)
+    end = box.right - 2 - (text_width(label) + 2 if label else 0)
     if label:
         frame.text(end, box.y, f" {label} ", status_role, bold=status_role != "muted")
-    if subtitle and x + len(subtitle) + 1 < end:
+    if subtitle and x + text_width(subtitle) + 1 < end:
         frame.text(x, box.y, f"{subtitle} ", "muted")
     _paint_legend(frame, box, legend)
     return box.inset(2, 1)
@@ -122,8 +123,8 @@ def _paint_title(frame: Frame, box: Box, title: str, tab: ScreenName | None) -> 
     room = box.width - 4 - len(digit)
     if not title or room < 2:
         return box.x + 1
-    if len(title) > room:  # Only a name that a user chose can be this long.
-        title = title[: room - 1] + "…"
+    if text_width(title) > room:  # Only a name that a user chose can be this long.
+        title = clip(title, room - 1) + "…"
     x = frame.text(box.x + 1, box.y, digit, "accent", bold=True)
     x = frame.text(x, box.y, f" {title} ", "title", bold=True)
     if tab is not None:
@@ -134,7 +135,7 @@ def _paint_title(frame: Frame, box: Box, title: str, tab: ScreenName | None) -> 
 def _paint_legend(frame: Frame, box: Box, entries: Sequence[StyledText]) -> None:
     x = box.x + 1
     for entry in entries:
-        if x + sum(len(text) for text, _ in entry) + 2 < box.right - 1:
+        if x + sum(text_width(text) for text, _ in entry) + 2 < box.right - 1:
             x = frame.runs(x, box.bottom - 1, [(" ", ""), *entry, (" ", "")])
 
 

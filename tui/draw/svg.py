@@ -18,6 +18,7 @@ from rich.color import Color
 
 from tui.draw.frame import Frame, Ink, ink_at
 from tui.draw.themes import Palette, Theme
+from tui.view.text_width import SECOND_HALF
 
 CELL_W: Final = 10
 CELL_H: Final = 20
@@ -58,15 +59,15 @@ def background(palette: Palette) -> str:
 def runs(frame: Frame, y: int, theme: Theme) -> Iterator[TextRun]:
     """Yield the runs of one row from left to right, each background before its text."""
     x, plain = 0, theme.colours(Ink())[1]
+    cells = frame.row(y)
     for index, run in groupby(frame.inks[y]):
         count = len(list(run))
-        text = "".join(frame.chars[y][x : x + count])
         ink = ink_at(index)
         foreground, background_colour = theme.colours(ink)
         if background_colour != plain:
             yield TextRun(x, count, "", _hex(background_colour))
-        for left, words in _words(text):
-            yield TextRun(x + left, len(words), words, _hex(foreground), ink.bold)
+        for start, end in _words(cells, x, x + count):
+            yield TextRun(start, end - start, "".join(cells[start:end]), _hex(foreground), ink.bold)
         x += count
 
 
@@ -106,17 +107,22 @@ def _shape(run: TextRun, y: int) -> str:
     return "".join(parts)
 
 
-def _words(text: str) -> Iterator[tuple[int, str]]:
-    """Split text at two or more spaces, and yield each piece with its offset."""
-    start = 0
-    while start < len(text):
-        if text[start] == " ":
-            start += 1
-            continue
-        end = text.find("  ", start)
-        end = len(text) if end < 0 else end
-        yield start, text[start:end].rstrip()
-        start = end
+_WORDS: Final = re.compile("(?:W_?)+|[.](?: ?[.])*")
+
+
+def _words(cells: list[str], start: int, end: int) -> Iterator[tuple[int, int]]:
+    """Yield the first column and the end of each piece of text between two columns.
+
+    Text is split at two or more spaces. Wide characters form pieces of their own, because stretching a
+    mixture would move its characters out of their cells.
+    """
+    following = [*cells[start + 1 : end + 1], " "]
+    kinds = "".join(
+        "_" if cell == SECOND_HALF else "W" if after == SECOND_HALF else " " if cell == " " else "."
+        for cell, after in zip(cells[start:end], following, strict=False)
+    )
+    for piece in _WORDS.finditer(kinds):
+        yield start + piece.start(), start + piece.end() + piece[0].endswith("W")
 
 
 def _hex(colour: Color) -> str:

@@ -14,6 +14,7 @@ from tui.screens.chrome import fit
 from tui.screens.parts import jump_to, kept_lines
 from tui.status.event_rows import EventRow, merge_lines
 from tui.view.model import Memo
+from tui.view.text_width import text_width
 
 OFFSET_MAX_US: Final = 600_000_000
 """Largest offset from the start of an incident. Later rows show the clock time."""
@@ -115,9 +116,9 @@ def paint_rows(
 
 def whole_clauses(text: str, room: int) -> str:
     """Shorten a sentence at the end of a clause, or with an ellipsis if too little would remain."""
-    if len(text) <= room:
+    if text_width(text) <= room:
         return text
     ends = [end.start() for end in _CLAUSE_END.finditer(text) if end.start() <= room]
     clauses = text[: max(ends, default=0)]
     balanced = clauses.count("(") == clauses.count(")")
-    return clauses if balanced and len(clauses) > room // 3 else fit(text, room)
+    return clauses if balanced and room // 3 < text_width(clauses) <= room else fit(text, room)

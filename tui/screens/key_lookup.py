@@ -17,6 +17,7 @@ from tui.status.foreign import without
 from tui.status.masters import architecture_of
 from tui.status.placement import Location, fallbacks, hash_tag, quorums, slot_range
 from tui.view.format import counted, joined
+from tui.view.text_width import text_width
 
 TITLE: Final = "Where does a key live?"
 _FALLBACKS_MAX: Final = 3
@@ -45,7 +46,7 @@ class _Step(NamedTuple):
 
     @property
     def width(self) -> int:
-        return max(len(self.heading), sum(len(chip.text) + 1 for chip in self.chips) - 1)
+        return max(len(self.heading), sum(text_width(chip.text) + 1 for chip in self.chips) - 1)
 
 
 def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location | None) -> None:
@@ -156,13 +157,13 @@ def _fit_across(steps: list[_Step], width: int) -> list[_Step]:
 def _paint_chips(frame: Frame, x: int, y: int, chips: list[_Chip], end: int) -> None:
     for index, chip in enumerate(chips):
         more = f"+{len(chips) - index}"
-        if x + len(chip.text) + (len(more) + 1 if index < len(chips) - 1 else 0) > end:
+        if x + text_width(chip.text) + (len(more) + 1 if index < len(chips) - 1 else 0) > end:
             frame.text(x, y, first_fitting([more], end - x), "muted")
             return
         frame.text(x, y, chip.text, chip.role, bg=chip.fill, bold=chip.role != "muted")
         if chip.node is not None:
-            frame.hit(x, y, len(chip.text), 1, chip.node)
-        x += len(chip.text) + 1
+            frame.hit(x, y, text_width(chip.text), 1, chip.node)
+        x += text_width(chip.text) + 1
 
 
 def _paint_across(frame: Frame, box: Box, steps: list[_Step]) -> None:

@@ -8,6 +8,7 @@ from tui.draw.frame import Frame
 from tui.glyphs import SETS
 from tui.line_editor import TypedLine
 from tui.scene import Scene
+from tui.view.text_width import clip, text_width
 
 _BG: Final = "sheet.bg"
 _HINTS: Final = {"/": "enter applies the filter, esc clears it", ":": "tab completes, esc cancels"}
@@ -27,11 +28,20 @@ def paint_input(frame: Frame, line: TypedLine) -> None:
     x = frame.text(1, y, line.prompt or line.kind, "notice", bg=_BG, bold=True)
     room = max(1, frame.width - x - 2)
     start = max(0, line.cursor - room + 1)
-    frame.text(x, y, line.text[start : start + room], "title", bg=_BG)
+    while text_width(line.text[start : line.cursor]) >= room:
+        start += 1
+    frame.text(x, y, clip(line.text[start:], room), "title", bg=_BG)
     under_cursor = line.text[line.cursor : line.cursor + 1] or " "
-    frame.text(x + line.cursor - start, y, under_cursor, "frozen", bg="frozen.bg", bold=True)
+    frame.text(
+        x + text_width(line.text[start : line.cursor]),
+        y,
+        under_cursor,
+        "frozen",
+        bg="frozen.bg",
+        bold=True,
+    )
     hint = line.hint or _HINTS.get(line.kind, "")
-    if x + len(line.text) + len(hint) + 6 < frame.width:
+    if x + text_width(line.text) + len(hint) + 6 < frame.width:
         frame.right(frame.width - 1, y, hint, "muted", bg=_BG)
 
 
@@ -44,7 +54,7 @@ def _paint_completions(frame: Frame, line: TypedLine, scene: Scene, y: int) -> N
         first += 1
     x = 1 if first == 0 else frame.text(1, y, "… ", "muted", bg=_BG)
     for place, word in enumerate(words[first:], start=first):
-        if x + len(word) > frame.width - 4:
+        if x + text_width(word) > frame.width - 4:
             frame.text(x, y, "…", "muted", bg=_BG)
             return
         selected = place == line.place
@@ -54,4 +64,4 @@ def _paint_completions(frame: Frame, line: TypedLine, scene: Scene, y: int) -> N
 
 
 def _span(words: list[str]) -> int:
-    return sum(len(word) + 2 for word in words)
+    return sum(text_width(word) + 2 for word in words)

@@ -7,9 +7,11 @@ import textwrap
 from typing import Final
 
 from tui.draw.panel import fit
+from tui.view.text_width import is_narrow, text_width, to_cells
 
 _UNIT_SPACE: Final = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|[kMG]?B|%)(?![\w-]))")
 _NO_BREAK_SPACE: Final = "\N{NO-BREAK SPACE}"
+_FILLER: Final = "\0"
 _WORD_MIN: Final = 21
 """Columns below which a word isn't shortened."""
 
@@ -23,6 +25,8 @@ def wrap(
     break_on_hyphens: bool = True,
 ) -> list[str]:
     """Wrap the text like `textwrap.wrap`, but keep each number on the same line as its unit."""
+    if not is_narrow(text) and text_width(text) != len(text):
+        return _wrap_cells(text, width, max_lines, placeholder)
     lines = textwrap.wrap(
         _UNIT_SPACE.sub(_NO_BREAK_SPACE, text),
         width,
@@ -31,6 +35,18 @@ def wrap(
         break_on_hyphens=break_on_hyphens,
     )
     return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
+
+
+def _wrap_cells(text: str, width: int, max_lines: int | None, placeholder: str) -> list[str]:
+    """Wrap text that has wide or combining characters."""
+    # textwrap counts characters, so it gets one filler for each cell that is not a single narrow character.
+    cells = to_cells(re.sub(r"[\0\t-\r]", " ", text))
+    plain = [len(cell) == 1 and is_narrow(cell) for cell in cells]
+    hidden = (cell for cell, is_plain in zip(cells, plain, strict=True) if not is_plain)
+    masked = "".join(c if is_plain else _FILLER for c, is_plain in zip(cells, plain, strict=True))
+    # One column is kept free for a wide character whose second half falls on the next line.
+    lines = wrap(masked, max(1, width - 1), max_lines=max_lines, placeholder=placeholder)
+    return [re.sub(_FILLER, lambda _: next(hidden), line) for line in lines]
 
 
 def fit_sentence(text: str, width: int) -> str:

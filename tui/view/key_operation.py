@@ -9,6 +9,7 @@ from msgspec import Struct
 from cluster.membership.members import NodeId
 from tui.view.format import counted, joined
 from tui.view.model import ClusterView
+from tui.view.text_width import clip, text_width
 
 KeyOutcome = Literal["pending", "ok", "absent", "failed", "unknown"]
 """A failed write changed nothing. A write with an unknown outcome might still be applied."""
@@ -48,7 +49,7 @@ class KeyStore(Protocol):
 
 
 def shorten(text: str, limit: int = LABEL_CHARS_MAX) -> str:
-    return text if len(text) <= limit else text[: limit - 1] + "…"
+    return text if text_width(text) <= limit else clip(text, limit - 1) + "…"
 
 
 def display_value(value: bytes) -> str:

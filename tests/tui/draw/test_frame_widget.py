@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from random import Random
 
+from rich.cells import cell_len
 from rich.console import Console
 from textual.app import App, ComposeResult
 
@@ -41,8 +42,9 @@ class Terminal:
             if line:
                 row, column = int(line) - 1, int(place or 1) - 1
             elif char:
-                self.cells[row, column] = char, code
-                column += 1
+                for part in (char, "")[: cell_len(char)]:
+                    self.cells[row, column] = part, code
+                    column += 1
             else:
                 code = style
 
@@ -64,6 +66,8 @@ async def test_a_terminal_that_is_told_what_changed_shows_the_whole_picture() ->
             standing = Frame(width, height)
             for (y, x), (char, ink) in cells(30).items():
                 standing.put(x, y, char, ink)
+            for _ in range(9):
+                standing.text(random.randrange(-2, width), random.randrange(height), "日本e\u0301")
             view.show(standing.with_cells(cells(9)))
             for _ in range(random.randrange(3)):
                 view.move(cells(9))
@@ -71,3 +75,4 @@ async def test_a_terminal_that_is_told_what_changed_shows_the_whole_picture() ->
             anew = Terminal(view)
             anew.repaint()
             assert terminal.cells == anew.cells
+            assert len(terminal.cells) == width * height
