@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from tui.draw.frame import Frame, Jump
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.draw.sparkline import paint_spark, spark
@@ -98,7 +100,7 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     if not periods:
         frame.text(inner.x, inner.y, "No views have differed yet.", "faint")
-    shown = periods[-inner.height :]
+    shown = [_with_cause(scene, period) for period in periods[-inner.height :]]
     lengths = [(period.ended or scene.now) - period.began for period in shown]
     times = [_duration_text(scene, us) for us in lengths]
     text_x, text_right = inner.x + 9, inner.right - max(map(len, times), default=0) - 1
@@ -113,6 +115,17 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
             bar = max(1, round(us / max(1, *lengths) * (text_right - bar_x)))
             frame.text(bar_x, y, SETS[scene.glyphs].bar * bar, role or "gossip")
         frame.right(inner.right, y, time, role)
+
+
+def _with_cause(scene: Scene, period: Disagreement) -> Disagreement:
+    """Name a period after the split that caused it, because the sides of a split accuse each other."""
+    in_split = any(
+        incident.fault == "partition"
+        and incident.began <= (period.ended or scene.now)
+        and period.began <= (incident.stage("back").began or incident.ended or scene.now)
+        for incident in scene.view.incidents
+    )
+    return replace(period, text="network split") if period.cut_off and in_split else period
 
 
 def _duration_text(scene: Scene, us: int) -> str:
