@@ -77,7 +77,9 @@ def _paint_list(
     for group in groups:
         y += spacing
         if y < content.bottom:
-            frame.text(content.x, y, first_fitting((group, "FAILURE"), content.width), "muted")
+            frame.text(
+                content.x, y, first_fitting((group, group.split()[0]), content.width), "muted"
+            )
         y += 1
         for entry in (entry for entry in entries if entry.group == group):
             if y < content.bottom:

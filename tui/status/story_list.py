@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from cluster.facts import Fact, MessageSent, OperationStarted
+from cluster.membership.members import MemberState
 from tui.status.sequence import operation_labels
-from tui.status.stories import SETTLED_US, Story, build_story, operation_kind
+from tui.status.stories import SETTLED_US, Story, build_story, operation_kind, reported_states
 from tui.status.story_playback import KeptStories, best_operation, in_split
 from tui.status.trace_index import TraceIndex
 
@@ -49,7 +50,7 @@ def story_entries(
     accused = current is not None and current.subject == "accusation"
     detection = current if accused else kept.detection
     if detection is not None and detection.began <= now:
-        group = SPLIT if in_split(detection, kept) else f"FAILURE OF {detection.about}"
+        group = SPLIT if in_split(detection, kept) else _detection_group(detection)
         entries.append(StoryEntry("detection", group, ("detection",), "gossip", detection))
         same_node = kept.detection is not None and kept.detection.about == detection.about
         if same_node and kept.first_hint is not None and kept.first_hint.began <= now:
@@ -87,6 +88,11 @@ def open_entry(index: TraceIndex, kept: KeptStories, entry: StoryEntry, now: int
         return best_operation(index, roots, now)
     root = next(roots, None)
     return build_story(index, root, now) if root is not None else None
+
+
+def _detection_group(story: Story) -> str:
+    is_dead = MemberState.DEAD in reported_states(story)
+    return f"{'FAILURE' if is_dead else 'SUSPICION'} OF {story.about}"
 
 
 def _own_id(story: Story) -> str:

@@ -16,7 +16,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
+from cluster.membership.members import MemberState
 from cluster.outbox import key_text
+from tui.status.agreement import is_live
 from tui.status.sequence import has_client, sequence_of
 from tui.status.stories import (
     EPISODE_US,
@@ -28,6 +30,7 @@ from tui.status.stories import (
     beginnings,
     build_story,
     operation_kind,
+    reported_states,
 )
 from tui.status.trace_index import TraceIndex
 from tui.view.model import ClusterView, Memo
@@ -104,6 +107,15 @@ def is_current(story: Story, view: ClusterView) -> bool:
     changes = [mark.at for mark in view.marks if mark.kind not in own]
     changes += [incident.ended for incident in view.incidents]
     return max(changes, default=0) <= story.began
+
+
+def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
+    """Return whether a story ends with a suspicion that no live node holds any longer."""
+    if reported_states(story) != {MemberState.SUSPECT}:
+        return False
+    beliefs = (node.beliefs.get(story.about) for node in view.nodes.values() if is_live(node, now))
+    states = {belief.state for belief in beliefs if belief is not None}
+    return states == {MemberState.ALIVE}
 
 
 def in_split(story: Story, kept: KeptStories) -> bool:

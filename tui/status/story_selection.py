@@ -25,7 +25,7 @@ from tui.status.stories import (
     topic_of,
 )
 from tui.status.story_list import entry_id, open_entry, story_entries
-from tui.status.story_playback import NO_STORIES, KeptStories, refresh_stories
+from tui.status.story_playback import NO_STORIES, KeptStories, is_refuted, refresh_stories
 from tui.status.trace_index import TraceIndex
 from tui.view.model import ClusterView
 
@@ -219,7 +219,7 @@ def shown(view: ClusterView, now: int, look: StorySelection) -> Story | None:
     if story is None or story.began > now:
         if look.only is not None:
             return _latest(index, _kept(view, now, look), now, look.only)
-        return _most_relevant(_kept(view, now, look), now) or chosen(index, now)
+        return _most_relevant(view, _kept(view, now, look), now) or chosen(index, now)
     root = index.fact(story.root)
     if root is None:
         return story
@@ -232,11 +232,12 @@ def _kept(view: ClusterView, now: int, look: StorySelection) -> KeptStories:
     return refresh_stories(look.kept, view, now, look.kept.key)
 
 
-def _most_relevant(kept: KeptStories, now: int) -> Story | None:
+def _most_relevant(view: ClusterView, kept: KeptStories, now: int) -> Story | None:
     """Return the user's last operation or a recent failure, whichever is newer, or else the playing story."""
     stories = [story for story in kept.yours if story.began <= now]
-    if kept.detection is not None and 0 <= now - kept.detection.began < FRESH_US:
-        stories.append(kept.detection)
+    detection = kept.detection
+    if detection and 0 <= now - detection.began < FRESH_US and not is_refuted(detection, view, now):
+        stories.append(detection)
     return max(stories, key=lambda story: story.began, default=kept.playing)
 
 

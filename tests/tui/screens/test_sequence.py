@@ -20,7 +20,7 @@ from cluster.facts import (
 from cluster.membership.members import MemberState, NodeId
 from cluster.messages import GetRequest, PutRequest
 from tests.tui.picture import assert_golden, assert_golden_body, assert_known_roles
-from tests.tui.story import DEAD, START, scene_at, split_story
+from tests.tui.story import DEAD, KILLED, SECOND, START, paused_story, scene_at, split_story
 from tests.tui.traced import KEY, death, looked, missed, operations, put, text, told
 from tests.world import World
 from tui.draw.frame import Frame, ink_at
@@ -34,7 +34,7 @@ from tui.screens.sequence_panel import paint_messages_panel
 from tui.status.agreement import live_observers, sides
 from tui.status.sequence import CLIENT, SequenceDiagram, sequence_of
 from tui.status.stories import sentence
-from tui.status.story_playback import ROW_US, KeptStories
+from tui.status.story_playback import NO_STORIES, ROW_US, KeptStories, refresh_stories
 from tui.status.story_selection import ROW_TARGET, StorySelection, shown
 from tui.status.trace_index import TraceIndex
 from tui.status.verdict import brief_verdict
@@ -281,3 +281,16 @@ def test_a_write_through_a_master_notes_its_untraced_replicas(
     rows = sequence_of(story, replace(view, nodes=nodes)).rows
     assert any(row.shape == "decision" and row.role == "good" for row in rows)
     assert sum("not traced" in row.labels for row in rows) == notes
+
+
+@pytest.mark.wording
+def test_a_refuted_suspicion_is_neither_a_failure_nor_the_default_story() -> None:
+    assert "failure of n4" in text(paint(scene_at(DEAD), 120, 36))
+    suspected = scene_at(KILLED + SECOND, paused_story)
+    assert "suspicion of n4" in text(paint(suspected, 120, 36))
+    refuted = scene_at(KILLED + 3 * SECOND, paused_story)
+    kept = refresh_stories(NO_STORIES, refuted.view, refuted.now, "")
+    kept = replace(kept, playing=put(0).look.story)
+    frame = text(paint(replace(refuted, look=StorySelection(kept=kept)), 120, 36))
+    assert "SUSPICION OF n4" in frame
+    assert f"Sequence put {KEY.decode()}" in frame

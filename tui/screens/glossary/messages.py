@@ -17,6 +17,7 @@ ENTRIES: Final = (
       "A sequence diagram has one vertical line for each participant and one row for each step.", screens=_FLOW),
     E(("YOURS",), "Your latest operations. Nodes always trace them.", screens=_FLOW),
     E(("FAILURE OF", "detection"), "How the other nodes noticed the latest failure.", screens=_FLOW),
+    E(("SUSPICION OF", "suspicion of"), "A node was suspected, but no node has declared it dead.", screens=_BOTH),
     E(("THE SPLIT", "across the split"),
       "How one side noticed the network split. A node on the other side looks like a failed node.", screens=_FLOW),
     E(("replicas read", "replica read"),
