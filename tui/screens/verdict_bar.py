@@ -50,7 +50,8 @@ def paint_verdict(
     """Draw the row. `line` replaces the cluster's verdict, and `detail` is shown if there is room."""
     x, bar = paint_state(frame, scene, cluster_state(scene.view, scene.now))
     room = max(1, frame.width - x - 1)
-    line = line or brief_verdict(scene.view, scene.now, room)
+    # The charts of the Metrics tab measure the rates over other intervals than the verdict does.
+    line = line or brief_verdict(scene.view, scene.now, room, rates=screen != "plots")
     text = line.within(room)
     first = _FIRST_SENTENCE.match(text)
     bold = first.end() if first else len(text)

@@ -182,3 +182,9 @@ def test_labels_never_displace_the_fifth_tab_at_80_columns(
     assert f"5 {SCREEN_TITLES['recovery']}" in row
     assert label in row
     assert frame.target_at(row.index("…"), 0) == Button("events")
+
+
+@pytest.mark.wording
+def test_the_verdict_leaves_the_latency_to_the_charts_of_the_metrics_tab() -> None:
+    assert "p99" in chrome((120, 36), "home", QUIET).lines()[1]
+    assert "p99" not in chrome((120, 36), "plots", QUIET).lines()[1]
