@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from heapq import nlargest
 from typing import Final
 
-from cluster.facts import Fact
+from cluster.facts import Fact, RoomExited
 from tui.draw.frame import ROOM, Frame, StyledText
 from tui.draw.panel import Box, paint_panel
 from tui.fold.fold import sentence
@@ -41,7 +41,9 @@ def _event_lines(scene: Scene, facts: Sequence[Fact], box: Box) -> list[StyledTe
     lines: list[StyledText] = []
     for fact in reversed(facts):
         phrase = sentence(fact)
-        if phrase is None or fact.at > scene.now:
+        # The merge of a duplicate instance has its own line, which names the other node.
+        is_merged = isinstance(fact.payload, RoomExited) and fact.payload.why == "lost"
+        if phrase is None or fact.at > scene.now or is_merged:
             continue
         time, node = clock(scene, fact.at, 0), f" {fact.node} "
         indent = len(time) + len(node)
