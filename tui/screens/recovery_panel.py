@@ -5,7 +5,7 @@
     Next, in 5.6 s ━━━━━╌╌╌ n3 leaves the ring.
 
 Each stage carries its own mark, because several stages can run at once and finish in any order. A narrow
-strip shows the stages near the current one, and `…` stands for those that it leaves out.
+strip uses short names. If those don't fit, it shows the stages near the current one, and `…` stands for those that it leaves out.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from tui.screens.chrome import fit
 from tui.screens.forecast import Due, forecasts
 from tui.screens.links import text_links
 from tui.screens.stages import (
+    SHORT_TITLES,
     TERMS,
     StageState,
     current_stage,
@@ -183,10 +184,23 @@ def _strip_layout(
         elif spare >= padding[index] and states[index] != "skipped":
             widths[index] += padding[index]
             spare -= padding[index]
+    return _place(widths, spare)
+
+
+@lru_cache(maxsize=32)
+def _tight_layout(titles: tuple[str, ...], width: int) -> tuple[_Cell, ...]:
+    """Place all stages with one column for each mark. The result is empty if they don't fit."""
+    widths = {index: len(title) + 1 for index, title in enumerate(titles)}
+    spare = width - sum(widths.values()) - (len(titles) - 1)
+    return _place(widths, spare) if spare >= 0 else ()
+
+
+def _place(widths: dict[int, int], spare: int) -> tuple[_Cell, ...]:
+    """Give the spare columns to the narrowest stages, and place the stages side by side."""
     for _ in range(spare):
         widths[min(widths, key=widths.__getitem__)] += 1
     cells: list[_Cell] = []
-    x = int(0 not in shown)
+    x = int(0 not in widths)
     for index, columns in widths.items():
         cells.append(_Cell(index, x, columns))
         x += columns + 1
@@ -209,6 +223,14 @@ def _paint_strip(
     if "running" not in states and "finished" in states:  # Keep the progress so far in view.
         current = max(index for index, state in enumerate(states) if state == "finished")
     cells = _strip_layout(titles, states, current, box.width)
+    gap = " "
+    if len(cells) < len(stages):
+        short = tuple(SHORT_TITLES.get(s.name, t) for s, t in zip(stages, titles, strict=True))
+        roomy = _strip_layout(short, states, current, box.width)
+        if len(roomy) == len(stages):
+            titles, cells = short, roomy
+        elif tight := _tight_layout(short, box.width):
+            titles, cells, gap = short, tight, ""
     previous = -1
     for index, offset, width in cells:
         x, state = box.x + offset, states[index]
@@ -216,7 +238,7 @@ def _paint_strip(
             frame.text(x - 1, box.y, "›" if index == previous + 1 else "…", "faint")
         previous = index
         role, background = _CHIP_ROLES[state]
-        label = f"{stage_mark(scene, stages[index])} {titles[index]}".strip().center(width)
+        label = f"{stage_mark(scene, stages[index])}{gap}{titles[index]}".strip().center(width)
         frame.text(x, box.y, label, role, bg=background, bold=state in ("finished", "running"))
         if box.height > 1:
             variants, role = _stage_figure(scene, incident, stages[index], due)

@@ -89,6 +89,13 @@ TERMS: Final[dict[StageName, StageTerms]] = {
         "The cluster has converged when all live nodes report the same members and the same data placement."),
 }
 # fmt: on
+SHORT_TITLES: Final[dict[StageName, str]] = {
+    "hints": "Hints",
+    "rebuilt": "Rebuild",
+    "trees clean": "Repair",
+    "one view": "Agree",
+}
+"""The names of stages in a strip that is too narrow for their titles."""
 REDIS_TITLES: Final[dict[StageName, str]] = {"suspected": "PFAIL", "dead": "FAIL"}
 """The names that Redis Cluster and Valkey use for two of the stages."""
 REQUIRED_FIGURE: Final[dict[StageName, ReportedFigure]] = {

@@ -56,7 +56,7 @@ def test_finished_running_and_later_stages_differ_without_colour() -> None:
     assert "– Re-replicate" in chips(scene_at(RECOVERED))
 
 
-@pytest.mark.parametrize("width", [40, 60, 80, 100, 120, 200])
+@pytest.mark.parametrize("width", [40, 60, 120, 200])
 @pytest.mark.wording
 def test_a_narrow_strip_drops_stages_but_keeps_their_names(width: int) -> None:
     shown = chips(scene_at(DEAD), width)
@@ -166,3 +166,22 @@ def test_every_node_that_a_split_cut_off_shows_the_failover(previous: str) -> No
     for incident in scene.view.incidents:
         (stage,) = (each for each in stages_of(scene, incident) if each.name == "promoted")
         assert (stage.began, stage.ended, stage.witness) == (KILLED, USURPED, elected)
+
+
+@pytest.mark.parametrize("width", [80, 100])
+@pytest.mark.wording
+def test_a_strip_of_80_columns_shows_all_stages_under_short_names(width: int) -> None:
+    names = [
+        "Silent",
+        "Suspect",
+        "Dead",
+        "Hints",
+        "Rebuild",
+        "Rejoin",
+        "Catch up",
+        "Repair",
+        "Agree",
+    ]
+    for at in (QUIET, DEAD, RECOVERED):
+        assert [chip.lstrip("✓▸– ") for chip in chips(scene_at(at), width)] == names
+    assert chips(scene_at(DEAD), width)[3].startswith("▸")
