@@ -113,7 +113,7 @@ def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
         # A node on the subject's side can end the stage, but only after the split has healed.
         if not same_side or not (stage.overtaken or stage.witness in same_side):
             return ""
-        return f"{joined(same_side)} {'was' if len(same_side) == 1 else 'were'} cut off too"
+        return f"{joined(same_side)} {'was' if len(same_side) == 1 else 'were'} on the same side"
     judged = agreement(scene.view, scene.now)
     side = next((side for side in judged.sides if subject in side), ())
     same_side = [name for name in side if name != subject]
@@ -122,7 +122,7 @@ def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
     if not same_side or not all(b is not None and DEAD <= b.state <= REMOVED for b in beliefs):
         return ""
     verb = "is" if len(same_side) == 1 else "are"
-    return f"{joined(same_side)} {verb} cut off too, the others know"
+    return f"{joined(same_side)} {verb} on the same side"
 
 
 def whole_parts(text: str, room: int) -> str:
@@ -158,6 +158,8 @@ def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[
         end = "until it failed again" if failed_again else "until it returned"
     elif stage.name == "promoted":
         end = f"{stage.witness} became master"
+    elif amount and stage.name != "rebuilt" and len(with_same_cause(scene, incident)) > 1:
+        return [f"{amount} {'for' if stage.name == 'hints' else 'to'} {incident.subject}"], "muted"
     elif stage.name == "hints":
         end = "sent to new replicas" if incident.removed else ""
     else:

@@ -39,6 +39,7 @@ from tui.screens.stages import (
     stage_titles,
     stages_of,
     wait_text,
+    with_same_cause,
 )
 from tui.status.alarms import unattended
 from tui.status.incident_text import outage_and_recovery
@@ -263,6 +264,12 @@ def _stage_figure(
         return ("each side",), "muted"
     if stage.began:
         took, (amount, _) = stage_duration(scene, stage), stage_amount(stage)
+        if amount and stage.name != "rebuilt" and len(with_same_cause(scene, incident)) > 1:
+            # Other panels count the hints for all nodes of the split.
+            own = f"{amount} for {incident.subject}", f"{stage.count:,} for {incident.subject}"
+            if stage.ended:
+                return (*(f"{took}, {text}" for text in own), took), "muted"
+            return (*own, took), "warn"
         if stage.ended:
             return (f"{took}, {amount}" if amount else took, took), "muted"
         return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"

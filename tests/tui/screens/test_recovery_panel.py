@@ -7,7 +7,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import STAGES
+from cluster.analysis.incident_stages import STAGES, IncidentStage
 from cluster.facts import MemberChanged
 from cluster.membership.members import MemberState, NodeId
 from tests.tui.picture import assert_known_roles
@@ -185,3 +185,16 @@ def test_a_strip_of_80_columns_shows_all_stages_under_short_names(width: int) ->
     for at in (QUIET, DEAD, RECOVERED):
         assert [chip.lstrip("✓▸– ") for chip in chips(scene_at(at), width)] == names
     assert chips(scene_at(DEAD), width)[3].startswith("▸")
+
+
+@pytest.mark.wording
+def test_the_hints_of_a_split_name_their_node() -> None:
+    scene = scene_at(KILLED + 5 * SECOND, split_story)
+    hints = IncidentStage("hints", KILLED, count=60)
+    incidents = tuple(
+        replace(each, stages=tuple(hints if s.name == "hints" else s for s in each.stages))
+        for each in scene.view.incidents
+    )
+    assert (
+        "60 hints for n2" in panel(replace(scene, view=replace(scene.view, incidents=incidents)))[2]
+    )

@@ -85,7 +85,7 @@ def test_nobody_is_late_to_hear_of_the_death_of_one_with_whom_it_is_cut_off() ->
     for incident in view.incidents:
         lines = recovery.paint(Scene(view, AT, selected=incident.subject), 120, 36).lines()
         (row,) = (line for line in lines if line.startswith("│ 3 "))
-        assert re.search(r"n[12] is cut off too, the others know", row), row
+        assert re.search(r"n[12] is on the same side", row), row
         assert "waiting" not in row
         assert "late" not in row
 
@@ -129,7 +129,7 @@ def test_nor_is_anybody_late_once_the_split_is_over() -> None:
 def test_wording_of_a_node_that_was_cut_off_with_another() -> None:
     first, second = split().incidents
     over = replace(first.stage("dead"), ended=AT, overtaken=True)
-    assert cut_off_with(Scene(split(), AT), first, over) == f"{second.subject} was cut off too"
+    assert cut_off_with(Scene(split(), AT), first, over) == f"{second.subject} was on the same side"
 
 
 def test_news_that_crosses_after_the_heal_is_not_a_late_detection() -> None:

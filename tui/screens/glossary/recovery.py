@@ -70,7 +70,7 @@ ENTRIES: Final = (
     E(("Other incidents", "incident", "earlier"),
       "An incident is one failure. \"Earlier\" shows the median, range and number of previous incidents with the same fault.",
       incidents_now, screens=_RECOVERY),
-    E(("cut off too",), "The same split cut off these nodes, so gossip from the other side can't reach them.",
+    E(("on the same side",), "The same split cut off these nodes, so gossip from the other side can't reach them.",
       screens=_RECOVERY),
     E(("Checks", "measured", "failing"), "Properties that the cluster should have, each with its latest measurement.",
       screens=("recovery",)),
