@@ -50,12 +50,17 @@ class _Summary(NamedTuple):
     """The sentence for one reporter, if it differs."""
     per_subject: bool = True
     """False if the lines are merged regardless of their subjects."""
+    brief: str = ""
+    """A shorter sentence with the field `subjects`, for a row in which no other variant fits."""
 
 
 _SUMMARIES: Final[dict[str, _Summary]] = {
     "probe": _Summary("{subjects} missed probes from {nodes}"),
     "suspect": _Summary("{nodes} suspect {subjects}", "{nodes} suspects {subjects}"),
-    "confirmed": _Summary("{nodes} received confirmations against {subjects}"),
+    "confirmed": _Summary(
+        "{nodes} received confirmations against {subjects}",
+        brief="Suspicion of {subjects} confirmed",
+    ),
     "dead": _Summary("{nodes} declared {subjects} dead"),
     "removed": _Summary("{nodes} removed {subjects} from the cluster"),
     "left": _Summary("{nodes} learned that {subjects} left"),
@@ -205,7 +210,8 @@ def _sentences(
         )
         for most_reporters, most_subjects in ((5, 5), (1, 5), (1, 1))
     )
-    return tuple(dict.fromkeys((*alone, *texts)))
+    brief = [summary.brief.format(subjects=joined(subjects, 1))] if summary.brief else []
+    return tuple(dict.fromkeys((*alone, *texts, *brief)))
 
 
 def highlights(rows: Sequence[EventRow], count: int) -> list[EventRow]:

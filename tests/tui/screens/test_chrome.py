@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
+from cluster.facts import WatchSampled
 from tests.tui.picture import assert_golden_chrome, assert_known_roles
 from tests.tui.status.scenarios import SCENARIOS
-from tests.tui.story import DEAD, QUIET, SECOND, view_at
+from tests.tui.story import DEAD, QUIET, SECOND, SUSPECTED, view_at
 from tui.draw.frame import Button, Frame, TimeRange, ink_at
 from tui.line_editor import TypedLine
 from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
@@ -188,3 +190,10 @@ def test_labels_never_displace_the_fifth_tab_at_80_columns(
 def test_the_verdict_leaves_the_latency_to_the_charts_of_the_metrics_tab() -> None:
     assert "p99" in chrome((120, 36), "home", QUIET).lines()[1]
     assert "p99" not in chrome((120, 36), "plots", QUIET).lines()[1]
+
+
+@pytest.mark.wording
+def test_the_verdict_of_a_sampled_cluster_counts_sampled_peers() -> None:
+    view = view_at(SUSPECTED)
+    sampled = replace(view, sample=WatchSampled(100, tuple(view.nodes), 1, 100))
+    assert " 4 sampled peers suspect it" in brief_verdict(sampled, SUSPECTED, 101).text
