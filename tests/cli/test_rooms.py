@@ -214,8 +214,8 @@ def test_the_answer_as_a_document(body: bytes, reply: object) -> None:
     ("words", "code", "sentence"),
     [
         (["room", "1", "r", "shout"], 2, "invalid choice: 'shout'"),
-        (["room", "1", "r", "cast"], 2, "tell the room what?"),
-        (["room", "1", "r", "close", "{}"], 2, "close takes no message"),
+        (["room", "1", "r", "cast"], 2, "a JSON message is required"),
+        (["room", "1", "r", "close", "{}"], 2, "does not accept a message"),
         (["room", "1", "r", "call", "{}", "--keep", "heir"], 2, "only with the open action"),
         (["room", "1", "r", "open", "{}", "--keep", "disk"], 2, "invalid choice: 'disk'"),
         (["room", "1"], 2, "NAME"),

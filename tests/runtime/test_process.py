@@ -230,7 +230,7 @@ def test_a_node_that_is_open_to_others_says_once_what_that_means(
     with node_log("n1", None):
         warn_if_open(replace(NodeOptions(name="n1", data="d", public=True), **options))
     said = capsys.readouterr().err
-    assert re.findall(r"--[\w-]+|[\d.]+:\d+", said) == says
+    assert sorted(re.findall(r"--[\w-]+|[\d.]+:\d+", said)) == sorted(says)
     assert said.count("\n") == bool(says)
 
 

@@ -177,10 +177,10 @@ def _parse_request(args: argparse.Namespace) -> tuple[str, bytes]:
     act, message = args.act or "call", args.message
     if message is None and act == "cast":
         raise CommandError(
-            """tell the room what? Like '{"cheer": {"player": "ada"}}'""", WRONG_CALL
+            """a JSON message is required, for example '{"cheer": {"player": "ada"}}'""", WRONG_CALL
         )
     if message is not None and act == "close":
-        raise CommandError("close takes no message", WRONG_CALL)
+        raise CommandError("the close action does not accept a message", WRONG_CALL)
     if act != "open" and (args.keep or args.behaviour):
         raise CommandError(
             "--keep and --behaviour can be used only with the open action", WRONG_CALL

@@ -206,7 +206,9 @@ def world_seed(text: str) -> int:
     except ValueError:
         seed = -(2**64)
     if not -(2**63) <= seed < 2**64:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a seed; write a whole number below 2^64")
+        raise argparse.ArgumentTypeError(
+            f"invalid seed {text!r}: must be a non-negative integer below 2^64"
+        )
     return seed
 
 
@@ -214,7 +216,9 @@ def seed_range(text: str) -> range:
     """Parse an inclusive range of seeds, written as A..B."""
     match = re.fullmatch(r"(\d{1,12})\.\.(\d{1,12})", text)
     if match is None or not 0 <= int(match[2]) - int(match[1]) < SEEDS_MAX:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a range of seeds; write 1..200")
+        raise argparse.ArgumentTypeError(
+            f"invalid seed range {text!r}: use FIRST..LAST, for example 1..200"
+        )
     return range(int(match[1]), int(match[2]) + 1)
 
 
@@ -223,7 +227,7 @@ def world_size(text: str) -> int:
     least, most = NODES
     if not (text.isascii() and text.isdigit() and least <= int(text) <= most):
         raise argparse.ArgumentTypeError(
-            f"{text!r} is not a number of nodes from {least} to {most}"
+            f"invalid number of nodes {text!r}: must be between {least} and {most}"
         )
     return int(text)
 
@@ -232,7 +236,7 @@ def room_count(text: str) -> int:
     """Parse the number of simulated rooms."""
     if not (text.isascii() and text.isdigit() and int(text) <= ROOMS_MAX):
         raise argparse.ArgumentTypeError(
-            f"{text!r} is not a number of rooms from 0 to {ROOMS_MAX:,}"
+            f"invalid number of rooms {text!r}: must be between 0 and {ROOMS_MAX:,}"
         )
     return int(text)
 
@@ -240,14 +244,16 @@ def room_count(text: str) -> int:
 def speed(text: str) -> float:
     """Parse the simulation speed, in simulated seconds per real second."""
     if re.fullmatch(r"\d{1,3}(\.\d{1,3})?", text) is None or not 0.1 <= float(text) <= 100:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a speed from 0.1 to 100")
+        raise argparse.ArgumentTypeError(f"invalid speed {text!r}: must be between 0.1 and 100")
     return float(text)
 
 
 def jobs(text: str) -> int:
     """Parse the number of worker processes."""
     if not (text.isascii() and text.isdigit() and 1 <= int(text) <= 256):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number of processes from 1 to 256")
+        raise argparse.ArgumentTypeError(
+            f"invalid number of processes {text!r}: must be between 1 and 256"
+        )
     return int(text)
 
 
@@ -256,7 +262,9 @@ def numbers(text: str) -> tuple[int, ...]:
     if text == "none":
         return ()
     if re.fullmatch(r"\d{1,6}(,\d{1,6})*", text) is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a list of episodes; write 3,7 or none")
+        raise argparse.ArgumentTypeError(
+            f"invalid episode list {text!r}: use comma-separated numbers such as 3,7, or 'none'"
+        )
     return tuple(int(part) for part in text.split(","))
 
 
@@ -312,7 +320,7 @@ def watch(args: argparse.Namespace) -> int:
     from tui.sources.simulated import SimError
 
     nodes = args.nodes or NODES_SHOWN
-    # Of a large world only some nodes are watched, and so their rooms would seem to be all.
+    # A large simulation observes only some nodes, so its room list would be incomplete.
     rooms = args.rooms if args.rooms is not None else ROOMS_SHOWN if nodes <= WATCHED_ALL else 0
     lasting_us = int((args.lasting or (600.0 if recorded is None else 60.0)) * 1_000_000)
     setup = Setup(
