@@ -35,7 +35,7 @@ INVALID_OPTIONS: Final[list[tuple[dict[str, Any], str, str]]] = [
     ({"replicas": 0}, "bad-replicas", "--replicas"),
     ({"gossip": "nowhere"}, "bad-address", "--gossip"),
     ({"gossip": "127.0.0.1:x"}, "bad-address", "--gossip"),
-    ({"window": "127.0.0.1:99999"}, "bad-address", "--window"),
+    ({"window": "127.0.0.1:99999"}, "bad-address", "--http"),
     ({"gossip": "0.0.0.0:0"}, "unprotected-address", "--public"),
     ({"window": "192.0.2.1:0"}, "unprotected-address", "--public"),
     ({"gossip": "0.0.0.0:0", "public": True}, "wildcard-address", "0.0.0.0:0"),
