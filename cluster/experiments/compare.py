@@ -193,7 +193,7 @@ class ComparedCluster:
             return self.agreed() and not self.cluster.differing(encoded_keys)
 
         try:
-            return self.cluster.wait(settled, SETTLED_WITHIN_US, "all copies are equal", LOOK_US)
+            return self.cluster.wait(settled, SETTLED_WITHIN_US, "all replicas are equal", LOOK_US)
         except NotReachedError:
             return None
 

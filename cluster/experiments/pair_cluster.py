@@ -67,7 +67,9 @@ class PairCluster(SimulatedCluster):
 
     def settle(self) -> None:
         """Wait until all nodes agree on the ring and have received the partitions that they own."""
-        self.wait(self.settled, AGREED_WITHIN_US, "the nodes agree on one ring, filled")
+        self.wait(
+            self.settled, AGREED_WITHIN_US, "the nodes agree on the ring and finish transfers"
+        )
 
     def load(
         self, asks: Iterable[tuple[str, Request]], what: str = "", at_once: int = AT_ONCE

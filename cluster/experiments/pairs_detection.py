@@ -513,7 +513,7 @@ def _detect_all(run: PairRun, way: Way, config: Config) -> dict[str, DetectionTi
         cluster.wait(
             lambda b=beliefs: len(b.dead_at(SILENT)) >= NODES - 1,
             KNOWN_WITHIN_US,
-            f"{SILENT} is dead to all others",
+            f"all other nodes mark {SILENT} as dead",
         )
         detected_at = beliefs.dead_at(SILENT)
         time = times[kind] = DetectionTime(min(detected_at) - fault_at, max(detected_at) - fault_at)
@@ -695,7 +695,9 @@ def _unplug_last(cluster: PairCluster) -> int:
     cluster.note(f"the machine of {lost} loses its power")
     others = len(cluster.expected)
     elapsed_us = cluster.wait(
-        lambda: len(beliefs.dead_at(lost)) >= others, FOUND_WITHIN_US, "all know"
+        lambda: len(beliefs.dead_at(lost)) >= others,
+        FOUND_WITHIN_US,
+        "all nodes detect the failure",
     )
     cluster.note(f"all {others} others know, after {elapsed_us / SECOND:.1f} s")
     return len(beliefs.dead_at(lost))

@@ -237,7 +237,7 @@ def _overload(cluster: PairCluster, rate: float, lasting_us: int, seed: int) -> 
     world.watchers.append(on_fact)
     arrive()
     cluster.run(lasting_us)
-    cluster.wait(lambda: not open_requests, 10 * SECOND, "every request is answered or given up")
+    cluster.wait(lambda: not open_requests, 10 * SECOND, "every request finishes or times out")
     result.took_us.sort()
     cluster.note(
         f"{result.offered:,} requests in {lasting_us / SECOND:g} s, {rate:,.0f}/s: "
@@ -530,7 +530,7 @@ def _overload_pipeline(run: PairRun, way: FlowWay, lasting_us: int) -> PipelineM
     def is_idle() -> bool:
         return not any(row.queue or row.waiting for row in measures.last.values())
 
-    elapsed_us = cluster.wait(is_idle, DRAINED_WITHIN_US, "no stage holds an item, and none waits")
+    elapsed_us = cluster.wait(is_idle, DRAINED_WITHIN_US, "all queues are empty")
     cluster.run(SECOND)  # Let items in transit between nodes arrive.
     cluster.note(
         f"all is done {elapsed_us / SECOND:.1f} s later: {measures.last[2].left:,} came out"

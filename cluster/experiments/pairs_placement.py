@@ -128,7 +128,7 @@ def _measure_join(cluster: PairCluster, seed: int, keys: int) -> MovedCopies:
     cluster.note(f"{newcomer} joins")
     cluster.settle()
     dropped = lambda: not _has_misplaced_partitions(cluster)  # noqa: E731
-    cluster.wait(dropped, MOVED_WITHIN_US, "copies nobody owns are dropped")
+    cluster.wait(dropped, MOVED_WITHIN_US, "misplaced replicas are deleted")
     after = _key_locations(cluster)
     gained = [after[key] - before[key] for key in names]
     owners = cluster.node("n1").placement.ring.owners

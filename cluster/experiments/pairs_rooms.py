@@ -157,7 +157,7 @@ def _run_partition(run: PairRun, way: Way, behaviour: str) -> MergeResult:
     network.partition(tuple(map(NodeId, minority)), tuple(map(NodeId, majority)))
     cluster.note(f"{' '.join(minority)} are cut off from {' '.join(majority)}")
     cluster.wait(
-        lambda: serves(minority) and serves(majority), SPLIT_WITHIN_US, "both sides run it"
+        lambda: serves(minority) and serves(majority), SPLIT_WITHIN_US, "both sides run the room"
     )
     instances_during = len(quiz.processes(ROOM))
     quiz.answer([(rng.choice(side), ROOM) for side in (minority, majority) for _ in range(PLAYERS)])
@@ -167,7 +167,7 @@ def _run_partition(run: PairRun, way: Way, behaviour: str) -> MergeResult:
     network.heal()
     cluster.note("the split heals")
     took_us = cluster.wait(
-        lambda: quiz.serves_once(ROOM), SETTLED_WITHIN_US, "one copy, at its home"
+        lambda: quiz.serves_once(ROOM), SETTLED_WITHIN_US, "one instance serves on its home node"
     )
     cluster.settle()
     cluster.run(SECOND)
@@ -336,9 +336,7 @@ class _DeployRun:
             self._stopping = name
             cluster.world.leave(name)
             has_exited = lambda: cluster.world.host(name).node is None  # noqa: E731
-            elapsed_us = cluster.wait(
-                has_exited, GONE_WITHIN_US, f"{name} has given everything away"
-            )
+            elapsed_us = cluster.wait(has_exited, GONE_WITHIN_US, f"{name} has drained and exited")
             self._stopping = ""
             cluster.note(
                 f"{name} gave {room_count} rooms away and left after {elapsed_us / SECOND:.1f} s"
@@ -346,7 +344,9 @@ class _DeployRun:
         cluster.run(DOWN_US)
         cluster.start(name, tuple(cluster.expected))
         cluster.settle()
-        cluster.wait(self._all_rooms_serving, SERVING_WITHIN_US, "every room serves at its home")
+        cluster.wait(
+            self._all_rooms_serving, SERVING_WITHIN_US, "every room serves on its home node"
+        )
         cluster.note(f"{name} is back, every room serves")
 
     def _all_rooms_serving(self) -> bool:

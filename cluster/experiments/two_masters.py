@@ -175,7 +175,7 @@ class _SplitRun:
         self._committed = 0
         self._writing = True
         self._cluster = cluster = PairCluster(run, way, NODES, config, self._masters.hear)
-        cluster.wait(cluster.one_master, AGREED_WITHIN_US, "everybody follows one master")
+        cluster.wait(cluster.one_master, AGREED_WITHIN_US, "all nodes follow one master")
         master = cluster.node("n1").policy.rule().master
         cluster.note(f"{master} is master, everybody follows it")
         self._rng = Random(f"{run.seed}/split and clients")  # verbatim
@@ -205,8 +205,8 @@ class _SplitRun:
         cluster.run(AFTER_US)
         self._writing = False
         all_ended = lambda: all(operation.ended for operation in self._operations.values())  # noqa: E731
-        cluster.wait(all_ended, ANSWERED_WITHIN_US, "every write is answered")
-        cluster.wait(cluster.one_master, AGREED_WITHIN_US, "everybody follows one master again")
+        cluster.wait(all_ended, ANSWERED_WITHIN_US, "every write has a response")
+        cluster.wait(cluster.one_master, AGREED_WITHIN_US, "all nodes follow one master again")
         cluster.settle()
         cluster.note("the split has healed, everybody follows one master again")
         return split_at, healed_at
