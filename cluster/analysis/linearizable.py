@@ -465,14 +465,16 @@ def impossible_read(key_history: KeyHistory) -> Anomaly | None:
     )
     if multi_read is not None:
         values = " and ".join(_format_value(value) for value in multi_read.told)
-        message = f"a read of {_format_value(multi_read.key)} was told {values} at once"
+        message = f"a read of {_format_value(multi_read.key)} returned multiple values: {values}"
         anomalies.append(Anomaly("two values at once", message, (multi_read,)))
     unexplained = key_history.nowhere(None)
     if unexplained:
         first = min(unexplained, key=lambda n: n.read.ended if n.read is not None else NEVER)
-        assert first.read is not None, "only reads were asked about"
+        assert first.read is not None, (
+            "no final values were passed, so every unexplained value comes from a read"
+        )
         writes = [w for w in key_history.writes if w.kind == "write" and w.value == first.value]
-        message = f"a read of {_format_value(first.key)} showed {_format_value(first.value)}, but {first.why}"
+        message = f"a read of {_format_value(first.key)} returned {_format_value(first.value)}, but {first.why}"
         anomalies.append(
             Anomaly("value from nowhere", message, _sort_by_start(first.read, *writes))
         )
@@ -493,15 +495,19 @@ def name_anomaly(core: Sequence[ClientOperation], history: Sequence[ClientOperat
         for later in reads:
             if earlier.ended < later.invoked and earlier.told != later.told:
                 message = (
-                    f"a read of {_format_value(later.key)} showed {_format_read(later)} after an earlier one had"
-                    f" shown {_format_read(earlier)}, which cannot have come first"
+                    f"a read of {_format_value(later.key)} returned {_format_read(later)} after an "
+                    f"earlier read returned {_format_read(earlier)}, which contradicts the order "
+                    "of the writes"
                 )
                 return Anomaly("read went back in time", message, _sort_by_start(*core))
     if len({read.told for read in reads}) > 1:
         values = " and ".join(sorted({_format_read(read) for read in reads}))
-        message = f"reads of {_format_value(core[0].key)} showed {values}, and not all can be right"
+        message = (
+            f"reads of {_format_value(core[0].key)} returned {values}, which is inconsistent with "
+            "every order of the writes"
+        )
         return Anomaly("readers disagree", message, _sort_by_start(*core))
-    message = f"no order explains these {len(core)} operations on {_format_value(core[0].key)}"
+    message = f"these {len(core)} operations on {_format_value(core[0].key)} have no valid order"
     return Anomaly("no order", message, _sort_by_start(*core))
 
 
@@ -517,13 +523,16 @@ def _describe_missed_write(
     operations = _sort_by_start(read, missed, *observed_writes)
     key, result = _format_value(read.key), _format_read(read)
     if missed.kind == "delete":
-        message = f"a read of {key} showed {result} after its delete was acknowledged"
+        message = f"a read of {key} returned {result} after a delete of the key was acknowledged"
         return Anomaly("deleted value came back", message, operations)
     value = _format_value(missed.value)
     if _was_lost(missed, history):
-        message = f"{value} in {key} was acknowledged and never read; later reads showed {result}"
+        message = (
+            f"the write of {value} to {key} was acknowledged but never read; later reads "
+            f"returned {result}"
+        )
         return Anomaly("lost write", message, operations)
-    message = f"a read of {key} showed {result} after {value} was acknowledged"
+    message = f"a read of {key} returned {result} after the write of {value} was acknowledged"
     return Anomaly("stale read", message, operations)
 
 

@@ -85,8 +85,8 @@ class StaleRead(Struct, frozen=True):
 UnexplainedCode = Literal["", "never-written", "write-rejected", "written-later"]
 """The reason that no write explains a value. It is empty if a write does explain the value."""
 _UNEXPLAINED_TEXT: Final[dict[UnexplainedCode, str]] = {
-    "never-written": "nobody wrote it",
-    "write-rejected": "its write was refused",
+    "never-written": "no client wrote it",
+    "write-rejected": "its write was rejected",
     "written-later": "its write began later",
 }
 

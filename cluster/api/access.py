@@ -59,15 +59,18 @@ class Tokens:
                     kind="bad-token-list",
                 )
             if len(token.strip()) < TOKEN_CHARACTERS_MIN:
-                advice = f"less than {TOKEN_CHARACTERS_MIN} characters can be guessed"
+                advice = (
+                    f"use at least {TOKEN_CHARACTERS_MIN} characters, so that it can't be guessed"
+                )
                 raise SecretError(
-                    f"{self._file.path} holds a token that is too short: {advice}.",
+                    f"{self._file.path} contains a token that is too short: {advice}.",
                     kind="token-too-short",
                 )
             tokens.append((token.strip(), names.index(name)))
         if not tokens:
             raise SecretError(
-                f"{self._file.path} holds no token; write one as: read TOKEN", kind="no-token"
+                f"{self._file.path} contains no tokens. Add a line such as: read TOKEN",
+                kind="no-token",
             )
         return tokens
 
@@ -139,10 +142,14 @@ class Tokens:
             default=-1,
         )
         if scheme.lower() != "bearer" or granted < 0:
-            advice = "show a token of this cluster: Authorization: Bearer TOKEN, or MASTERLESS_TOKEN_FILE"
+            advice = (
+                "the request requires an access token. Send the header Authorization: Bearer "
+                "TOKEN, or set MASTERLESS_TOKEN_FILE"
+            )
             if presented:
                 advice = (
-                    "the one shown is not in this node's --token-file, or does not follow Bearer"
+                    "the token is not in this node's --token-file, or the Authorization header "
+                    "doesn't use the Bearer scheme"
                 )
             raise HttpError(401, "no token", advice, {"WWW-Authenticate": "Bearer"})
         if granted < RIGHTS.index(right):

@@ -70,9 +70,10 @@ class Certificate:
             pem = read_file(chain, PEM_FILE_BYTES_MAX)
             self.ends = x509.load_pem_x509_certificate(pem).not_valid_after_utc
         except (OSError, ValueError) as error:
-            reason = (isinstance(error, OSError) and error.strerror) or "not PEM"
+            reason = (isinstance(error, OSError) and error.strerror) or "not in PEM format"
             raise SecretError(
-                f"{chain} and {key} are no certificate and key ({reason}).", kind="bad-certificate"
+                f"cannot load the certificate {chain} with the key {key} ({reason}).",
+                kind="bad-certificate",
             ) from None
         self.context.current = context
 
@@ -86,16 +87,20 @@ class Certificate:
                 self._load(password="")  # A prompt would block the running node.
             except SecretError as error:
                 self._failures += 1
-                return f"{error} The old ones stay in force." if self._failures == PATIENCE else ""
+                return (
+                    f"{error} The previous certificate remains in use."
+                    if self._failures == PATIENCE
+                    else ""
+                )
             self._failures = 0
             self._warned_at = datetime.min.replace(tzinfo=UTC)
         if self.ends - now > SOON or now - self._warned_at < AGAIN:
             return ""
         self._warned_at = now
-        verb = "has ended" if self.ends <= now else "ends"
+        verb = "expired" if self.ends <= now else "expires"
         return (
-            f"the certificate in {self._files[0].path} {verb} on {self.ends:%Y-%m-%d}: replace both files, and this "
-            "node uses them at once"
+            f"the certificate in {self._files[0].path} {verb} on {self.ends:%Y-%m-%d}. "
+            "Replace the certificate and key files. The node reloads them automatically."
         )
 
     async def follow(self, wall_ms: Callable[[], int]) -> None:

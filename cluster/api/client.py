@@ -226,10 +226,10 @@ class PeerClient:
         if connection is None or connection.closed:
             connection = await self._connect()
             if connection is None:
-                detail = f"nothing answers at {self.address}: nothing was written"
+                detail = f"cannot connect to {self.address}, so nothing was written"
                 return Refusal(503, "unreachable", detail)
         if len(connection.open) >= CALLS_OPEN_MAX:
-            return Refusal(503, "overload", "too many calls are open: nothing was written")
+            return Refusal(503, "overload", "too many calls are pending, so nothing was written")
         number = next(self._numbers)
         future = connection.call(number, request)
         try:
@@ -238,11 +238,11 @@ class PeerClient:
             connection.open.pop(number, None)
         if response is not None:
             return response
-        detail = f"no answer from {self.address}"
+        detail = f"no response from {self.address}"
         if isinstance(request, GetRequest):
             return Refusal(503, "no answer", detail)
         if isinstance(request, RoomRequest):
-            return Refusal(504, "unknown", f"nobody knows whether it was done: {detail}")
+            return Refusal(504, "unknown", f"the outcome is unknown: {detail}")
         return WriteResponse("maybe written", (), 0, {}, 0, detail)
 
     async def close(self) -> None:
@@ -332,7 +332,9 @@ class RingClient:
             await client.close()
 
 
-_UNEXPECTED_RESPONSE: Final = Refusal(502, "nonsense", "the node answered something else")
+_UNEXPECTED_RESPONSE: Final = Refusal(
+    502, "nonsense", "the node returned a response of an unexpected type"
+)
 
 
 def _expect_write(response: Answer) -> WriteResponse | Refusal:

@@ -69,11 +69,19 @@ class HttpRequest(Struct, frozen=True):
         except ValueError:
             if not self.query:
                 return {}
-            raise HttpError(400, "bad query", "write it as ?name=value&name=value") from None
+            raise HttpError(
+                400,
+                "bad query",
+                "the query string is malformed. Use the form ?name=value&name=value",
+            ) from None
         for name, _ in pairs:
             if name not in allowed:
                 known = ", ".join(allowed) or "none"
-                raise HttpError(400, "unknown parameter", f"{name[:40]!r} (there are: {known})")
+                raise HttpError(
+                    400,
+                    "unknown parameter",
+                    f"{name[:40]!r} is not a parameter of this route (valid parameters: {known})",
+                )
         return dict(pairs)
 
     def conditions(self) -> Conditions | None:
@@ -129,7 +137,9 @@ def unescaped(text: str, what: str) -> bytes:
     """
     if _BAD_ESCAPE.search(text):
         code = f"bad {what}"  # verbatim
-        raise HttpError(400, code, "a % is followed by two hexadecimal digits")
+        raise HttpError(
+            400, code, "invalid percent-encoding: each % must be followed by two hexadecimal digits"
+        )
     return unquote_to_bytes(text)
 
 
@@ -141,7 +151,7 @@ def flag(given: dict[str, str], name: str, meaning: str) -> bool:
     """Parse a boolean query parameter, which must be 1 or 0 and defaults to 0."""
     text = given.get(name, "0")
     if text not in ("0", "1"):
-        raise HttpError(400, "bad number", f"{name} is 1 {meaning}, or 0")
+        raise HttpError(400, "bad number", f"{name} must be 0, or 1 {meaning}")
     return text == "1"
 
 
@@ -152,7 +162,7 @@ def choice(given: dict[str, str], name: str, words: tuple[_Word, ...], default: 
         if option == text:
             return option
     code = f"bad {name}"  # verbatim
-    raise HttpError(400, code, f"{name} is one of {', '.join(words)}")
+    raise HttpError(400, code, f"{name} must be one of {', '.join(words)}")
 
 
 Direction = Literal["both", "in", "out"]
@@ -240,7 +250,7 @@ async def ask(node: ServedNode, request: Request, answer: type[_Answer]) -> _Ans
     response = await node.request(request)
     if isinstance(response, Refusal):
         raise HttpError(response.status, response.error, response.detail)
-    assert isinstance(response, answer), f"not an answer to {type(request).__name__}"
+    assert isinstance(response, answer), f"unexpected response type for {type(request).__name__}"
     return response
 
 

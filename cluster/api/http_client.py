@@ -48,11 +48,12 @@ def own_token() -> str:
 
         lines = SecretFile(Path(path)).lines()
         if not lines:
-            raise SecretError(f"{path} holds no token.", kind="no-token")
+            raise SecretError(f"{path} contains no tokens.", kind="no-token")
         token, source = lines[-1].split()[-1].decode("utf-8", "replace"), path
     if not (token.isascii() and token.isprintable()):
         raise SecretError(
-            f"{source} holds no token: one is made of ASCII characters, on one line.",
+            f"{source} contains an invalid token. A token is one line of printable ASCII "
+            "characters.",
             kind="bad-token",
         )
     return token
@@ -122,7 +123,9 @@ class NodeRequests:
         reply = _require_ok(await self.send("GET", "/snapshot", headers={"Accept": MESSAGE_PACK}))
         fact = read_fact(reply.body)
         if not isinstance(fact.payload, SnapshotTaken):
-            raise HttpApiError(502, f"{self._address} is not a node's window.")
+            raise HttpApiError(
+                502, f"{self._address} is not the HTTP address of a masterless node."
+            )
         return fact, fact.payload
 
     async def join(self, address: Address) -> None:
@@ -273,7 +276,7 @@ class LocalApiClient(NodeRequests):
 
 
 def _no_response(address: Address, cause: BaseException) -> HttpApiError:
-    return HttpApiError(0, f"Nothing answers at {address}: {cause}.")
+    return HttpApiError(0, f"No response from {address}: {cause}.")
 
 
 def key_path(key: str) -> str:

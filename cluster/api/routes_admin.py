@@ -131,13 +131,21 @@ async def fault(api: ApiContext, _rest: str, request: HttpRequest) -> HttpRespon
     request.parameters()
     node = api.node
     if not node.config.faults_allowed:
-        raise HttpError(403, "faults not allowed", "start the node with --allow-faults")
+        raise HttpError(
+            403,
+            "faults not allowed",
+            "fault injection is disabled. Start the node with --allow-faults",
+        )
     parsed = _decode_body(_faults, request.body)
     if "node" not in FAULTS[parsed.kind].by:
-        raise HttpError(400, "bad order", f"a node cannot {parsed.kind} itself")
+        raise HttpError(400, "bad order", f"a node cannot apply the {parsed.kind} fault to itself")
     peers = tuple(NodeId(peer) for peer in parsed.peers)
     if node.name in peers:
-        raise HttpError(400, "bad peer", f"{node.name} is this node itself")
+        raise HttpError(
+            400,
+            "bad peer",
+            f"{node.name} is the node that received the request, so it cannot be a peer",
+        )
     try:
         in_force = node.fault(
             parsed.kind, peers, parsed.direction, parsed.fraction, parsed.delay_ms
@@ -158,14 +166,14 @@ async def _resolve_address(address: str) -> Address:
     host, colon, digits = address.rpartition(":")
     is_valid_port = digits.isascii() and digits.isdigit() and len(digits) <= 5
     if not colon or not host or not is_valid_port or not 0 < int(digits) < 65_536:
-        raise HttpError(400, "bad address", "write it as HOST:PORT")
+        raise HttpError(400, "bad address", "the address must have the form HOST:PORT")
     host = host.removeprefix("[").removesuffix("]")
     loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(RESOLVE_S):
             addresses = await loop.getaddrinfo(host, int(digits), type=socket.SOCK_STREAM)
     except (OSError, UnicodeError):
-        raise HttpError(400, "bad address", f"nobody knows a host {host[:64]!r}") from None
+        raise HttpError(400, "bad address", f"cannot resolve host {host[:64]!r}") from None
     numeric = str(addresses[0][4][0])
     return Address(f"[{numeric}]:{digits}" if ":" in numeric else f"{numeric}:{digits}")
 
@@ -196,7 +204,11 @@ class FactFeeds:
     def connect(self, request: HttpRequest) -> Upgrade:
         since = _parse_since(request.parameters("since").get("since", ""))
         if self._count >= OBSERVERS_MAX:
-            raise HttpError(503, "too many observers", f"at most {OBSERVERS_MAX} at a time")
+            raise HttpError(
+                503,
+                "too many observers",
+                f"the node already has the maximum of {OBSERVERS_MAX} observers",
+            )
 
         def feed(send: Send) -> Awaitable[None]:
             return self._feed(send, since)
@@ -228,7 +240,11 @@ def _parse_since(text: str) -> tuple[int, int] | None:
         return None
     epoch, dot, seq = text.partition(".")
     if not dot or not all(t.isascii() and t.isdigit() and len(t) <= 18 for t in (epoch, seq)):
-        raise HttpError(400, "bad number", "since is EPOCH.SEQ of the last fact known")
+        raise HttpError(
+            400,
+            "bad number",
+            "since must have the form EPOCH.SEQ and identify the last fact that was received",
+        )
     return int(epoch), int(seq)
 
 

@@ -83,11 +83,13 @@ def update_from(kind: str, body: bytes) -> Update:
     crdt = next((crdt for name, crdt in TYPES.items() if name == kind), None)
     if crdt is None:
         known = ", ".join(TYPES)
-        raise HttpError(400, "bad type", f"an update says ?type= one of {known}")
+        raise HttpError(
+            400, "bad type", f"an update requires ?type= with one of these values: {known}"
+        )
     try:
         return crdt.change(body)
     except UNDECODABLE as error:
-        detail = f"a {kind} is changed by {crdt.examples}: {error}"
+        detail = f"invalid {kind} update: {error}. Use a body such as {crdt.examples}"
         raise HttpError(400, "bad update", detail) from None
 
 
@@ -113,7 +115,7 @@ async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpR
     doesn't store the key.
     """
     if request.parameters("here") != {"here": "1"}:
-        raise HttpError(400, "bad number", "here is 1, or left out")
+        raise HttpError(400, "bad number", "here must be 1 or omitted")
     response = await ask(node, GetRequest(key, here=True), ReadResponse)
     return json_response(
         describe_copy(response.replicas[0], response.primaries > 0, response.versions)
@@ -313,9 +315,9 @@ def _parse_key(node: ServedNode, escaped: str) -> bytes:
     key = unescaped(escaped, "key")
     limit = node.config.data.key_bytes_max
     if not key:
-        raise HttpError(400, "empty key", "a key has at least one byte: /kv/KEY")
+        raise HttpError(400, "empty key", "the key is empty. Use the path /kv/KEY")
     if len(key) > limit:
-        raise HttpError(413, "key too long", f"a key has at most {limit} bytes")
+        raise HttpError(413, "key too long", f"the key exceeds the limit of {limit} bytes")
     return key
 
 
@@ -323,7 +325,7 @@ ROUTES: Final = (
     Route(
         "/kv/KEY",
         {"GET": read, "PUT": write, "DELETE": delete, "POST": update},
-        "GET, PUT, DELETE or POST a key",
+        "use GET, PUT, DELETE or POST with /kv/KEY",
         _parse_key,
         tagged=True,
     ),
@@ -337,7 +339,9 @@ def context_from(header: str) -> Context:
     try:
         return _context.decode(b64decode(header, validate=True))
     except (Base64Error, ValueError, *UNDECODABLE):
-        raise HttpError(400, "bad header", f"{CONTEXT} is not one that a read gave") from None
+        raise HttpError(
+            400, "bad header", f"{CONTEXT} is invalid. Send the value that a read returned"
+        ) from None
 
 
 def context_header(context: Context) -> str:
@@ -350,7 +354,9 @@ def _parse_quorums(parameters: dict[str, str], *names: str) -> dict[str, int]:
     for name, text in parameters.items():
         is_integer = text.isascii() and text.isdigit() and len(text) <= 4
         if not is_integer or not 1 <= int(text) <= QUORUM_MAX:
-            raise HttpError(400, "bad number", f"{name} is a number of replicas, at least 1")
+            raise HttpError(
+                400, "bad number", f"{name} must be a number of replicas from 1 to {QUORUM_MAX}"
+            )
         quorums[name] = int(text)
     return quorums
 
@@ -367,10 +373,17 @@ def _value_response(response: ReadResponse) -> HttpResponse:
         headers["ETag"] = f'"{headers[CONTEXT]}"'
     if not siblings:
         deleted = response.versions.siblings
-        detail = "it was deleted" if deleted else "it was never written, or was deleted long ago"
+        detail = (
+            "the key was deleted"
+            if deleted
+            else "the key was never written, or was deleted long ago"
+        )
         if response.out_of_reach:
             unreachable = " ".join(response.out_of_reach)
-            detail = f"no member within reach has it; {unreachable} may have taken it since they were lost"
+            detail = (
+                "no reachable member has the key, but it might have been written to an "
+                f"unreachable member: {unreachable}"
+            )
         raise HttpError(404, "absent", detail, headers)
     typed_value = typed(response.versions)
     if typed_value is not None:
@@ -423,8 +436,8 @@ def _write_response(response: WriteResponse, *, deleted: bool = False) -> HttpRe
             body["detail"] = note
         return HttpResponse(201 if created else 200, msgspec.json.encode(body), headers=headers)
     is_uncertain = response.outcome == "maybe written"
-    detail = response.detail or "too few replicas answered"
-    detail += "; the write may still land" if is_uncertain else "; nothing was written"
+    detail = response.detail or "too few replicas responded"
+    detail += "; the write might still be applied" if is_uncertain else "; nothing was written"
     error = HttpError(503, "quorum not reached", detail, headers)
     return error.response(**confirmation, may_still_land=is_uncertain)
 
@@ -433,10 +446,14 @@ def _surviving_versions_note(siblings: int, *, deleted: bool) -> str:
     """Return an explanation if the write didn't replace all of the key's versions, and otherwise an
     empty string.
     """
-    scope = f"what its {CONTEXT} saw, as a read gives it"
+    scope = f"only the versions in its {CONTEXT} header, which a read returns"
     if deleted:
-        return f"the key still holds a value: a deletion removes {scope}" if siblings else ""
-    return f"what the key held is kept beside it: a write replaces {scope}" if siblings > 1 else ""
+        return f"the key still has a value, because a delete removes {scope}" if siblings else ""
+    return (
+        f"the previous value was kept as a sibling, because a write replaces {scope}"
+        if siblings > 1
+        else ""
+    )
 
 
 def _encode_proof(

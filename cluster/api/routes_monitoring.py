@@ -44,9 +44,9 @@ async def health(api: ApiContext, _rest: str, request: HttpRequest) -> HttpRespo
     """
     parameters = request.parameters("ready")
     if parameters not in ({}, {"ready": "1"}):
-        raise HttpError(400, "bad number", "ready is 1, or left out")
+        raise HttpError(400, "bad number", "ready must be 1 or omitted")
     response = await api.node.request(SnapshotQuery())
-    reason = "it is ending"
+    reason = "it is shutting down"
     if isinstance(response, Fact) and isinstance(response.payload, SnapshotTaken):
         reason = unready(response.payload)
     body = {
@@ -67,18 +67,18 @@ def unready(state: SnapshotTaken) -> str:
     """
     own_claim = next(member.claim for member in state.members if member.claim.name == state.name)
     if own_claim.state is MemberState.LEFT:
-        return "it has left"
+        return "it has left the cluster"
     if state.drain is not None:
-        return "it gives up its places"
+        return "it is draining its partitions"
     if state.trouble:
-        return f"its disk refuses writes: {state.trouble}"
+        return f"its disk rejects writes: {state.trouble}"
     if state.filling:
         count = len(state.filling)
-        return f"it fills {count} {'partition' if count == 1 else 'partitions'}"
+        return f"it is still receiving {count} {'partition' if count == 1 else 'partitions'}"
     if state.architecture != "masterless":
         return _master_problem(state)
     if not _is_on_ring(state):
-        return "it has yet to take its places"
+        return "it has not joined the ring yet"
     return _quorum_problem(state)
 
 
@@ -175,20 +175,31 @@ class NodeMetrics:
             "architecture": state.architecture,
         }
         info = GaugeMetricFamily(
-            f"{PREFIX}node_info", "Who this node is; always 1.", labels=tuple(identity)
+            f"{PREFIX}node_info",
+            "Identity of this node, in the labels. The value is always 1.",
+            labels=tuple(identity),
         )
         info.add_metric(tuple(identity.values()), 1)
         yield info
         yield _gauge(
-            "ready", "1 if clients may be sent here, as /healthz has it.", not unready(state)
+            "ready",
+            "1 if the node is ready for clients, as reported by /healthz.",
+            not unready(state),
         )
-        yield _gauge("disk_refusing", "1 if the disk refused the last write.", bool(state.trouble))
-        yield _gauge("faults", "Faults in force in the node's own links.", len(state.faults))
-        help_text = "How far the node doubts itself: 0 is well, more means that it accuses others more slowly."
+        yield _gauge("disk_refusing", "1 if the last disk write failed.", bool(state.trouble))
+        yield _gauge(
+            "faults",
+            "Number of injected faults that are active on the node's links.",
+            len(state.faults),
+        )
+        help_text = (
+            "Lifeguard local health score. 0 is healthy, and higher values slow down failure "
+            "detection."
+        )
         yield _gauge("health_score", help_text, pulse.health if pulse else 0)
         lag = pulse.lag_us / 1e6 if pulse else 0
         yield _gauge(
-            "event_loop_lag_seconds", "The worst lateness of a timer in the last pulse.", lag
+            "event_loop_lag_seconds", "Largest timer delay in the last reporting interval.", lag
         )
 
     def _member_metrics(self) -> Iterator[Metric]:
@@ -196,9 +207,11 @@ class NodeMetrics:
         states = dict.fromkeys((state.word for state in MemberState), 0)
         for claim in claims:
             states[claim.state.word] += 1
-        help_text = "Members by the state that this node believes them in."
+        help_text = "Number of members in each state, according to this node."
         yield _gauges("members", help_text, "state", states)
-        yield _gauge("ring_members", "Members that hold places.", len(self._state.ring.members))
+        yield _gauge(
+            "ring_members", "Number of members that own partitions.", len(self._state.ring.members)
+        )
 
     def _partition_metrics(self) -> Iterator[Metric]:
         state = self._state
@@ -207,65 +220,80 @@ class NodeMetrics:
         up = [member in alive for member in ring.members]
         quorum = max(state.read_quorum, state.write_quorum)
         below_quorum = sum(sum(up[owner] for owner in owners) < quorum for owners in ring.owners)
-        help_text = "Partitions with fewer live owners than a quorum, as this node sees it."
+        help_text = (
+            "Number of partitions with too few live owners for a quorum, according to this node."
+        )
         yield _gauge("partitions_short", help_text, below_quorum)
         own_index = ring.members.index(state.name) if state.name in ring.members else -1
         owned = sum(own_index in owners for owners in ring.owners)
-        yield _gauge("partitions_owned", "Partitions that this node owns.", owned)
-        help_text = "Partitions that it owns and may not answer for yet."
+        yield _gauge("partitions_owned", "Number of partitions that this node owns.", owned)
+        help_text = "Number of owned partitions that are still being transferred to this node."
         yield _gauge("partitions_filling", help_text, len(state.filling))
-        yield _gauge("keys", "Keys that it holds in its partitions.", state.keys)
+        yield _gauge("keys", "Number of keys that this node stores in its partitions.", state.keys)
         hints = {str(hint.target): hint.count for hint in state.hints}
-        yield _gauges("hints", "Writes that it keeps for absent members.", "member", hints)
+        yield _gauges(
+            "hints",
+            "Number of hints that this node stores for each unreachable member.",
+            "member",
+            hints,
+        )
 
     def _room_and_topic_metrics(self) -> Iterator[Metric]:
         rooms = dict.fromkeys(get_args(RoomState), 0)
         for room in self._state.rooms:
             rooms[room.state] += 1
-        yield _gauges("rooms", "Rooms at this node.", "state", rooms)
+        yield _gauges("rooms", "Number of rooms on this node in each state.", "state", rooms)
         pulse = self._totals.pulse
         subscribers = pulse.topics.subscribers if pulse else 0
-        yield _gauge("topic_subscribers", "Subscribers of topics at this node.", subscribers)
+        yield _gauge("topic_subscribers", "Number of topic subscribers on this node.", subscribers)
 
     def _counter_metrics(self) -> Iterator[Metric]:
         from prometheus_client.core import HistogramMetricFamily
 
         totals = self._totals
         help_text = (
-            "Operations of clients that this node coordinated: put changes a key, get reads one."
+            "Client operations that this node coordinated. The kind put includes all writes."
         )
         yield _counters("operations", help_text, "kind", totals.operations)
-        help_text = "Of these, those that did not reach their quorum."
+        help_text = "Client operations that didn't reach their quorum."
         yield _counter("operations_failed", help_text, totals.failed)
         name = f"{PREFIX}operation_duration_seconds"
-        durations = HistogramMetricFamily(name, "How long they took.", labels=("kind",))
+        durations = HistogramMetricFamily(
+            name, "Duration of the client operations that this node coordinated.", labels=("kind",)
+        )
         for kind, times in totals.took.items():
             durations.add_metric((kind,), _cumulative_buckets(times), _total_seconds(times))
         yield durations
-        yield _counters("messages_sent", "Messages to other nodes.", "kind", totals.sent)
-        yield _counters("messages_received", "Messages from other nodes.", "kind", totals.received)
+        yield _counters("messages_sent", "Messages sent to other nodes.", "kind", totals.sent)
         yield _counters(
-            "messages_dropped", "Packets that were not taken.", "reason", totals.dropped
+            "messages_received", "Messages received from other nodes.", "kind", totals.received
+        )
+        yield _counters(
+            "messages_dropped", "Incoming packets that were dropped.", "reason", totals.dropped
         )
         yield _counter("sent_bytes", "Bytes sent to other nodes.", totals.bytes_out)
         yield _counter("received_bytes", "Bytes received from other nodes.", totals.bytes_in)
-        yield _counter("disk_written_bytes", "Keys and values brought to disk.", totals.disk_bytes)
-        help_text = "How often this node's belief about a member turned into each state."
+        yield _counter(
+            "disk_written_bytes", "Bytes of keys and values written to disk.", totals.disk_bytes
+        )
+        help_text = "Member state changes that this node observed, by new state."
         yield _counters("member_changes", help_text, "state", totals.beliefs)
         for event, help_text in EVENTS.items():
             yield _counter(event, help_text, totals.events[event])
         damaged = totals.pulse.rotted if totals.pulse else 0
-        yield _counter("disk_damaged", "Damaged records and hints read from the disk.", damaged)
+        yield _counter(
+            "disk_damaged", "Corrupt records and hints that were read from disk.", damaged
+        )
 
 
 PREFIX: Final = "masterless_"
 EVENTS: Final[dict[CountedEvent, str]] = {
-    "suspicions": "Members suspected.",
-    "stalls": "Times that the node found it had not run for a while.",
-    "disk_refusals": "Writes that the disk refused.",
-    "read_repairs": "Reads that found a copy behind and mended it.",
-    "hints_expired": "Hints given up because their member stayed away.",
-    "tombstones_reaped": "Deleted keys that everybody could forget.",
+    "suspicions": "Suspicions raised against other members.",
+    "stalls": "Stalls in which the node's process didn't run for some time.",
+    "disk_refusals": "Disk writes that failed.",
+    "read_repairs": "Reads that found and repaired a stale replica.",
+    "hints_expired": "Hints that expired because their target remained unreachable.",
+    "tombstones_reaped": "Tombstones that were removed after all members confirmed them.",
 }
 
 

@@ -165,7 +165,10 @@ _KEEPS: Final[tuple[Keep, ...]] = get_args(Keep)
 def room_name(escaped: str) -> str:
     name = unquote(escaped)
     if not _NAME.match(name):
-        detail = "1 to 64 letters, digits, - _ . ~, not beginning with a dot: /rooms/NAME"
+        detail = (
+            "a room name must have 1 to 64 letters, digits or the characters - _ . ~ and must "
+            "not start with a dot"
+        )
         raise HttpError(400, "bad room name", detail)
     return name
 
@@ -174,21 +177,27 @@ async def speak(api: ApiContext, name: str, request: HttpRequest) -> HttpRespons
     """Send the request body to a room as a call, or perform the action that `?act=` specifies."""
     parameters = request.parameters("act", "behaviour", "keep", "again")
     act: Act = choice(parameters, "act", _ACTS, "call")
-    idempotent = flag(parameters, "again", "if doing it twice is the same as once")
+    idempotent = flag(parameters, "again", "if the message is idempotent")
     if act == "close":
         _reject_body(request, "close")
     if act != "open":
         for parameter in ("behaviour", "keep"):
             if parameter in parameters:
-                detail = f"{parameter} is said when a room is opened: act=open"
+                detail = f"{parameter} is valid only with act=open"
                 raise HttpError(400, "unknown parameter", detail)
     behaviour = parameters.get("behaviour", "quiz")
     if not _BEHAVIOUR.match(behaviour):
-        raise HttpError(400, "bad behaviour", "1 to 32 lower-case letters, digits, - and _")
+        raise HttpError(
+            400,
+            "bad behaviour",
+            "a behaviour name must have 1 to 32 lowercase letters, digits, hyphens or underscores",
+        )
     keep: Keep = choice(parameters, "keep", _KEEPS, "checkpoint")
     limit = api.node.config.rooms.message_bytes_max
     if len(request.body) > limit:
-        raise HttpError(413, "message too long", f"a message to a room has at most {limit} bytes")
+        raise HttpError(
+            413, "message too long", f"the message exceeds the limit of {limit} bytes for a room"
+        )
     room_request = RoomRequest(name, act, request.body, behaviour, keep, idempotent)
     return _room_response(room_request, await ask(api.node, room_request, RoomResponse))
 
@@ -196,7 +205,7 @@ async def speak(api: ApiContext, name: str, request: HttpRequest) -> HttpRespons
 async def close(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
     """Close a room and delete its state."""
     request.parameters()
-    _reject_body(request, "a DELETE")
+    _reject_body(request, "a DELETE request")
     room_request = RoomRequest(name, "close")
     return _room_response(room_request, await ask(api.node, room_request, RoomResponse))
 
@@ -216,17 +225,20 @@ def _parse_name(_node: ServedNode, escaped: str) -> str:
 
 
 ROUTES: Final = (
-    Route("/rooms", {"GET": list_rooms}, "GET /rooms, POST /rooms/NAME"),
+    Route("/rooms", {"GET": list_rooms}, "use GET /rooms or POST /rooms/NAME"),
     Route(
-        "/rooms/NAME", {"POST": speak, "DELETE": close}, "POST to a room, or DELETE it", _parse_name
+        "/rooms/NAME",
+        {"POST": speak, "DELETE": close},
+        "use POST or DELETE with /rooms/NAME",
+        _parse_name,
     ),
-    Route("/rooms/NAME/feed", {"GET": feed}, "GET a room's feed", _parse_name),
+    Route("/rooms/NAME/feed", {"GET": feed}, "use GET with /rooms/NAME/feed", _parse_name),
 )
 
 
 def _reject_body(request: HttpRequest, action: str) -> None:
     if request.body:
-        raise HttpError(400, "bad message", f"{action} takes no message: send no body")
+        raise HttpError(400, "bad message", f"{action} must not have a body")
 
 
 def _room_response(room_request: RoomRequest, response: RoomResponse) -> HttpResponse:

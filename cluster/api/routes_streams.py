@@ -82,7 +82,7 @@ class TopicFeeds:
         With `?kept=1`, the stream starts with the messages that this node retains, so that a client
         can catch up after a failover.
         """
-        kept = flag(request.parameters("kept"), "kept", "to begin with what is kept")
+        kept = flag(request.parameters("kept"), "kept", "to start with the retained messages")
         if self._count >= LISTENERS_MAX:
             full = _subscriber_limit_error()
             raise HttpError(full.status, full.error, full.detail)
@@ -152,7 +152,11 @@ class TopicFeeds:
 
 
 def _subscriber_limit_error() -> Refusal:
-    return Refusal(503, "too many listeners", f"at most {LISTENERS_MAX} at one node")
+    return Refusal(
+        503,
+        "too many listeners",
+        f"the node already has the maximum of {LISTENERS_MAX} subscribers",
+    )
 
 
 def topic_frame(item: BroadcastItem) -> str:
@@ -182,9 +186,9 @@ def _parse_topic(_node: ServedNode, escaped: str) -> str:
     try:
         topic = unescaped(escaped, "topic").decode()
     except UnicodeDecodeError:
-        raise HttpError(400, "bad topic", "a topic is text, in UTF-8") from None
+        raise HttpError(400, "bad topic", "a topic name must be valid UTF-8") from None
     if not topic or len(topic) > TOPIC_CHARACTERS_MAX:
-        limit = f"a topic has 1 to {TOPIC_CHARACTERS_MAX} characters: /topics/TOPIC"
+        limit = f"a topic name must have 1 to {TOPIC_CHARACTERS_MAX} characters"
         raise HttpError(400, "bad topic", limit)
     return topic
 
@@ -195,9 +199,11 @@ async def publish(api: ApiContext, topic: str, request: HttpRequest) -> HttpResp
     """
     room = topic.removeprefix(ROOM_TOPICS)
     if room != topic and re.match(ROOM_NAME_PATTERN, room):
-        detail = f"only the room publishes there: speak to it instead, POST /rooms/{room}"
+        detail = (
+            f"only the room can publish to this topic. To send it a message, use POST /rooms/{room}"
+        )
         raise HttpError(400, "reserved topic", detail)
-    if flag(request.parameters("apart"), "apart", "for a message to each subscriber"):
+    if flag(request.parameters("apart"), "apart", "to send a separate message to each subscriber"):
         sent = await ask(api.node, ScatterCommand(topic, request.body), ScatterResult)
         remote_messages = sum(n for node, n in sent.subscribers.items() if node != api.node.name)
         fields = {
@@ -253,7 +259,10 @@ async def stop_flow(api: ApiContext, name: str, request: HttpRequest) -> HttpRes
     """Stop a pipeline on all nodes."""
     request.parameters()
     if not _FLOW_NAME.match(name):
-        detail = "a pipeline's name is 1 to 32 of A-Z a-z 0-9 _ . - and begins with no dot"
+        detail = (
+            "a pipeline name must have 1 to 32 letters, digits or the characters _ . - and "
+            "must not start with a dot"
+        )
         raise HttpError(400, "bad name", detail)
     await ask(api.node, FlowStop(name), object)
     return json_response({"done": True})
@@ -271,7 +280,16 @@ def _describe_flow(entry: FlowEntry) -> dict[str, object]:
 
 
 ROUTES: Final = (
-    Route("/topics/TOPIC", {"GET": listen, "POST": publish}, "GET or POST a topic", _parse_topic),
-    Route("/flows", {"GET": list_flows, "POST": declare_flow}, "GET /flows, or POST a pipeline"),
-    Route("/flows/NAME", {"DELETE": stop_flow}, "DELETE a pipeline to stop it"),
+    Route(
+        "/topics/TOPIC",
+        {"GET": listen, "POST": publish},
+        "use GET or POST with /topics/TOPIC",
+        _parse_topic,
+    ),
+    Route(
+        "/flows",
+        {"GET": list_flows, "POST": declare_flow},
+        "use GET to list pipelines, or POST to declare one",
+    ),
+    Route("/flows/NAME", {"DELETE": stop_flow}, "use DELETE to stop a pipeline"),
 )

@@ -112,13 +112,15 @@ class HttpServer:
             return await _serve_websocket(request, upgrade.feed)
         except Exception:
             # Log the details of a handler's bug, but don't reveal them to the client.
-            LOG.exception("could not answer a request because of a defect:")
+            LOG.exception("internal error while handling an HTTP request:")
             return _to_aiohttp_response(
-                HttpError(500, "defect", "the node has logged it").response()
+                HttpError(
+                    500, "defect", "internal error. See the node's log for details"
+                ).response()
             )
 
     async def _with_body(self, request: web.BaseRequest, parsed: HttpRequest) -> HttpRequest:
-        limit = f"a body has at most {self._body_bytes_max} bytes"
+        limit = f"the request body exceeds the limit of {self._body_bytes_max} bytes"
         if (request.content_length or 0) > self._body_bytes_max:
             raise HttpError(413, "body too long", limit)
         body = bytearray()
@@ -132,11 +134,15 @@ class HttpServer:
                     if len(body) > self._body_bytes_max:
                         raise HttpError(413, "body too long", limit)
         except TimeoutError:
-            raise HttpError(408, "too slow", f"send a body within {REQUEST_S:.0f} s") from None
+            raise HttpError(
+                408, "too slow", f"the request body was not received within {REQUEST_S:.0f} seconds"
+            ) from None
         except ConnectionError:
-            raise HttpError(400, "hung up", "nobody reads this") from None
+            raise HttpError(400, "hung up", "the client closed the connection") from None
         except web.RequestPayloadError:
-            raise HttpError(400, "bad request", "the body is not framed as HTTP has it") from None
+            raise HttpError(
+                400, "bad request", "the request body has invalid HTTP framing"
+            ) from None
         return HttpRequest(parsed.method, parsed.path, parsed.query, parsed.headers, bytes(body))
 
 
@@ -188,11 +194,17 @@ class _Connection(web.RequestHandler):
         rest of the stream can't be parsed either.
         """
         if request.writer.output_size > 0:
-            raise ConnectionError("half an answer is out")
+            raise ConnectionError("a response has already been partially sent")
         first_line = (message or "").strip().partition("\n")[0][:200]
-        detail = first_line.encode("ascii", "backslashreplace").decode() or "this is not HTTP/1.1"
+        detail = (
+            first_line.encode("ascii", "backslashreplace").decode()
+            or "the request is not valid HTTP/1.1"
+        )
         if isinstance(exc, LineTooLong):
-            status, detail = 431, f"at most {HEAD_BYTES_MAX} bytes"
+            status, detail = (
+                431,
+                f"the request line or a header exceeds the limit of {HEAD_BYTES_MAX} bytes",
+            )
         response = _to_aiohttp_response(HttpError(status, "bad request", detail).response())
         response.force_close()
         return response
@@ -206,22 +218,32 @@ def _parse_head(request: web.BaseRequest) -> HttpRequest:
         HttpVersion10,
         HttpVersion11,
     ):  # Proxies and health checks still use HTTP/1.0.
-        raise HttpError(505, "version not supported", "speak HTTP/1.1")
+        raise HttpError(
+            505, "version not supported", "the HTTP version is not supported. Use HTTP/1.1"
+        )
     headers: dict[str, str] = {}
     size = 0
     for name, value in request.headers.items():
         name = name.lower()
         size += len(name) + len(value)
         if not value.isascii() or not value.replace("\t", " ").isprintable():
-            raise HttpError(400, "bad header", f"{name[:40]} is not plain ASCII")
+            raise HttpError(
+                400,
+                "bad header",
+                f"the header {name[:40]} must contain only printable ASCII characters",
+            )
         if name == "origin" and name in headers:
-            raise HttpError(400, "bad header", "origin is there twice")
+            raise HttpError(400, "bad header", "the request has more than one Origin header")
         headers[name] = f"{headers[name]}, {value}" if name in headers else value
     if size > HEAD_BYTES_MAX:
-        raise HttpError(431, "headers too long", f"at most {HEAD_BYTES_MAX} bytes")
+        raise HttpError(
+            431, "headers too long", f"the headers exceed the limit of {HEAD_BYTES_MAX} bytes"
+        )
     path, query = request.rel_url.raw_path, request.rel_url.raw_query_string
     if not path.isascii() or not query.isascii():
-        raise HttpError(400, "bad request", "a path is ASCII, with % for other bytes")
+        raise HttpError(
+            400, "bad request", "the path and query must be ASCII. Percent-encode all other bytes"
+        )
     return HttpRequest(request.method, path, query, headers)
 
 
@@ -235,7 +257,7 @@ async def _serve_websocket(request: web.BaseRequest, feed: Feed) -> web.StreamRe
     ws = web.WebSocketResponse(compress=False, max_msg_size=CLIENT_MESSAGE_BYTES_MAX)
     if not ws.can_prepare(request):
         upgrade_headers = {"Upgrade": "websocket", "Sec-WebSocket-Version": "13"}
-        detail = "connect with a WebSocket client, version 13"
+        detail = "this route requires a WebSocket connection (protocol version 13)"
         return _to_aiohttp_response(
             HttpError(426, "upgrade required", detail, upgrade_headers).response()
         )
@@ -254,7 +276,7 @@ async def _serve_websocket(request: web.BaseRequest, feed: Feed) -> web.StreamRe
             request.transport.abort()
     except Exception:
         # A bug that affects one observer is logged, and must not stop the HTTP server.
-        LOG.exception("could not serve an observer because of a defect:")
+        LOG.exception("internal error while serving a WebSocket:")
     finally:
         feeding.cancel()
         listening.cancel()
@@ -264,7 +286,7 @@ async def _serve_websocket(request: web.BaseRequest, feed: Feed) -> web.StreamRe
 def _log_failure(task: asyncio.Task[None]) -> None:
     """Retrieve the exception of a WebSocket's task. An exception that is never retrieved stops the node."""
     if not task.cancelled() and (error := task.exception()) is not None:
-        LOG.error("could not serve an observer because of a defect:", exc_info=error)
+        LOG.error("internal error while serving a WebSocket:", exc_info=error)
 
 
 async def _serve_lines(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
@@ -356,7 +378,11 @@ class HttpApi:
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
         if self._server.connections > CONNECTIONS_MAX:
-            raise HttpError(503, "overload", f"more than {CONNECTIONS_MAX} connections")
+            raise HttpError(
+                503,
+                "overload",
+                f"the node has more than {CONNECTIONS_MAX} HTTP connections. Try again later",
+            )
         self._check_host_and_origin(request)
         route, rest = self._route(request.path)
         if self._tokens is None or route.right == "none":
@@ -384,19 +410,21 @@ class HttpApi:
             if path.startswith(before) and rest.endswith(after):
                 return route, rest.removesuffix(after)
         *paths, last = (route.path for route in ROUTES)
-        raise HttpError(404, "no such path", f"ask for {', '.join(paths)} or {last}")
+        raise HttpError(404, "no such path", f"the valid paths are {', '.join(paths)} and {last}")
 
     def _check_host_and_origin(self, request: HttpRequest) -> None:
         host = request.headers.get("host", "")
         if not self._public and not _is_loopback(_host_name(host)):
-            raise HttpError(403, "wrong host", "ask for 127.0.0.1, [::1] or localhost")
+            raise HttpError(
+                403, "wrong host", "the Host header must be 127.0.0.1, [::1] or localhost"
+            )
         origin = request.headers.get("origin")
         if origin is None:
             return
         scheme, separator, site = origin.partition("://")
         is_same_origin = site == host if self._public else _is_loopback(_host_name(site))
         if not separator or scheme not in ("http", "https") or not is_same_origin:
-            raise HttpError(403, "wrong origin", "pages of other sites may not ask")
+            raise HttpError(403, "wrong origin", "cross-origin requests are not allowed")
 
 
 def _host_name(host: str) -> str:

@@ -62,7 +62,7 @@ class AnswerInTime(RawIOBase):
         count = self._received.readinto(buffer)
         self._bytes_left -= count or 0
         if self._bytes_left < 0 or (count and monotonic() > self._final_deadline):
-            raise EndlessAnswerError("no end")
+            raise EndlessAnswerError("the response exceeds the size or time limit")
         extended = self._deadline + (count or 0) / SLOWEST_BYTES_PER_S
         self._deadline = min(extended, monotonic() + self._timeout_s)
         return count
@@ -124,7 +124,7 @@ class LineStream:
 def _read_body(response: HTTPResponse) -> bytes:
     """Read a whole body. `http.client` would allocate whatever length the server announces."""
     if (response.length or 0) > ANSWER_BYTES_MAX:
-        raise EndlessAnswerError("no end")
+        raise EndlessAnswerError("the response exceeds the size limit")
     return response.read(ANSWER_BYTES_MAX) if response.chunked else response.read()
 
 

@@ -276,7 +276,10 @@ class RoomClaims:
         elif not (records or claim.givers or process) and not self._is_absence_conclusive(
             claim, response
         ):
-            reason = f"not done: too few owners of {claim.name}'s record answer to know whether it is open"
+            reason = (
+                f"not applied: cannot determine whether {claim.name} is open, because too few "
+                "owners of its record responded"
+            )
             self.drop(claim, Refusal(503, "not known", reason))
         else:
             self._merge_and_write(claim, response.versions)
@@ -379,7 +382,7 @@ class RoomClaims:
             self.drop(claim, refusal)
             return
         except Exception as error:  # A behaviour can raise any exception.
-            reason = f"its state cannot be read: {type(error).__name__}"
+            reason = f"its state cannot be restored: {type(error).__name__}"
             self.drop(claim, Refusal(500, "damaged", f"{claim.name}: {reason}"))
             return
         self._write_claim(claim, replace(claimed, state=state))
@@ -408,7 +411,7 @@ class RoomClaims:
             claim.why = "opened"
             newest = Checkpoint(opener.behaviour, opener.keep, NO_TOKEN, opener.message, None)
         if newest is None:
-            reason = f"nobody has opened {claim.name}, or it was closed"
+            reason = f"room {claim.name} was never opened, or has been closed"
             self.drop(claim, Refusal(404, "no such room", reason))
         return newest
 
@@ -666,7 +669,7 @@ class RoomClaims:
         for claim in list(self.open.values()):
             for message in expired(claim.queue, cutoff):
                 reason = claim.trouble or "its process has not started yet"
-                refusal = Refusal(503, "not started", f"not done: {claim.name}: {reason}"[:256])
+                refusal = Refusal(503, "not started", f"not applied: {claim.name}: {reason}"[:256])
                 self._runner.answer(message.caller, refusal)
             home = self._runner.homes.home(claim.name)
             if home not in (self._out.name, None) and claim.name not in self._runner.running:

@@ -71,7 +71,9 @@ class Handoffs:
         if home is None or home == self._out.name:
             del self._moving[process.name]
             self._out.emit(
-                RoomMoveFailed(process.name, process.token, process.to, "its home is here again")
+                RoomMoveFailed(
+                    process.name, process.token, process.to, "this node is the room's home again"
+                )
             )
             process.status = "starting"
             self.on_lost(process)
@@ -148,7 +150,7 @@ class Handoffs:
             return
         del self._moving[process.name]
         if body.by == NO_TOKEN:
-            self._runner.remove(process, "closed", f"after it had moved to {sender}")
+            self._runner.remove(process, "closed", f"after it moved to {sender}")
             self._redirect_queued(process, sender)
             self.pump()
             return

@@ -1,8 +1,8 @@
 """User-defined rooms, which are classes whose state and messages are JSON.
 
-`cluster/api/ROOMS.md` shows how to write one. Between messages, the state is stored as JSON text
-with sorted keys. A method can therefore modify the state that it receives, and a method that raises
-an exception changes nothing. An unchanged state isn't written again.
+`docs/applications/rooms.md` shows how to write one. Between messages, the state is stored as JSON
+text with sorted keys. A method can therefore modify the state that it receives, and a method that
+raises an exception changes nothing. An unchanged state isn't written again.
 
 After a network partition, `merge` combines the two states of a room. The default merge is the join
 of a lattice (Shapiro et al., "Conflict-free Replicated Data Types", 2011, section 2.3). Objects are
@@ -71,7 +71,8 @@ class RoomContext:
         text = _encode_json(event, "event")
         if len(text) > EVENT_BYTES_MAX:
             raise ValueError(
-                f"an event has at most {EVENT_BYTES_MAX:,} bytes, this one {len(text):,}"
+                f"an event can have at most {EVENT_BYTES_MAX:,} bytes, but this event has "
+                f"{len(text):,}"
             )
         self.events.append(text)
 
@@ -206,7 +207,7 @@ class JsonBehaviour:
         self._report = report
         self.name = kind.name
         if not isinstance(kind.name, str) or not re.match(BEHAVIOUR_NAME_PATTERN, kind.name):
-            requirement = "1 to 32 lower-case letters, digits, - and _"
+            requirement = "1 to 32 lowercase letters, digits, hyphens or underscores"
             raise ValueError(
                 f"{type(kind).__name__} needs a name of {requirement}, not {kind.name!r}"
             )
@@ -253,7 +254,8 @@ class JsonBehaviour:
             )
         except BaseException as error:
             self._report(
-                f"merge of {self.name}, whose rule is not used: {self._describe_error(error)}"
+                f"the merge method of {self.name} failed, so the default merge is used: "
+                f"{self._describe_error(error)}"
             )
             return self.merge_by_default(first, second)
 
@@ -268,7 +270,7 @@ class JsonBehaviour:
         try:
             return _encode_state(_decode(blob))
         except (TypeError, *UNDECODABLE) as error:
-            raise ValueError(f"no state of a {self.name}: {error}") from None
+            raise ValueError(f"invalid state for a room of kind {self.name}: {error}") from None
 
     def _run_callback(
         self,
@@ -334,7 +336,7 @@ _decode: Final = msgspec.json.Decoder().decode
 
 def _encode_state(value: object) -> bytes:
     if not isinstance(value, dict):
-        raise TypeError("a state is a JSON object")
+        raise TypeError("a room's state must be a JSON object")
     return _encode_json(value, "state")
 
 
@@ -353,19 +355,19 @@ def _check_json_value(value: Any, path: str) -> None:
     if isinstance(value, dict):
         for key, item in value.items():
             if not isinstance(key, str):
-                raise TypeError(f"keys are text in JSON, but {path} has {key!r}")
+                raise TypeError(f"JSON keys must be strings, but {path} has the key {key!r}")
             _check_json_value(item, f"{path}[{key!r}]")
     elif isinstance(value, list | tuple):  # pyrefly: ignore
         for index, item in enumerate(value):
             _check_json_value(item, f"{path}[{index}]")
     elif isinstance(value, float) and not isfinite(value):
-        raise TypeError(f"{path} is {value}, which JSON cannot hold")
+        raise TypeError(f"{path} is {value}, which JSON cannot represent")
     elif value is not None and not isinstance(value, str | int | float):
-        raise TypeError(f"{path} is a {type(value).__name__}, which JSON cannot hold")
+        raise TypeError(f"{path} is a {type(value).__name__}, which JSON cannot represent")
 
 
 def _decode_message(text: bytes) -> Any:
     try:
         return _decode(text)
     except UNDECODABLE as error:
-        raise UnknownMessageError(f"a message is JSON: {error}") from None
+        raise UnknownMessageError(f"the message is not valid JSON: {error}") from None

@@ -69,5 +69,7 @@ class FailureCounts:
 def quarantine_message(room: str, reason: str) -> str:
     """Return the error message for a room that is quarantined. A built-in room has no `reason`."""
     if not reason:
-        return f"{room} crashed too often and was given up; open it again"
+        return (
+            f"{room} was stopped because it crashed too often. Open the room again to restart it."
+        )
     return f"{room} is quarantined after {reason}. Open the room again to end the quarantine."

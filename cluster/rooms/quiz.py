@@ -267,7 +267,7 @@ def decode_quiz(blob: bytes) -> Quiz:
             },
         )
     except (IndexError, *UNDECODABLE) as error:
-        raise ValueError(f"these bytes are no quiz: {error}") from error
+        raise ValueError(f"invalid quiz state: {error}") from error
 
 
 PLAYERS_MAX: Final = 2_000
@@ -391,7 +391,7 @@ class QuizBehaviour:
     def init(self, argument: bytes, moment: CallbackContext) -> CallbackResult[Quiz]:
         del moment
         return CallbackResult(
-            Quiz(title=_decode_message(_open_decoder, argument or b"{}", "is opened with").title)
+            Quiz(title=_decode_message(_open_decoder, argument or b"{}", "quiz argument").title)
         )
 
     def awake(self, state: Quiz, moment: CallbackContext) -> CallbackResult[Quiz]:
@@ -402,7 +402,9 @@ class QuizBehaviour:
         self, state: Quiz, message: bytes, moment: CallbackContext
     ) -> CallbackResult[Quiz]:
         match _single_request(
-            _decode_message(_call_decoder, message, "is asked (join, ask, answer or scores)")
+            _decode_message(
+                _call_decoder, message, "quiz call (expected join, ask, answer or scores)"
+            )
         ):
             case JoinQuiz(player):
                 return _handle_join(state, player)
@@ -413,12 +415,12 @@ class QuizBehaviour:
             case ShowScores():
                 return CallbackResult(state, _encode(_scoreboard(state)))
             case CrashQuiz():
-                raise CrashAskedError(f"{moment.room} was asked to crash")
+                raise CrashAskedError(f"{moment.room} crashed on request")
 
     def handle_cast(
         self, state: Quiz, message: bytes, moment: CallbackContext
     ) -> CallbackResult[Quiz]:
-        _decode_message(_cast_decoder, message, "is told")
+        _decode_message(_cast_decoder, message, "quiz cast")
         return CallbackResult(with_cheer(state, moment.actor))
 
     def handle_info(self, state: Quiz, word: str, moment: CallbackContext) -> CallbackResult[Quiz]:
@@ -445,7 +447,7 @@ def _decode_message(decoder: msgspec.json.Decoder[T], message: bytes, descriptio
     try:
         return decoder.decode(message)
     except UNDECODABLE as error:
-        raise UnknownMessageError(f"this is not what a quiz {description}: {error}") from error
+        raise UnknownMessageError(f"invalid {description}: {error}") from error
 
 
 def _single_request(
@@ -458,7 +460,8 @@ def _single_request(
     ]
     if len(requests) != 1:
         raise UnknownMessageError(
-            f"a quiz is asked one thing at a time, of join, ask, answer, scores: not {len(requests)}"
+            "a quiz call must have exactly one of the keys join, ask, answer and scores, "
+            f"but it has {len(requests)}"
         )
     return requests[0]
 
@@ -474,7 +477,7 @@ def _is_full(state: Quiz, player: str) -> bool:
 
 
 def _full_reply(state: Quiz) -> CallbackResult[Quiz]:
-    detail = f"this room has {len(state.players)} players, and no place for more than {PLAYERS_MAX}"
+    detail = f"the room has {len(state.players)} players, and the limit is {PLAYERS_MAX}"
     return CallbackResult(state, _encode({"full": detail}))
 
 
@@ -488,8 +491,8 @@ def _handle_join(state: Quiz, player: str) -> CallbackResult[Quiz]:
 def _handle_ask(state: Quiz, ask: AskQuestion, moment: CallbackContext) -> CallbackResult[Quiz]:
     if ask.right >= len(ask.choices):
         raise UnknownMessageError(
-            f"choice {ask.right} cannot be right: choices count from 0 and there are "
-            f"{len(ask.choices)}"
+            f"the correct choice {ask.right} is out of range: there are {len(ask.choices)} "
+            "choices, numbered from 0"
         )
     current = state.question
     if current is not None and ask.number <= current.number:
@@ -524,8 +527,8 @@ def _handle_answer(
         return CallbackResult(state, _encode({"late": True}))
     if answer.choice >= len(question.choices):
         raise UnknownMessageError(
-            f"question {question.number} has no choice {answer.choice}: they count from 0 and "
-            f"there are {len(question.choices)}"
+            f"question {question.number} has no choice {answer.choice}: there are "
+            f"{len(question.choices)} choices, numbered from 0"
         )
     if _is_full(state, player):
         return _full_reply(state)
@@ -622,4 +625,4 @@ All nodes of a cluster need the same kinds, because a room can move to any node.
 def unknown_behaviour(node: str, name: str) -> str:
     """Return the error message for a kind of room that the node doesn't know."""
     advice = "start all nodes with the same --rooms FILE"
-    return f"{node} knows no rooms of kind {name!r}, only {', '.join(BEHAVIOURS)}; {advice}"
+    return f"{node} has no room kind {name!r} (available: {', '.join(BEHAVIOURS)}); {advice}"

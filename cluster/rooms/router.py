@@ -153,13 +153,18 @@ class RoomRouter:
 
     def _check_request(self, request: RoomRequest) -> Refusal | None:
         if len(request.message) > self._config.message_bytes_max:
-            size_detail = f"a message to a room has at most {self._config.message_bytes_max} bytes"
+            size_detail = (
+                f"the message exceeds the limit of {self._config.message_bytes_max} bytes for a "
+                "room"
+            )
             return Refusal(413, "message too long", size_detail)
         if len(self._calls) >= self._config.calls_max:
-            detail = "not done: too many calls of this node's clients wait, try again"
+            detail = "not applied: too many room calls are pending on this node. Try again later"
             return Refusal(503, "overload", detail)
         if self._members.leaving:
-            return Refusal(503, "leaving", "not done: this node is leaving, ask another")
+            return Refusal(
+                503, "leaving", "not applied: this node is leaving the cluster. Use another node"
+            )
         return None
 
     def _route(self, number: int, call: OpenCall) -> None:
@@ -194,7 +199,7 @@ class RoomRouter:
             and response.status not in SAME_EVERYWHERE
         ):
             # This attempt wasn't applied, but an earlier one might have been.
-            detail = f"nobody knows whether it was done: asked again, {response.detail}"
+            detail = f"the outcome is unknown, and a retry failed: {response.detail}"
             response = Refusal(504, "unknown", detail[:256])
         if isinstance(response, RoomResponse) and response.token.number:
             self._record_token(call.request.room, response.token)
@@ -227,7 +232,7 @@ class RoomRouter:
             call.retry_at = self._out.now
             return
         del self._calls[number]
-        detail = f"nobody knows whether it was done: {call.sent_to} was lost while it was asked"
+        detail = f"the outcome is unknown: {call.sent_to} became unreachable during the call"
         self._out.reply(call.request_id, Refusal(504, "unknown", detail))
 
     def tick(self) -> bool:
@@ -253,16 +258,18 @@ class RoomRouter:
     def _timeout_error(self, call: OpenCall) -> Refusal:
         seconds = self._config.call_timeout_us / 1e6
         if call.asked or call.doubted or call.sent_to == self._out.name:
-            detail = f"nobody knows whether it was done: no answer within {seconds:g} s"
+            detail = f"the outcome is unknown: no response within {seconds:g} s"
             return Refusal(504, "unknown", detail)
-        detail = f"not done: no node that could run {call.request.room} was found in {seconds:g} s"
+        detail = (
+            f"not applied: no node was available to run {call.request.room} within {seconds:g} s"
+        )
         return Refusal(503, "no home", detail)
 
     # --- listing rooms --------------------------------------------------------------------------
 
     def survey(self, request_id: RequestId) -> None:
         if len(self._surveys) >= SURVEYS_MAX:
-            detail = "too many are asking which rooms there are, try again"
+            detail = "too many requests for the room list are pending. Try again later"
             self._out.reply(request_id, Refusal(503, "overload", detail))
             return
         number = self._runner.ids.next()
@@ -493,7 +500,10 @@ class RoomService:
     def request(self, request_id: RequestId, request: RoomRequest | RoomsQuery) -> None:
         if not self.possible:
             kind = self._out.config.architecture.kind
-            detail = f"a {kind} cluster has no rooms: they need nodes that merge what each holds"
+            detail = (
+                f"the {kind} architecture doesn't support rooms, which require replicas that "
+                "merge their data"
+            )
             self._out.reply(request_id, Refusal(409, "no rooms", detail))
         elif isinstance(request, RoomsQuery):
             self.router.survey(request_id)
@@ -522,7 +532,7 @@ class RoomService:
         """
         if self._jobs.worker_error and self._needs_worker(request):
             detail = (
-                f"not done: {self._out.name} has no worker for rooms: {self._jobs.worker_error}"
+                f"not applied: {self._out.name} has no worker for rooms: {self._jobs.worker_error}"
             )
             self.runner.answer(caller, Refusal(503, "no worker", detail))
             return
@@ -537,7 +547,7 @@ class RoomService:
             self.claims.start(name, "died", messages=(message,), floor=fence.number)
         else:
             capacity_detail = (
-                f"not done: this node runs as many rooms as it may ({self._config.rooms_max})"
+                f"not applied: this node already runs the maximum of {self._config.rooms_max} rooms"
             )
             self.runner.answer(caller, Refusal(503, "too many rooms", capacity_detail))
         self._schedule_tick()
@@ -589,7 +599,7 @@ class RoomService:
             return
         is_home = self.homes.home(handoff.room) == self._out.name and not self._members.leaving
         if not (self.possible and is_home):
-            reason = f"{self._out.name} does not take it for its home"
+            reason = f"{self._out.name} does not consider itself the room's home"
             ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
             self._out.send(sender, self._members.address(sender), "stream", ack)
             return
@@ -778,4 +788,7 @@ class RoomService:
             return ""
         process = next(iter(self.running.values()))
         more = f" and {len(self.running) - 1} more" if len(self.running) > 1 else ""
-        return f"{process.to or self.homes.home(process.name) or 'a node'} to take room {process.name}{more}"
+        return (
+            f"{process.to or self.homes.home(process.name) or 'a node'} to take over room "
+            f"{process.name}{more}"
+        )

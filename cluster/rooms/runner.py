@@ -401,7 +401,7 @@ class CallNumbers:
 OnStored = Callable[[ClientResponse], None]
 
 UNKNOWN_OUTCOME = Refusal(
-    504, "unknown", "nobody knows whether it was done: the room did not answer in time"
+    504, "unknown", "the outcome is unknown: the room did not respond in time"
 )
 
 
@@ -477,7 +477,10 @@ class RoomRunner:
 
     def refuse_full(self, caller: Caller, room: str) -> None:
         self._refused += 1
-        detail = f"not done: {self.config.mailbox_max} messages wait in {room}, try again later"
+        detail = (
+            f"not applied: the mailbox of {room} is full ({self.config.mailbox_max} messages). "
+            "Try again later"
+        )
         self.answer(caller, Refusal(503, "mailbox full", detail))
 
     # --- messages -------------------------------------------------------------------------------
@@ -560,11 +563,13 @@ class RoomRunner:
         try:
             result = process.step(message, now)
         except UnknownMessageError as error:
-            self.answer(message.caller, Refusal(400, "not understood", f"not done: {error}"[:256]))
+            self.answer(
+                message.caller, Refusal(400, "not understood", f"not applied: {error}"[:256])
+            )
             return
         except Exception as error:  # A bug in a behaviour crashes only its room.
             detail = _crash_message(error)
-            self.answer(message.caller, Refusal(500, "crashed", f"not done: {detail}"))
+            self.answer(message.caller, Refusal(500, "crashed", f"not applied: {detail}"))
             self.on_crash(process, detail)
             return
         self.take(process, result)
@@ -662,7 +667,8 @@ class RoomRunner:
         of the discarded changes has been acknowledged.
         """
         detail = (
-            f"not done: the room's state would be {size} of {self.config.state_bytes_max} bytes"
+            f"not applied: the room's state would be {size} bytes, and the limit is "
+            f"{self.config.state_bytes_max}"
         )
         waiting, process.waiting = process.waiting, []
         process.events.clear()
@@ -772,7 +778,7 @@ class RoomRunner:
         if message is None or self.running.get(process.name) is not process:
             return
         if isinstance(response, WriteResponse) and response.outcome == "ok":
-            closed = Refusal(404, "no such room", f"{process.name} was closed meanwhile")
+            closed = Refusal(404, "no such room", f"{process.name} was closed during the call")
             waiting, process.waiting = process.waiting, []
             self.remove(process, "closed")
             for waiter in waiting:

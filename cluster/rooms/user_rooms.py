@@ -75,7 +75,9 @@ class UserRooms:
                 on_result(result)
                 return
             self.failures.record_failure(room, result, self._out.now)
-            self.jobs.warn(f"{room} is merged by the default rule: {result.detail}")
+            self.jobs.warn(
+                f"the states of {room} are combined with the default merge: {result.detail}"
+            )
             fallback = replace(job, callback="default-merge")
             self.jobs.submit(PendingJob(behaviour, lambda: fallback, finish))
 
@@ -173,7 +175,7 @@ class UserRooms:
                 self._runner.acknowledge(process, message, result.reply)
             return
         if message is not None:
-            self._runner.answer(message.caller, refusal_for(result, "not done"))
+            self._runner.answer(message.caller, refusal_for(result, "not applied"))
         if message is None or result.failure not in ("rejected", "too-large"):
             self.failures.record_failure(process.name, result, self._out.now)
             self._runner.on_crash(process, result.detail)

@@ -289,7 +289,7 @@ def test_lost_and_stale_agree_with_the_definition_looked_up_pair_by_pair(
 def test_wording_of_unexplained_values() -> None:
     history = book(refused(write("a", 0, 10)), read(20, 30, "a", "b", "x"), write("b", 40, 50))
     assert {value.code: value.why for value in history.nowhere(None)} == {
-        "write-rejected": "its write was refused",
+        "write-rejected": "its write was rejected",
         "written-later": "its write began later",
-        "never-written": "nobody wrote it",
+        "never-written": "no client wrote it",
     }

@@ -284,7 +284,7 @@ class Late(JsonRoom):
         assert BEHAVIOURS["late"].merge(b"{}", b'{"a":1}') == b'{"a":1}'
     crash, merge = caplog.messages
     assert re.search(r"party .* ZeroDivisionError: .* 5 .*late\.py", crash)
-    assert re.search(r"late,.* KeyError: 'x' .* 6 .*late\.py", merge)
+    assert re.search(r"late .* KeyError: 'x' .* 6 .*late\.py", merge)
 
 
 def test_a_message_that_is_no_json_is_refused(tmp_path: Path) -> None:
