@@ -278,7 +278,7 @@ def test_a_timer_of_another_word_means_nothing() -> None:
 def test_no_bytes_from_anybody_crash_a_quiz(message: bytes) -> None:
     # Hypothesis also tries texts that it finds in our sources: some of them are good messages.
     for handle in (QUIZ.handle_call, QUIZ.handle_cast):
-        with suppress(UnknownMessageError):
+        with suppress(UnknownMessageError, CrashAskedError):
             handle(with_question(), message, moment())
 
 
