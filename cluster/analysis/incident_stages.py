@@ -182,6 +182,8 @@ class Incident(Struct, frozen=True):
     """Whether the subject returned and failed again before recovery finished. The second failure is
     a separate incident.
     """
+    declarations: tuple[tuple[NodeId, int], ...] = ()
+    """In a network partition, each node that declared the subject dead, and when it first did."""
 
     def stage(self, name: StageName) -> IncidentStage:
         """Return the named stage. A stage that doesn't apply to this cluster is returned as
@@ -239,6 +241,7 @@ class IncidentUpdate:
         self.views = cluster.observers(incident.subject)
         self.ended = incident.ended
         self.false_alarm = incident.false_alarm
+        self.declarations = incident.declarations
         self.accusing = {n: o for n, o in self.views.items() if SUSPECT <= o.state <= REMOVED}
         """Opinions that consider the subject suspect, dead or removed, in any epoch."""
         accusers = len(self.accusing)
@@ -327,6 +330,15 @@ class IncidentUpdate:
         if self.stages[name].count != number:
             self._put(replace(self.stages[name], count=number))
 
+    def record_declarations(self, opinions: Mapping[NodeId, Opinion]) -> None:
+        """Record when each node declared the subject dead, before its opinion changes again."""
+        known = dict(self.declarations)
+        self.declarations += tuple(
+            (name, opinion.since)
+            for name, opinion in sorted(opinions.items())
+            if opinion.state is MemberState.DEAD and name not in known
+        )
+
     def finish(self, at: int, *, false_alarm: bool = False) -> None:
         """Close the incident by ending its open stages and skipping those that haven't begun."""
         for name in list(self.stages):
@@ -339,7 +351,8 @@ class IncidentUpdate:
         """Return the updated incident, or the original object if nothing has changed."""
         stages = tuple(self.stages.values())
         old = self.incident
-        if (stages, self.ended, self.confirmed) == (old.stages, old.ended, old.confirmed):
+        state = stages, self.ended, self.confirmed, self.declarations
+        if state == (old.stages, old.ended, old.confirmed, old.declarations):
             return old
         return replace(
             old,
@@ -347,6 +360,7 @@ class IncidentUpdate:
             ended=self.ended,
             false_alarm=self.false_alarm,
             confirmed=self.confirmed,
+            declarations=self.declarations,
         )
 
     def _put(self, stage: IncidentStage) -> None:
@@ -538,6 +552,8 @@ def _update_detection(update: IncidentUpdate) -> None:
     if suspected.open or not update["dead"].began:
         update.end("suspected", dead[declarer].since, declarer)
         update.begin("dead", max(dead[declarer].since, suspected.began), declarer)
+    if update.incident.fault == "partition":
+        update.record_declarations(_current_accusations(update, dead))
     unaware = [n for n in update.views if n not in dead]
     if unaware:
         update.wait(
