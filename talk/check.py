@@ -157,7 +157,7 @@ def _add_unplayed_claims(slide: Slide, judgements: tuple[Judgement, ...]) -> tup
 
 
 def _unknown_result(claim: DeckClaim) -> Judgement:
-    return Judgement(claim, "unknown", f"{claim.pair} was not played")
+    return Judgement(claim, "unknown", f"the experiment {claim.pair} did not run")
 
 
 async def _run_slide(performance: Performance, on_step: Callable[[Performance], None]) -> str:
@@ -182,7 +182,7 @@ async def _run_slide(performance: Performance, on_step: Callable[[Performance], 
             idle_us = 0
             on_step(performance)
             performance.forward()
-            assert director.place == index, "a key that shows more stays on its slide"
+            assert director.place == index, "revealing the next step must not change the slide"
             continue
         elif (
             not _has_pending_condition(performance)

@@ -39,19 +39,19 @@ def tried(args: argparse.Namespace, deck: Deck) -> None:
         "--export": args.export,
         "--rehearse": args.rehearse,
     }
-    taken = {os.path.realpath(file): f"the deck's {file}" for file in _source_files(deck)}
+    taken = {os.path.realpath(file): f"the deck file {file}" for file in _source_files(deck)}
     if args.recorded is not None:
-        taken[os.path.realpath(args.recorded)] = "the recording that --from tells"
+        taken[os.path.realpath(args.recorded)] = "the recording given with --from"
     for option, path in outputs.items():
         if path is None:
             continue
         real = os.path.realpath(path)
         if real in taken:
             raise CommandError(
-                f"{option} {path} would overwrite {taken[real]}: name another file", WRONG_CALL
+                f"{option} {path} would overwrite {taken[real]}; choose another file", WRONG_CALL
             )
         if not is_device(path):
-            taken[real] = f"what {option} writes"
+            taken[real] = f"the output of {option}"
         if option == "--rehearse":
             _check_new_file(path)
             _check_writable(beside(path))
@@ -67,14 +67,14 @@ def _source_files(deck: Deck) -> list[str]:
 def _check_new_file(path: Path) -> None:
     """Raise `CommandError` if the path exists or isn't writable. Recordings are never overwritten."""
     if path.exists() or path.is_symlink():
-        raise CommandError(f"{path} is there already: choose another name", NOT_FINE)
+        raise CommandError(f"{path} already exists; choose another name", NOT_FINE)
     _check_writable(path)
 
 
 def _check_writable(path: Path) -> None:
     """Raise `CommandError` if the path isn't writable. The check leaves the file system unchanged."""
     if path.exists() and not path.is_dir() and not path.is_file() and not is_device(path):
-        raise CommandError(f"{path} is a pipe or a socket: name a file", WRONG_CALL)
+        raise CommandError(f"{path} is a pipe or a socket; specify a regular file", WRONG_CALL)
     existed = path.exists()
     try:
         with path.open("ab"):
@@ -95,13 +95,16 @@ def save(path: Path, text: str) -> None:
 
 def _write_error(path: Path, error: OSError) -> CommandError:
     return CommandError(
-        f"{path} cannot be written: {error.strerror or error}; name another", NOT_FINE
+        f"cannot write {path}: {error.strerror or error}; choose another path", NOT_FINE
     )
 
 
 # --- keywords, --lint and plain-text output --------------------------------------------------------
 
-READ_OUT: Final = "The stage needs a terminal that can draw. --export FILE.html makes a page of it, with what was measured."
+READ_OUT: Final = (
+    "The presentation needs an interactive terminal. Use --export FILE.html to save the slides "
+    "and their measurements as a web page."
+)
 TEXT_WIDTH: Final = 100
 """Maximum width of slides that are printed as plain text, in columns."""
 DECK_WRONG: Final = 3
@@ -135,7 +138,10 @@ def complaints(deck: Deck) -> list[Complaint]:
     files = list(dict.fromkeys([deck.path, *(slide.path for slide in deck.slides)]))
     warnings = [*lint(deck), *overflowing(deck)]
     if deck.fallback and not (Path(deck.path).parent / deck.fallback).exists():
-        missing = f"there is no {deck.fallback} to fall back to yet: --rehearse {deck.fallback}"
+        missing = (
+            f"the fallback recording {deck.fallback} does not exist; create it with --rehearse "
+            f"{deck.fallback}"
+        )
         warnings.append(Complaint(1, missing, "fallback", deck.path))
     warnings += [warning for path in files for warning in refused(from_disk(path), path)]
     return sorted(warnings, key=lambda warning: (files.index(warning.path), warning.line))
@@ -156,7 +162,7 @@ def lint(path: Path) -> int:
         raise CommandError("\n".join(map(str, errors)), DECK_WRONG)
     deck = open_deck(str(path), measures=known, pairs=pairs)
     warnings = complaints(deck)
-    lines = [str(complaint) for complaint in warnings] or [f"{deck.path}: nothing to complain of"]
+    lines = [str(complaint) for complaint in warnings] or [f"{deck.path}: no problems found"]
     show([*lines, *filter(None, [speech(deck)])])
     return NOT_FINE if warnings else FINE
 
@@ -172,9 +178,13 @@ def shipped(deck: Deck) -> Path:
     if deck.fallback and path.exists():
         return path
     reason = (
-        f"there is no {path} yet" if deck.fallback else "this deck names none (fallback: FILE.rec)"
+        f"{path} does not exist"
+        if deck.fallback
+        else "this deck has no `fallback: FILE.rec` setting"
     )
-    raise CommandError(f"--recorded: {reason}; --rehearse FILE.rec makes one", WRONG_CALL)
+    raise CommandError(
+        f"--recorded: {reason}; create a recording with --rehearse FILE.rec", WRONG_CALL
+    )
 
 
 def recorded(deck: Deck, path: Path, *, real: bool) -> RecordedBackend:
@@ -233,7 +243,7 @@ def rehearsed(deck: Deck, path: Path, prog: str, *, paced: bool) -> Generator[Re
     try:
         rehearsal = Rehearsal(path, deck, now_us())
     except FileExistsError:
-        raise CommandError(f"{path} is there already: choose another name", NOT_FINE) from None
+        raise CommandError(f"{path} already exists; choose another name", NOT_FINE) from None
     except OSError as error:
         raise CommandError(f"{path}: {error.strerror or error}", NOT_FINE) from None
     try:
@@ -242,13 +252,16 @@ def rehearsed(deck: Deck, path: Path, prog: str, *, paced: bool) -> Generator[Re
     except OSError as error:
         raise CommandError(f"{path}: {error.strerror or error}", NOT_FINE) from None
     if rehearsal.trouble:
-        warn(f"{path}: {rehearsal.trouble}: the talk is not in it to its end")
+        warn(f"{path}: {rehearsal.trouble}; the recording is incomplete")
         if path.stat().st_size:
-            warn(f"make room, then mend what there is: {prog} record --repair {path}")
+            warn(
+                f"free some disk space, then repair the recording with: {prog} record --repair "
+                f"{path}"
+            )
         return
-    say(f"{path}: {rehearsal.facts:,} facts of {len(rehearsal.timing.slides)} slides")
+    say(f"{path}: recorded {rehearsal.facts:,} facts for {len(rehearsal.timing.slides)} slides")
     if rehearsal.timing.slides and paced:
         try:
-            say(f"how long they took is kept in {keep(deck, rehearsal.timing)}")
+            say(f"saved the slide timings to {keep(deck, rehearsal.timing)}")
         except TimingError as error:
             say(str(error))

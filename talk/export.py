@@ -195,10 +195,10 @@ def stage_scene(performance: Performance, *, zone_us: int = 0, elapsed_s: int = 
 # appear in sequence.
 
 STATES: Final = {
-    "held": "it held",
+    "held": "passed",
     "pending": "still pending",
-    "broken": "it is broken",
-    "unknown": "not known in time",
+    "broken": "failed",
+    "unknown": "not measured in time",
 }
 
 
@@ -294,7 +294,7 @@ def _claims_html(report: SlideReport) -> str:
         f"<td>{escape(j.text)}</td><td>{escape(found(j))}</td><td>{escape(bound(j))}</td></tr>"
         for j in report.judgements
     ]
-    head = "<tr><th></th><th>claim</th><th>measured</th><th>it had to be</th></tr>"
+    head = "<tr><th></th><th>claim</th><th>measured</th><th>expected</th></tr>"
     return f"<table class='claims'>{head}{''.join(rows)}</table>\n"
 
 
@@ -342,7 +342,7 @@ class PageExport:
         cli_files.save(self._path, content)
         say(f"{self._path}: {len(shots)} steps, {len(content) / 1e6:.1f} MB")
         if self._films.trouble:
-            say(f"without its films: {self._films.trouble}")
+            say(f"the animations were not exported: {self._films.trouble}")
 
     async def stop(self) -> None:
         await self._films.stop()

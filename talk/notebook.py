@@ -42,7 +42,7 @@ def notebook(report: DeckReport, *, seed: int, notes: bool = False) -> str:
     parts = [f"# {deck.title or 'A talk'}"]
     if project is not None:
         parts.append(_code_cell(_program_source(project)))
-    parts.append("## " + (deck.sub_title or "What was claimed, and what was measured"))
+    parts.append("## " + (deck.sub_title or "Claims and measurements"))
     parts.append(
         f"Each claim was measured when this notebook was written: {total(report)}, seed {seed}."
     )
@@ -169,4 +169,4 @@ def _claims_table(report: SlideReport) -> str:
     if not report.judgements:
         return ""
     rows = [(mark_of(j), j.text, found(j), bound(j)) for j in report.judgements]
-    return _format_table([("", "claim", "measured", "it had to be"), *rows])
+    return _format_table([("", "claim", "measured", "expected"), *rows])

@@ -109,9 +109,9 @@ def known(deck: Deck) -> TalkTimings:
     except FileNotFoundError:
         return UNKNOWN
     except OSError as error:
-        raise TimingError(f"{path} cannot be read: {error.strerror}") from None
+        raise TimingError(f"cannot read {path}: {error.strerror}") from None
     except UNDECODABLE as error:
-        raise TimingError(f"{path} holds no rehearsals' times: {error}") from None
+        raise TimingError(f"{path} is not a valid rehearsal timings file: {error}") from None
 
 
 def keep(deck: Deck, timing: TalkTiming) -> Path:
@@ -125,7 +125,7 @@ def keep(deck: Deck, timing: TalkTiming) -> Path:
         temporary.write_bytes(msgspec.json.format(msgspec.json.encode(timings), indent=1))
         temporary.replace(path)
     except OSError as error:
-        raise TimingError(f"{path} cannot be written: {error.strerror}") from None
+        raise TimingError(f"cannot write {path}: {error.strerror}") from None
     return path
 
 
@@ -216,7 +216,7 @@ class Rehearsal:
             write()
         except OSError as error:
             self.trouble = error.strerror or str(error)
-            self.complain(f"nothing is recorded any more: {self.trouble}")
+            self.complain(f"recording stopped: {self.trouble}")
 
     # --- finishing ---------------------------------------------------------------------------------
 

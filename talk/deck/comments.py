@@ -82,14 +82,14 @@ def comment(
     """Parse an HTML comment that starts on `line` into commands and settings."""
     body = text.strip()
     if not body.startswith("<!--"):
-        raise source.error(line, f"HTML is not shown: {shown(body)}; write Markdown")
+        raise source.error(line, f"HTML is not supported: {shown(body)}; use Markdown")
     inside, end, after = body[4:].partition("-->")
     if not end:
         raise source.error(line, "this comment is never closed; end it with -->")
     if after.strip():
         raise source.error(
             line + (body[:4] + inside).count("\n"),
-            f"a comment stands on lines of its own; move {shown(after)} to the next line",
+            f"a comment must be on lines of its own; move {shown(after)} to the next line",
         )
     content = inside.strip()
     first = line + inside[: len(inside) - len(inside.lstrip())].count("\n")
@@ -126,12 +126,12 @@ def _parse_command(
         return [DeckCommand("talk", line=line, one_line="\n" not in content), *talk]
     if name not in COMMANDS and name not in NO_EFFECT:
         hint = instead(name, (*COMMANDS, "talk"))
-        raise source.error(line, f"{shown(content)} is no command; {hint}")
+        raise source.error(line, f"unknown command {shown(content)}; {hint}")
     if name in NO_EFFECT:
         return []
     if name in BARE:
         if colon:
-            raise source.error(line, f"{name} stands alone: <!-- {name} -->")
+            raise source.error(line, f"{name} takes no value; write <!-- {name} -->")
         return [DeckCommand(name, line=line)]
     if not colon:
         raise source.error(line, f"{name} needs a value: <!-- {name}: {_example_value(name)} -->")
@@ -141,7 +141,9 @@ def _parse_command(
         return [DeckCommand(name, value, line)]
     if _is_string_list(value):
         return [DeckCommand(name, list(value), line)]
-    raise source.error(line, f"{name} is written <!-- {name}: {_example_value(name)} -->")
+    raise source.error(
+        line, f"invalid value for {name}; write <!-- {name}: {_example_value(name)} -->"
+    )
 
 
 def _example_value(name: str) -> str:
@@ -174,14 +176,16 @@ def settings_in(
     if loaded in ("", None):
         return []
     if not _is_map(loaded):
-        raise source.error(line, f"{what} is written `key: value`, not {shown(str(loaded))}")
+        raise source.error(
+            line, f"{what} must contain `key: value` pairs, not {shown(str(loaded))}"
+        )
     settings: list[DeckSetting] = []
     for key, value in loaded.items():
         line_number = line + _key_line_offset(text, str(key))
         with going_on():
             if not isinstance(key, str) or key not in known:
                 hint = instead(str(key), known)
-                raise source.error(line_number, f"{what} has no {shown(str(key))}; {hint}")
+                raise source.error(line_number, f"unknown {what} setting {shown(str(key))}; {hint}")
             settings += _parse_setting(source, key, value, line_number)
     return settings
 
@@ -197,7 +201,7 @@ def _parse_setting(
         return [DeckSetting(key, [f"{name}={on}" for name, on in value.items()], line_number)]
     if key in FRONT_NO_EFFECT:
         return []
-    raise source.error(line_number, f"{key} is one value, not {shown(str(value))}")
+    raise source.error(line_number, f"{key} must be a single value, not {shown(str(value))}")
 
 
 def _key_line_offset(text: str, key: str) -> int:
@@ -255,17 +259,16 @@ def _load_yaml(source: DeckSource, text: str, line: int) -> object:
         raise source.error(line, f"this YAML {error}, which a deck doesn't allow") from None
     except yaml.MarkedYAMLError as error:
         line_number = error.problem_mark.line if error.problem_mark else 0
-        reason = error.problem or "it cannot be read"
+        reason = error.problem or "syntax error"
         raise source.error(
-            line + line_number,
-            f"this is not YAML ({reason}); put a text with a colon in it in quotes",
+            line + line_number, f"invalid YAML ({reason}); put text that contains a colon in quotes"
         ) from None
     except (
         yaml.YAMLError,
         ValueError,
         OverflowError,
     ):  # `chr` rejects an escape that is too large.
-        raise source.error(line, f"this is not YAML: {shown(text)}") from None
+        raise source.error(line, f"invalid YAML: {shown(text)}") from None
 
 
 def _is_map(value: object) -> TypeGuard[Mapping[object, object]]:

@@ -54,7 +54,7 @@ def between(text: str, first: int, last: int) -> tuple[str, ...]:
     lines = text.expandtabs(4).splitlines()
     last = last or len(lines)
     if not 1 <= first <= last <= len(lines):
-        raise CutError(f"has lines 1 to {len(lines)}, not {first} to {last}")
+        raise CutError(f"has {len(lines)} lines, so the range {first} to {last} is invalid")
     return _dedent(lines[first - 1 : last])
 
 
@@ -103,7 +103,10 @@ def _dedent(lines: Sequence[str]) -> tuple[str, ...]:
 def _describe_mismatch(lines: Sequence[str], begins: str, matches: Sequence[int]) -> str:
     if matches:
         line_numbers = ", ".join(str(index + 1) for index in matches[:5])
-        return f"has {len(matches)} lines that begin with “{_truncate(begins)}” ({line_numbers}): write more of it"
+        return (
+            f"has {len(matches)} lines that begin with “{_truncate(begins)}” ({line_numbers}); use a "
+            "longer prefix"
+        )
     start = begins[:SAID_MAX]
     texts = (line.strip() for line in lines[:_HINT_LINES_MAX])
     lines_by_prefix = {text[: max(len(start), 8)]: text for text in texts if text}

@@ -98,7 +98,9 @@ class DeckSource:
         tokens: list[DeckWord] = []
         for match in _WORD.finditer(text):
             if match[2]:
-                raise self.error(line, 'a " is opened and never closed; end the caption with "')
+                raise self.error(
+                    line, 'this quotation mark is never closed; end the caption with "'
+                )
             if match[1] is not None:
                 tokens.append(DeckWord(re.sub(r"\\(.)", r"\1", match[1]), quoted=True))
             elif not match[0].startswith("#") or match[0][1:2].strip():
@@ -111,7 +113,7 @@ class DeckSource:
         quoted = next((word for word in tokens if word.quoted), None)
         if quoted is not None:
             raise self.error(
-                line, f"nothing is quoted here; write {shown(quoted.text)} without quotes"
+                line, f"quotes are not allowed here; write {shown(quoted.text)} without quotes"
             )
         return [word.text for word in tokens]
 
@@ -123,7 +125,7 @@ class DeckSource:
         if match is None:
             hint = f"{text}s" if re.fullmatch(NUMBER, text) else "3s, 500ms or 2min"
             raise self.error(
-                line, f"{what} is a time with its unit, as in {hint}, not {shown(text)}"
+                line, f"{what} must be a duration with a unit, as in {hint}, not {shown(text)}"
             )
         us = number(match[1]) * US[match[2]]
         if (
@@ -153,7 +155,7 @@ def instead(word: str, known: Iterable[str]) -> str:
     if similar:
         return f"did you mean {similar[0]}?"
     if len(names) > _LISTED_MAX:
-        return "talk --words lists them"
+        return "run `talk --keywords` for the valid names"
     return f"write one of: {', '.join(names)}"
 
 
@@ -194,7 +196,8 @@ def predicate(source: DeckSource, text: str, line: int, measures: Measures | Non
     if parts is None:
         raise source.error(
             line,
-            f"{shown(text)} compares nothing; write MEASURE, one of > >= < <= =, and a number or `all`",
+            f"{shown(text)} has no comparison; write a measure, one of > >= < <= =, and a "
+            "number or `all`",
         )
     left, right = parts["left"].split(), parts["right"].strip()
     beam = left[:1] == [BEAM]
@@ -224,22 +227,22 @@ def _parse_relation(source: DeckSource, text: str, line: int) -> Relation:
         if relation == text:
             return relation
     hint = _OPERATOR_SUGGESTIONS.get(text, "one of > >= < <= =")
-    raise source.error(line, f"{shown(text)} is no comparison; write {hint}")
+    raise source.error(line, f"unknown comparison operator {shown(text)}; write {hint}")
 
 
 def _find_measure(
     source: DeckSource, words: list[str], line: int, measures: Measures | None
 ) -> MeasureSignature | None:
     if not words:
-        raise source.error(line, "a condition begins with what is measured, as in `deaths = 0`")
+        raise source.error(line, "a condition must start with a measure, as in `deaths = 0`")
     name, args = words[0], words[1:]
     if measures is None:
         if not _NAME.fullmatch(name):
-            raise source.error(line, f"{shown(name)} is not the name of a measure")
+            raise source.error(line, f"{shown(name)} is not a valid measure name")
         return None
     known = measures.get(name)
     if known is None:
-        raise source.error(line, f"{shown(name)} is not measured; {instead(name, measures)}")
+        raise source.error(line, f"unknown measure {shown(name)}; {instead(name, measures)}")
     _check_measure_arguments(source, name, args, known, line)
     return known
 
@@ -251,12 +254,14 @@ def _check_measure_arguments(
     minimum = sum(not arg.startswith("[") for arg in parameters)
     if not minimum <= len(args) <= len(parameters):
         usage = " ".join((name, *parameters))
-        raise source.error(line, f"write `{usage}`, not {shown(' '.join((name, *args)))}")
+        raise source.error(
+            line, f"wrong number of arguments in {shown(' '.join((name, *args)))}; write `{usage}`"
+        )
     for arg, kind in zip(args, parameters, strict=False):
         if "node" in kind.lower() and not is_node(arg):
-            raise source.error(line, f"{name} is of a node, as in n4, not {shown(arg)}")
+            raise source.error(line, f"{name} takes a node, as in n4, not {shown(arg)}")
         if kind == "ROOM" and not is_room(arg):
-            raise source.error(line, f"{name} is of a room, as in room-7, not {shown(arg)}")
+            raise source.error(line, f"{name} takes a room, as in room-7, not {shown(arg)}")
 
 
 def _parse_bound(source: DeckSource, text: str, unit: str | None, line: int) -> float:
@@ -266,21 +271,24 @@ def _parse_bound(source: DeckSource, text: str, unit: str | None, line: int) -> 
     if match is None:
         actual = shown(text) if text else "nothing"
         raise source.error(
-            line, f"a bound is a number, with a unit if need be, or `all`, not {actual}"
+            line, f"a bound must be `all` or a number with an optional unit, but found {actual}"
         )
     value, given = number(match["number"]), (match["unit"] or "").strip()
     if value < 0:
-        raise source.error(line, f"a bound is not below 0: {shown(text)}; `all` is all there are")
+        raise source.error(
+            line, f"the bound {shown(text)} is negative; use 0 or more, or `all` for the total"
+        )
     if unit is None or not given or _is_same_unit(unit, given):
         # If the measure is unknown, a duration stays in the unit in which it was written.
         return value
     if unit in US and given in US:
         return value * US[given] / US[unit]
-    unit_description = f"in {unit}" if unit else "as a bare number"
+    unit_description = f"in {unit}" if unit else "as a plain number"
     if not unit and given not in US and given != "%":
         return value
     raise source.error(
-        line, f"it is measured {unit_description}, so {shown(text)} cannot be its bound"
+        line,
+        f"the bound {shown(text)} has the wrong unit, because the value is measured {unit_description}",
     )
 
 
@@ -299,31 +307,37 @@ _OPTION: Final = re.compile(r"([a-z][a-z0-9-]*)=(\S+)")
 def live(source: DeckSource, words: list[str], line: int, pairs: frozenset[str] | None) -> Live:
     """Parse a live diagram. `pairs` has the valid experiment names, or is None to accept any name."""
     if not words:
-        raise source.error(line, f"say what is shown; {instead('', LIVES)}")
+        raise source.error(line, f"missing diagram name; {instead('', LIVES)}")
     kind = LIVES.get(words[0])
     if kind is None:
-        raise source.error(line, f"{shown(words[0])} cannot be shown; {instead(words[0], LIVES)}")
+        raise source.error(line, f"unknown diagram {shown(words[0])}; {instead(words[0], LIVES)}")
     subjects = [word for word in words[1:] if "=" not in word]
     options: dict[str, str] = {}
     for word in words[1:]:
         if "=" in word:
             match = _OPTION.fullmatch(word)
             if match is None:
-                raise source.error(line, f"an option is written key=value, not {shown(word)}")
+                raise source.error(
+                    line, f"an option must have the form key=value, not {shown(word)}"
+                )
             if match[1] in options:
                 raise source.error(line, f"{match[1]} is given twice")
             options[match[1]] = match[2]
     place = _parse_placement(source, options.pop("place", kind.place), line)
     subject = _parse_subject(source, kind, subjects, line)
     if kind.name == "pair" and pairs is not None and subject not in pairs:
-        raise source.error(line, f"there is no pair {shown(subject)}; {instead(subject, pairs)}")
+        raise source.error(line, f"unknown experiment {shown(subject)}; {instead(subject, pairs)}")
     if kind.name == BEAM and subject and subject not in BEAM_PICTURES:
         hint = instead(subject, BEAM_PICTURES)
-        raise source.error(line, f"there is no picture {shown(subject)} of BEAM nodes; {hint}")
+        raise source.error(line, f"unknown BEAM diagram {shown(subject)}; {hint}")
     if kind.name == "overlay" and subject and subject not in OVERLAYS:
-        raise source.error(line, f"there is no wave {shown(subject)}; {instead(subject, OVERLAYS)}")
+        raise source.error(
+            line, f"unknown overlay wave {shown(subject)}; {instead(subject, OVERLAYS)}"
+        )
     if kind.name == "phone" and subject not in ("", AUDIT):
-        raise source.error(line, f"write `phone` or `phone {AUDIT}`, not {shown(subject)}")
+        raise source.error(
+            line, f"unexpected argument {shown(subject)}; write `phone` or `phone {AUDIT}`"
+        )
     return Live(kind.name, subject, options, place, line)
 
 
@@ -332,11 +346,10 @@ def _parse_subject(source: DeckSource, kind: PictureKind, subjects: list[str], l
     if len(subjects) > len(parameters):
         usage = " ".join((kind.name, *parameters))
         raise source.error(
-            line,
-            f"write `{usage}`: {kind.name} has no place for {shown(subjects[len(parameters)])}",
+            line, f"unexpected argument {shown(subjects[len(parameters)])}; write `{usage}`"
         )
     if not subjects and parameters and not parameters[0].startswith("["):
-        raise source.error(line, f"say of what: `{kind.name} {kind.takes}`")
+        raise source.error(line, f"missing argument; write `{kind.name} {kind.takes}`")
     return subjects[0] if subjects else ""
 
 
@@ -344,7 +357,7 @@ def _parse_placement(source: DeckSource, text: str, line: int) -> Place:
     for place in PLACES:
         if place == text:
             return place
-    raise source.error(line, f"a picture's place is {', '.join(PLACES)}, not {shown(text)}")
+    raise source.error(line, f"place must be one of {', '.join(PLACES)}, not {shown(text)}")
 
 
 OTHERS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
@@ -382,7 +395,7 @@ class BlockContext(Struct, frozen=True):
             if self.mistakes is None:
                 raise
             if len(self.mistakes) >= MISTAKES_MAX:
-                message = f"reading stopped after {MISTAKES_MAX} mistakes; fix those first"
+                message = f"parsing stopped after {MISTAKES_MAX} errors; fix those first"
                 raise DeckLimitError(message, error.line) from None
             self.mistakes.append(error)
 
@@ -414,7 +427,7 @@ def cue(context: BlockContext, lines: list[tuple[int, str]], line: int) -> CueBl
     if not entries and context.found > errors_before:
         return CueBlock(None, None)
     if not entries:
-        raise source.error(line, "an empty cue does nothing; write a step in it, or leave it out")
+        raise source.error(line, "this cue block is empty; add a step or remove the block")
     need: Need | None = None
     if _is_need(entries[0][2]):
         line_number, text, _ = entries.pop(0)
@@ -428,7 +441,7 @@ def cue(context: BlockContext, lines: list[tuple[int, str]], line: int) -> CueBl
         with context.going_on():
             trigger, alias = _parse_trigger(context, source.bare(text, line_number), line_number)
     if not entries:
-        raise source.error(line, "this cue has no step: say what happens, as in `kill n4`")
+        raise source.error(line, "this cue has no steps; add one, such as `kill n4`")
     steps: list[Step] = []
     for line_number, text, words in entries:
         with context.going_on():
@@ -456,7 +469,7 @@ def _parse_need(source: DeckSource, words: list[str], line: int) -> Need:
             fresh = True
         elif key not in ("nodes", "architecture", "rooms", "answers"):
             hint = instead(key, ("nodes", "architecture", "rooms", "answers", "fresh"))
-            raise source.error(line, f"a slide cannot start with {shown(word)}; {hint}")
+            raise source.error(line, f"unknown start option {shown(word)}; {hint}")
         elif key in fields:
             raise source.error(line, f"{key} is given twice")
         else:
@@ -483,7 +496,7 @@ def _parse_architecture(source: DeckSource, text: str, line: int) -> Architectur
         if name == text:
             return name
     hint = instead(text, ARCHITECTURES)
-    raise source.error(line, f"there is no architecture {shown(text)}; {hint}")
+    raise source.error(line, f"unknown architecture {shown(text)}; {hint}")
 
 
 def _parse_integer(
@@ -491,7 +504,7 @@ def _parse_integer(
 ) -> int:
     if not re.fullmatch(r"[0-9]{1,9}", text) or not minimum <= int(text) <= maximum:
         raise source.error(
-            line, f"{label} is a whole number from {minimum} to {maximum}, not {shown(text)}"
+            line, f"{label} must be a whole number from {minimum} to {maximum}, not {shown(text)}"
         )
     return int(text)
 
@@ -499,7 +512,7 @@ def _parse_integer(
 def _parse_rate(source: DeckSource, text: str, line: int) -> float:
     if not re.fullmatch(NUMBER, text) or number(text) > RATE_MAX:
         raise source.error(
-            line, f"answers is how many a second, from 0 to {RATE_MAX:g}, not {shown(text)}"
+            line, f"answers must be a rate per second from 0 to {RATE_MAX:g}, not {shown(text)}"
         )
     return number(text)
 
@@ -510,7 +523,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
         alias, words = words[-1], words[:-2]
         if not ALIAS.fullmatch(alias) or alias == END:
             raise source.error(
-                line, f"{shown(alias)} is no name for a cue; write a word in small letters"
+                line, f"invalid cue name {shown(alias)}; use a lowercase word other than `end`"
             )
     if words[0] == "on":
         words = words[1:]
@@ -521,7 +534,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
         case "key", []:
             return Trigger("key"), alias
         case "after", [time]:
-            delay = source.duration(time, line, "when a cue begins")
+            delay = source.duration(time, line, "the cue's delay")
             return Trigger("after", delay_us=delay), alias
         case "at", [_, *_]:
             condition = predicate(source, " ".join(rest), line, context.measures)
@@ -529,8 +542,8 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
         case _:
             raise source.error(
                 line,
-                "a cue begins `on enter`, `on key`, `after 2s` or `at PREDICATE`, "
-                f"each perhaps `as NAME`, not {shown(' '.join(words) or 'on')}",
+                f"invalid trigger {shown(' '.join(words) or 'on')}; write `on enter`, `on "
+                "key`, `after 2s` or `at PREDICATE`, optionally followed by `as NAME`",
             )
 
 
@@ -540,7 +553,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
 def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: int) -> Step:
     source, first = context.source, words[0].text
     if _is_need(words):
-        raise source.error(line, "what a slide needs stands first in its first cue")
+        raise source.error(line, "the `start` line must be the first line of the slide's first cue")
     if first == "say":
         return Say(_parse_caption(source, words[1:], line), line)
     bare = source.bare(text, line)
@@ -552,15 +565,15 @@ def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: i
             return Show(live(source, rest, line, context.pairs), line)
         case "hide":
             if rest:
-                raise source.error(line, "hide stands alone on its line")
+                raise source.error(line, "hide takes no arguments")
             return Show(None, line)
         case "sleep":
             if len(rest) != 1:
-                raise source.error(line, "say how long: `sleep 2s`")
+                raise source.error(line, "sleep takes one duration, as in `sleep 2s`")
             return Sleep(source.duration(rest[0], line, "sleep"), line)
         case "freeze" | "unfreeze" | "hold":
             if rest:
-                raise source.error(line, f"{first} stands alone on its line")
+                raise source.error(line, f"{first} takes no arguments")
             if first == "hold":
                 return Hold(line)
             return Freeze(first == "freeze", line)
@@ -574,14 +587,16 @@ def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
     if verb is None:
         raise source.error(line, _unknown_step_message(name))
     if not verb.least <= len(args) <= verb.most:
-        usage = f"`{name} {verb.takes}`" if verb.takes else f"`{name}` alone"
-        raise source.error(line, f"write {usage}, not {shown(' '.join(words))}")
+        usage = f"`{name} {verb.takes}`" if verb.takes else f"`{name}` without arguments"
+        raise source.error(
+            line, f"wrong number of arguments in {shown(' '.join(words))}; write {usage}"
+        )
     if name == BEAM:
         _check_beam_action(source, args, line)
     for arg, kind in zip(args, verb.takes.split(), strict=False):
         _check_argument(context, name, arg, kind.strip("[]"), line)
     if len(set(args)) < len(args):
-        raise source.error(line, f"{name} is of two different nodes, not {shown(' '.join(args))}")
+        raise source.error(line, f"{name} takes two different nodes, not {shown(' '.join(args))}")
     return Act(name, tuple(args), line)
 
 
@@ -589,17 +604,19 @@ def _check_beam_action(source: DeckSource, args: list[str], line: int) -> None:
     act, *targets = args
     known = BEAM_ACTS.get(act)
     if known is None:
-        raise source.error(line, f"nobody can {shown(act)} a BEAM node; {instead(act, BEAM_ACTS)}")
+        raise source.error(line, f"unknown BEAM action {shown(act)}; {instead(act, BEAM_ACTS)}")
     if len(targets) != min(1, len(known)) or not set(targets) <= set(known):
-        usage = f"`{BEAM} {act}` alone" if not known else f"`{BEAM} {act} {known[0]}`"
-        hint = f"; there are {known[0]} to {known[-1]}" if known else ""
-        raise source.error(line, f"write {usage}, not {shown(' '.join(args))}{hint}")
+        usage = f"`{BEAM} {act}` without arguments" if not known else f"`{BEAM} {act} {known[0]}`"
+        hint = f" (valid arguments are {known[0]} to {known[-1]})" if known else ""
+        raise source.error(
+            line, f"invalid arguments in {shown(' '.join(args))}; write {usage}{hint}"
+        )
 
 
 def _unknown_step_message(name: str) -> str:
     if name in ("on", "after", "at"):
-        return "a cue begins in one way: open another ```cue for another beginning"
-    return f"{shown(name)} is no step; {instead(name, (*VERBS, *OTHERS))}"
+        return "a cue can have only one trigger; open another ```cue block for this one"
+    return f"unknown step {shown(name)}; {instead(name, (*VERBS, *OTHERS))}"
 
 
 def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line: int) -> None:
@@ -613,7 +630,8 @@ def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line:
             nodes = arg.split(",")
             if not all(is_node(node) for node in nodes) or len(set(nodes)) < len(nodes):
                 raise source.error(
-                    line, f"{name} takes nodes with commas between, as in n1,n2, not {shown(arg)}"
+                    line,
+                    f"{name} takes a comma-separated list of nodes, as in n1,n2, not {shown(arg)}",
                 )
         case "COUNT":
             _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
@@ -623,7 +641,7 @@ def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line:
         case "PAIR":
             if context.pairs is not None and arg not in context.pairs:
                 hint = instead(arg, sorted(context.pairs))
-                raise source.error(line, f"there is no pair {shown(arg)}; {hint}")
+                raise source.error(line, f"unknown experiment {shown(arg)}; {hint}")
         case _:
             _check_value_argument(source, name, arg, kind, line)
 
@@ -639,7 +657,9 @@ def _check_value_argument(source: DeckSource, name: str, arg: str, kind: str, li
                 )
         case "KEEP":
             if arg not in KEEPS:
-                raise source.error(line, f"{name}: {shown(arg)} is no keep; {instead(arg, KEEPS)}")
+                raise source.error(
+                    line, f"{name}: unknown keep mode {shown(arg)}; {instead(arg, KEEPS)}"
+                )
         case "TIME":
             if late_ms_of(arg) < 0:
                 maximum = f"{DELAY_MS_MAX // 1_000}s"
@@ -658,21 +678,23 @@ def _parse_wait(context: BlockContext, words: list[str], line: int) -> Wait:
         words, fallback = words[:-2], True
     if len(words) < 3 or words[-2] != "within":
         raise source.error(
-            line, "say how long at most: `wait PREDICATE within 3s`, perhaps `else fallback`"
+            line,
+            "wait needs a timeout; write `wait PREDICATE within 3s`, optionally followed "
+            "by `else fallback`",
         )
     condition = predicate(source, " ".join(words[:-2]), line, context.measures)
-    within = source.duration(words[-1], line, "the longest wait")
+    within = source.duration(words[-1], line, "the timeout")
     if not within:
-        raise source.error(line, "a wait within no time is always late; write `within 3s`")
+        raise source.error(line, "the timeout must be greater than zero, as in `within 3s`")
     return Wait(condition, within, fallback, line)
 
 
 def _parse_caption(source: DeckSource, words: list[DeckWord], line: int) -> str:
     if len(words) != 1 or not words[0].quoted:
-        raise source.error(line, 'a caption stands in quotes: say "Nobody is in charge."')
+        raise source.error(line, 'a caption must be in quotes, as in: say "Nobody is in charge."')
     text = words[0].text.replace("\\n", "\n").strip()
     if not text:
-        raise source.error(line, "an empty caption says nothing; write it, or leave the line out")
+        raise source.error(line, "this caption is empty; add text or remove the line")
     return text
 
 
@@ -695,7 +717,7 @@ def claim(context: BlockContext, text: str, line: int) -> DeckClaim | None:
         return _parse_pair_claim(context, words, line)
     sentence, colon, rest = text.rpartition(": ")
     if not colon or not sentence.strip() or not rest.strip():
-        raise source.error(line, f"a claim is written {FORMS}, not {shown(text)}")
+        raise source.error(line, f"invalid claim {shown(text)}; write {FORMS}")
     tokens = rest.split()
     predicted = tokens[-2:] == ["as", "predicted"]
     when, alias, within, measured = _parse_timing(
@@ -708,10 +730,10 @@ def claim(context: BlockContext, text: str, line: int) -> DeckClaim | None:
 
 def _parse_pair_claim(context: BlockContext, words: list[str], line: int) -> DeckClaim:
     if len(words) != 2:
-        raise context.source.error(line, "say which: `pair two-masters`")
+        raise context.source.error(line, "pair takes one experiment name, as in `pair two-masters`")
     if context.pairs is not None and words[1] not in context.pairs:
         hint = instead(words[1], sorted(context.pairs))
-        raise context.source.error(line, f"there is no pair {shown(words[1])}; {hint}")
+        raise context.source.error(line, f"unknown experiment {shown(words[1])}; {hint}")
     return DeckClaim("", None, "at", "end", pair=words[1], line=line)
 
 
@@ -732,20 +754,22 @@ def _parse_timing(
             return "at", _parse_cue_name(source, alias, line), 0, measured
         case _:
             raise source.error(
-                line, f"say when it must be so: {FORMS}; {shown(' '.join(words))} says neither"
+                line,
+                f"{shown(' '.join(words))} does not specify when the claim must hold; write "
+                f"{FORMS}",
             )
 
 
 def _parse_deadline(source: DeckSource, text: str, line: int) -> int:
-    us = source.duration(text, line, "the time a claim has")
+    us = source.duration(text, line, "the claim's deadline")
     if not us:
-        raise source.error(line, "within no time nothing can be measured; write `within 3s`")
+        raise source.error(line, "the deadline must be greater than zero, as in `within 3s`")
     return us
 
 
 def _parse_cue_name(source: DeckSource, text: str, line: int) -> str:
     if not ALIAS.fullmatch(text):
-        raise source.error(line, f"{shown(text)} is not the name of a cue")
+        raise source.error(line, f"{shown(text)} is not a valid cue name")
     return text
 
 

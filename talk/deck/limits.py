@@ -48,7 +48,7 @@ class DeckBudget:
         self._used[resource] += amount
         maximum, unit = DECK_LIMITS[resource]
         if self._used[resource] > maximum:
-            raise DeckLimitError(f"a deck has at most {maximum:,} {unit}; shorten it", line)
+            raise DeckLimitError(f"a deck can have at most {maximum:,} {unit}; shorten it", line)
 
 
 def replace_controls(text: str) -> str:

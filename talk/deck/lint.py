@@ -87,9 +87,11 @@ def lint(deck: Deck) -> list[Complaint]:
 
 def _check_empty(slide: Slide) -> Iterator[Complaint]:
     if not (slide.title or slide.blocks or pictures_of(slide)):
-        yield Complaint(slide.line, "this slide shows nothing", "empty")
+        yield Complaint(slide.line, "this slide is empty", "empty")
     if slide.steps and slide.steps > max((block.step for block in slide.blocks), default=0):
-        yield Complaint(slide.line, "nothing is revealed by the last pause of this slide", "empty")
+        yield Complaint(
+            slide.line, "the last pause on this slide reveals nothing; remove it", "empty"
+        )
 
 
 def _check_word_count(slide: Slide) -> Iterator[Complaint]:
@@ -102,12 +104,14 @@ def _check_word_count(slide: Slide) -> Iterator[Complaint]:
     if count > WORDS_MAX:
         yield Complaint(
             slide.line,
-            f"{count} words beside a live picture; {WORDS_MAX} are as many as anybody reads",
+            f"{count} words beside a live diagram are too many to read; use at most {WORDS_MAX}",
             "words",
         )
     if slide.lives and slide.lives[0].place == "whole" and slide.blocks:
         line = slide.blocks[0].line
-        yield Complaint(line, "a whole picture leaves no room for words; place it below", "words")
+        yield Complaint(
+            line, "a full-screen diagram leaves no space for text; use place=below", "words"
+        )
 
 
 # --- speaker notes and timing ----------------------------------------------------------------------
@@ -144,38 +148,45 @@ def speech(deck: Deck) -> str:
         for slide in main_slides
         if 0 < slide.seconds < spoken_s(slide)
     ]
-    summary = f"the notes take {spoken / 60:.0f} of {planned / 60:.0f} minutes to say"
+    summary = (
+        f"reading the notes aloud takes {spoken / 60:.0f} of {planned / 60:.0f} planned minutes"
+    )
     return f"{summary}; longer than planned: {', '.join(overlong)}" if overlong else summary
 
 
 def _check_notes(slide: Slide) -> Iterator[Complaint]:
     if slide.number > 1 and not slide.notes and not slide.still:
-        message = "nothing is noted for the speaker: <!-- speaker_note: what to say -->"
+        message = "this slide has no speaker notes; add <!-- speaker_note: what to say -->"
         yield Complaint(slide.line, message, "note")
 
 
 def _check_slide_plan(slide: Slide) -> Iterator[Complaint]:
     if walked(slide) and not slide.seconds:
         key = "intro" if slide.number == 1 and slide.line == 1 else "plan"
-        yield Complaint(slide.line, f"how long is this slide? talk: {{{key}: 60s}}", "plan")
+        yield Complaint(
+            slide.line, f"this slide has no planned duration; add talk: {{{key}: 60s}}", "plan"
+        )
 
 
 def _check_duration(deck: Deck) -> Iterator[Complaint]:
     planned = sum(slide.seconds for slide in deck.slides if walked(slide))
     if not deck.seconds:
-        yield Complaint(1, "how long is this talk? talk: {duration: 45min}", "plan")
+        yield Complaint(1, "this talk has no duration; add talk: {duration: 45min}", "plan")
     elif planned > deck.seconds:
         yield Complaint(
             1,
-            f"the slides are planned for {planned / 60:.1f} minutes, the talk for "
-            f"{deck.seconds / 60:.1f}",
+            f"the slides are planned for {planned / 60:.1f} minutes, but the talk's "
+            f"duration is {deck.seconds / 60:.1f} minutes",
             "plan",
         )
 
 
 def _check_standalone_slide(slide: Slide) -> Iterator[Complaint]:
     if (slide.question or slide.appendix) and slide.cues and slide.need is None:
-        message = "this slide is jumped to: say which cluster it needs, `start nodes=5`"
+        message = (
+            "a question or appendix slide must specify its cluster; add a line such as `start "
+            "nodes=5`"
+        )
         yield Complaint(slide.cues[0].line, message, "alone")
 
 
@@ -186,10 +197,7 @@ def _check_fallback(deck: Deck) -> Iterator[Complaint]:
     waiting = [slide for slide in deck.slides if any(_wait_steps(slide))]
     if waiting and not deck.fallback:
         numbers = ", ".join(str(slide.number) for slide in waiting)
-        message = (
-            f"when nothing comes of it, there is no way out of slide {numbers}: "
-            "name a recording, talk: {fallback: x.rec}"
-        )
+        message = f"there is no fallback if a wait times out on slide {numbers}; specify a recording with talk: {{fallback: x.rec}}"
         yield Complaint(1, message, "fallback")
 
 
@@ -200,12 +208,14 @@ def _wait_steps(slide: Slide) -> Iterator[Wait]:
 def _check_cues(slide: Slide) -> Iterator[Complaint]:
     entering = [cue for cue in slide.cues if cue.trigger.kind == "enter"]
     for cue in entering[1:]:
-        message = "two cues begin with this slide and would act at once: make them one"
+        message = "two cues start on entering this slide and would run at the same time; merge them"
         yield Complaint(cue.line, message, "unreachable")
     for cue in slide.cues:
         for before, step in zip(cue.steps, cue.steps[1:], strict=False):
             if isinstance(step, Say) and isinstance(before, Say):
-                message = "this caption replaces the one before it at once: wait between them"
+                message = (
+                    "this caption immediately replaces the previous one; add a wait between them"
+                )
                 yield Complaint(step.line, message, "unreachable")
 
 
@@ -215,20 +225,26 @@ def _check_claims(slide: Slide) -> Iterator[Complaint]:
     for claim in slide.claims:
         if claim.pair:
             if claim.pair not in played:
-                message = f"nothing on this slide plays {claim.pair}: write `play {claim.pair}`"
+                message = (
+                    f"this slide never runs the experiment {claim.pair}; add `play "
+                    f"{claim.pair}` to a cue"
+                )
                 yield Complaint(claim.line, message, "undecided")
         elif claim.when == "at" and claim.alias == "end" and not slide.cues:
-            message = "no cue of this slide comes to an end, so nothing decides this"
+            message = "this `at end` claim cannot be evaluated, because the slide has no cues"
             yield Complaint(claim.line, message, "undecided")
         elif claim.alias and claim.alias != "end" and claim.alias not in names:
-            message = f"no cue of this slide is called {claim.alias}, so nothing decides this"
+            message = (
+                f"this claim cannot be evaluated, because the slide has no cue named {claim.alias}"
+            )
             yield Complaint(claim.line, message, "undecided")
         elif claim.when == "within" and not slide.cues:
-            message = "within that time nothing is done on this slide: what should make it so?"
+            message = "this claim has a deadline, but the slide has no cue that could make it true"
             yield Complaint(claim.line, message, "undecided")
         elif claim.when == "within" and _is_trivial_agreement(slide, claim):
             message = (
-                "all still agree when nobody has noticed yet: claim what they find out, or `at end`"
+                "this claim holds trivially, because the nodes still agree until they "
+                "detect the fault; claim what they detect, or use `at end`"
             )
             yield Complaint(claim.line, message, "undecided")
 
@@ -257,7 +273,7 @@ def _check_trigger_nodes(slide: Slide, actions: list[Act], need: Need) -> Iterat
         condition = cue.trigger.predicate
         for name in _node_arguments(condition) if condition and not affects_all_nodes else ():
             if name not in touched and is_node(name) <= need.nodes and _requires_event(condition):
-                message = f"this cue waits for {name}, to which nothing is done"
+                message = f"this cue waits for a change in {name}, but no action affects that node"
                 yield Complaint(cue.line, message, "unreachable")
 
 
@@ -282,7 +298,7 @@ def _check_languages(slide: Slide) -> Iterator[Complaint]:
             block_types = get_close_matches(block.language, (*OURS, FILE), n=1)
             similar = block_types or get_close_matches(block.language, _known_languages(), n=1)
             if similar:
-                message = f"{shown(block.language)} is no language; did you mean {similar[0]}?"
+                message = f"unknown language {shown(block.language)}; did you mean {similar[0]}?"
                 yield Complaint(block.line, message, "language")
 
 
@@ -341,17 +357,14 @@ def _check_presenterm_syntax(
             for item in comment(source, node.content, line):
                 if isinstance(item, DeckCommand) and item.one_line:
                     message = (
-                        "presenterm takes this for a command: put its keys on lines of their own"
+                        "presenterm treats this comment as a command; put each key on its own line"
                     )
                     yield Complaint(item.line, message, "presenterm", source.path)
         case "hr" if not shorthand:
-            message = (
-                "presenterm draws a line here: write <!-- end_slide -->, or set "
-                f"`options: {{{SHORTHAND}: true}}` in the front matter"
-            )
+            message = f"presenterm draws a horizontal line here; write <!-- end_slide -->, or set `options: {{{SHORTHAND}: true}}` in the front matter"
             yield Complaint(line, message, "presenterm", source.path)
         case "fence" if len(node.info.split()) > 1:
-            message = f"presenterm may not know {shown(node.info)}: write the language alone"
+            message = f"presenterm might reject {shown(node.info)}; write only the language"
             yield Complaint(line, message, "presenterm", source.path)
         case _:
             pass

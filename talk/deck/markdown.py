@@ -57,12 +57,12 @@ def blocks(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> list[Blo
         case "html_block":
             raise source.error(
                 line,
-                f"a comment stands on a line of its own, outside of lists: {_quote_node(node)}",
+                f"a comment must be on a line of its own, outside of lists: {_quote_node(node)}",
             )
         case "hr":
-            raise source.error(line, "a slide cannot end inside of a list or a quotation")
+            raise source.error(line, "a slide cannot end inside a list or a quotation")
         case _:
-            raise source.error(line, f"a slide cannot show this: {_quote_node(node)}")
+            raise source.error(line, f"unsupported Markdown: {_quote_node(node)}")
 
 
 def line_of(node: SyntaxTreeNode) -> int:
@@ -102,11 +102,11 @@ def _append_inline(
         case "html_inline":
             raise source.error(
                 line_number,
-                f"{shown(node.content)} stands among words; put it on a line of its own",
+                f"{shown(node.content)} cannot appear inside text; put it on a line of its own",
             )
         case "image":
             raise source.error(
-                line_number, "a terminal shows no image; show something live, or use words"
+                line_number, "images are not supported in a terminal; use a live diagram or text"
             )
         case _:
             for inner in node.children:
@@ -165,7 +165,7 @@ def _code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> Block:
     block_language = language(node) if node.type == "fence" else ""
     if block_language in OURS:
         raise source.error(
-            line_of(node), f"a {block_language} block stands outside of lists and quotations"
+            line_of(node), f"a {block_language} block must be outside of lists and quotations"
         )
     text = node.content.expandtabs(4).rstrip("\n")
     rows = (row.rstrip() for row in text.split("\n"))
@@ -197,7 +197,7 @@ def _check_paragraphs(tokens: list[Token], budget: DeckBudget) -> None:
         line = token.map[0] + 1 if token.map else 1
         if len(token.content) > PARAGRAPH_CHARS_MAX:
             raise DeckLimitError(
-                f"a paragraph has at most {PARAGRAPH_CHARS_MAX:,} characters; split it", line
+                f"a paragraph can have at most {PARAGRAPH_CHARS_MAX:,} characters; split it", line
             )
         budget.spend("markup", len(re.findall(r"[][*_`<&!\\]", token.content)), line)
 

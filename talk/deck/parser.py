@@ -99,9 +99,9 @@ def mistakes(
 def from_disk(path: str) -> str:
     """Return the text of a file. Raises OSError or UnicodeError."""
     if os.path.isdir(path):
-        raise IsADirectoryError(21, "it is a directory, and a deck is a Markdown file", path)
+        raise IsADirectoryError(21, "expected a Markdown file, but found a directory", path)
     if os.path.exists(path) and not os.path.isfile(path):
-        raise OSError(22, "it is a pipe or a device, and a deck is a Markdown file", path)
+        raise OSError(22, "expected a Markdown file, but found a pipe or a device", path)
     text = plain_blanks(decoded(read_file(path, BYTES_MAX)))
     if "\0" in text:
         raise ValueError("a zero byte")
@@ -114,8 +114,8 @@ def _describe_read_error(error: Exception) -> str:
     if isinstance(error, UnknownTextError):
         return f"this file has {error}"
     if not isinstance(error, UnicodeError):
-        return f"this file has {error} in it, and a deck is text"
-    return "this file is not text in UTF-8"
+        return f"this is not a text file, because it contains {error}"
+    return "this file is not valid UTF-8 text"
 
 
 class _Reader:
@@ -151,9 +151,7 @@ class _Reader:
         if (control := CONTROL.search(text)) is not None:
             line = text.count("\n", 0, control.start()) + 1
             name = f"U+{ord(control[0]):04X}"
-            raise source.error(
-                line, f"a control character ({name}) is an order, not text: take it out"
-            )
+            raise source.error(line, f"this line contains a control character ({name}); remove it")
         self._include_stack.append(os.path.normpath(path))
         for node in parse(text, self._budget).children:
             with self._context.going_on():
@@ -167,7 +165,7 @@ class _Reader:
         if path in self._include_stack:
             raise outer.source.error(line, f"{shown(value)} includes itself")
         if self._included > INCLUDES_MAX:
-            raise outer.source.error(line, f"a deck is made of at most {INCLUDES_MAX} files")
+            raise outer.source.error(line, f"a deck can include at most {INCLUDES_MAX} files")
         text = self._load_include(path, value, line)
         self._context = replace(outer, source=DeckSource(path))
         self._draft.context = self._context
@@ -178,7 +176,9 @@ class _Reader:
         """Return the text of an included file. `value` is its path as written in the deck."""
         source = self._context.source
         if self._load is None:
-            raise source.error(line, "here no other file can be included")
+            raise source.error(
+                line, "this deck cannot include files, because it was not loaded from a file"
+            )
         try:
             return self._load(path)
         except (OSError, UnicodeError, ValueError) as error:
@@ -265,7 +265,7 @@ class _Reader:
     def _parse_front_matter(self, node: SyntaxTreeNode, line: int) -> None:
         source = self._context.source
         if len(self._include_stack) > 1:
-            raise source.error(line, "a file that is included has no front matter of its own")
+            raise source.error(line, "an included file cannot have front matter")
         for setting in front_matter(source, node.content, self._context.going_on):
             self._front[setting.key] = setting
 
@@ -273,7 +273,7 @@ class _Reader:
         source, name = self._context.source, language(node)
         if node.info.strip() != name:
             raise source.error(
-                line, f"nothing stands after ```{name}; every parameter goes into the block"
+                line, f"unexpected text after ```{name}; put all parameters inside the block"
             )
         first, end = node.map or (0, 0)
         if end - first < len(node.content.removesuffix("\n").split("\n")) * bool(node.content) + 2:
@@ -295,13 +295,17 @@ class _Reader:
                     self._end_slide(item.line)
                 case "include":
                     if not isinstance(item.value, str):
-                        raise source.error(item.line, "include one file: <!-- include: more.md -->")
+                        raise source.error(
+                            item.line, "include takes one file, as in <!-- include: more.md -->"
+                        )
                     self._include(item.value, item.line)
                 case _:
                     self._draft.command(item)
         elif item.key in DECKS:
             if self._slides or self._draft.said:
-                raise source.error(item.line, f"{item.key} is the deck's: say it before any slide")
+                raise source.error(
+                    item.line, f"{item.key} applies to the whole deck; set it before any slide"
+                )
             self._settings[item.key] = item
         else:
             self._draft.setting(item)
@@ -317,7 +321,7 @@ class _Reader:
             )
             if already_reported:
                 return
-            raise self._context.source.error(line, f"a deck has at most {SLIDES_MAX} slides")
+            raise self._context.source.error(line, f"a deck can have at most {SLIDES_MAX} slides")
         number = len(self._slides) + 1 + self._has_intro
         draft, self._draft = self._draft, SlideDraft(self._context, line + 1)
         with self._context.going_on():
@@ -340,7 +344,7 @@ class _Reader:
         if self._draft.begun:
             self._end_slide(self._draft.line)
         if not self._slides and not self._has_intro and not self._context.found:
-            raise source.error(1, "a deck has at least one slide; write some words")
+            raise source.error(1, "the deck is empty; add at least one slide")
         seconds, fallback = 0.0, ""
         duration = self._settings.get("duration")
         if duration is not None:
@@ -401,7 +405,9 @@ def _select_lines(text: str, settings: Mapping[str, DeckSetting]) -> tuple[str, 
         return joined([cut(text, name) for name in ([value] if isinstance(value, str) else value)])
     numbers = [settings[key].text if key in settings else "" for key in ("start_line", "end_line")]
     if not all(number.isdecimal() or not number for number in numbers):
-        raise CutError(f"has lines by their numbers, not from “{numbers[0]}” to “{numbers[1]}”")
+        raise CutError(
+            f"needs numbers for start_line and end_line, not “{numbers[0]}” and “{numbers[1]}”"
+        )
     first, last = (int(number[:9] or 0) for number in numbers)
     return between(text, first or 1, last)
 

@@ -117,8 +117,8 @@ class SlideDraft:
         if self._blocks or self._lives or self._cues or len(self._titles) > 1:
             raise self._source.error(
                 line,
-                f"{shown(text)} would be a second title: end the slide before it with "
-                "<!-- end_slide -->"
+                f"{shown(text)} would be a second title; end the previous slide with <!-- "
+                "end_slide -->"
                 + (", or leave an empty line above the ---" if underlined == "-" else ""),
             )
         self._mark_content(line)
@@ -127,7 +127,9 @@ class SlideDraft:
     def words(self, found: list[Block], line: int) -> None:
         self._mark_content(line)
         if self._columns and not self._column:
-            raise self._source.error(line, "say in which column this is: <!-- column: 0 -->")
+            raise self._source.error(
+                line, "this content is not in a column; add <!-- column: 0 --> above it"
+            )
         if self._pause_pending:
             self._step, self._pause_pending = self._step + 1, False
         items = self._incremental and any(block.kind in ("item", "number") for block in found)
@@ -162,7 +164,9 @@ class SlideDraft:
         parts = command.value if isinstance(command.value, list) else []
         if len(parts) != COLUMNS or not all(p.isascii() and p.isdigit() and int(p) for p in parts):
             raise self._source.error(
-                command.line, "a slide has two columns: <!-- column_layout: [1, 1] -->"
+                command.line,
+                "column_layout takes the widths of two columns, as in <!-- column_layout: "
+                "[1, 1] -->",
             )
         self._columns = tuple(int(part) for part in parts)
         self._widths = (self._columns[0], self._columns[1])
@@ -171,12 +175,12 @@ class SlideDraft:
     def _select_column(self, value: str, line: int) -> None:
         if not self._columns:
             raise self._source.error(
-                line, "there are no columns yet: write <!-- column_layout: [1, 1] --> above"
+                line, "no columns are defined; add <!-- column_layout: [1, 1] --> above this line"
             )
         if value not in ("0", "1"):
-            raise self._source.error(line, f"columns are 0 and 1, not {shown(value)}")
+            raise self._source.error(line, f"column must be 0 or 1, not {shown(value)}")
         if self._column == int(value) + 1:
-            raise self._source.error(line, "this is that column already")
+            raise self._source.error(line, "this column is already selected")
         self._column = int(value) + 1
 
     def _parse_boolean(self, text: str, line: int, label: str) -> bool:
@@ -184,12 +188,12 @@ class SlideDraft:
             return True
         if text.lower() in FALSE:
             return False
-        raise self._source.error(line, f"{label} is true or false, not {shown(text)}")
+        raise self._source.error(line, f"{label} must be true or false, not {shown(text)}")
 
     def setting(self, said: DeckSetting) -> None:
         """Record a slide setting: `stage`, `part`, `question`, `appendix` or `plan`."""
         if said.key in self._settings:
-            raise self._source.error(said.line, f"{said.key} is said twice of one slide")
+            raise self._source.error(said.line, f"{said.key} is set twice on this slide")
         self._settings[said.key] = said
 
     # --- live, cue and claim blocks ----------------------------------------------------------------
@@ -203,9 +207,12 @@ class SlideDraft:
             if (words := source.bare(text, line_number))
         ]
         if not entries:
-            raise source.error(line, "say what is shown, as in `ring`")
+            raise source.error(line, "missing diagram name; write one such as `ring`")
         if len(entries) > 1:
-            raise source.error(entries[1][0], "one picture a block: open another ```live for it")
+            raise source.error(
+                entries[1][0],
+                "a live block can contain only one diagram; open another ```live block",
+            )
         self._lives.append(live(source, entries[0][1], entries[0][0], self.context.pairs))
 
     def cue(self, lines: Lines, line: int) -> None:
@@ -220,13 +227,16 @@ class SlideDraft:
         if parsed.need is not None:
             if self._need is not None or self._cues:
                 raise self._source.error(
-                    parsed.need.line, "what a slide needs stands first in its first cue"
+                    parsed.need.line,
+                    "the `start` line must be the first line of the slide's first cue",
                 )
             self._need = parsed.need
         if parsed.cue is None:
             return
         if any(other.alias == parsed.cue.alias for other in self._cues if other.alias):
-            raise self._source.error(line, f"two cues are called {shown(parsed.cue.alias)}")
+            raise self._source.error(
+                line, f"two cues are named {shown(parsed.cue.alias)}; rename one of them"
+            )
         self._cues.append(parsed.cue)
 
     def claims_of(self, lines: Lines, line: int) -> None:
@@ -237,7 +247,9 @@ class SlideDraft:
                 if parsed := claim(self.context, text, line_number):
                     claims.append(parsed)
         if not claims and self.context.found == errors_before:
-            raise self._source.error(line, "an empty claim says nothing; leave the block out")
+            raise self._source.error(
+                line, "this claim block is empty; add a claim or remove the block"
+            )
         self._claims += claims
 
     # --- validation --------------------------------------------------------------------------------
@@ -284,7 +296,7 @@ class SlideDraft:
         text = str(setting.value)
         if not (text.isascii() and text.isdigit() and len(text) < 4 and 1 <= int(text) <= maximum):
             raise self._start_source.error(
-                setting.line, f"{key} is a number from 1 to {maximum}, not {shown(text)}"
+                setting.line, f"{key} must be a number from 1 to {maximum}, not {shown(text)}"
             )
         return int(text)
 
@@ -299,7 +311,7 @@ class SlideDraft:
                 with self.context.going_on():
                     raise self._start_source.error(
                         slide_claim.line,
-                        f"no cue of this slide is called {shown(slide_claim.alias)}; {hint}",
+                        f"this slide has no cue named {shown(slide_claim.alias)}; {hint}",
                     )
 
     def _check_names(self, state: DeckState) -> None:
@@ -328,11 +340,11 @@ class SlideDraft:
             with self.context.going_on():
                 if is_node(name) > nodes:
                     raise self._start_source.error(
-                        line, f"there is no {name} here: this slide has n1 to n{nodes}"
+                        line, f"unknown node {name}; this slide has n1 to n{nodes}"
                     )
                 if name not in state.filled and is_room(name) > state.need.rooms:
                     raise self._start_source.error(
-                        line, f"there is no {name} here: this slide has {state.need.rooms} rooms"
+                        line, f"unknown room {name}; this slide has {state.need.rooms} rooms"
                     )
 
     def _conditions(self) -> list[tuple[Predicate, int]]:

@@ -66,14 +66,14 @@ VERBS: Final[dict[str, Verb]] = {
     verb.name: verb
     for verb in (
         *(Verb(f.order or f.kind, *_FAULT_ARGUMENTS[f.takes], f.help) for f in offered("deck")),
-        Verb("put", "COUNT", 1, 1, "write so many answers, and remember which were acknowledged"),
+        Verb("put", "COUNT", 1, 1, "write COUNT quiz answers and record which were acknowledged"),
         Verb("audit", "", 0, 0, "read every acknowledged answer back"),
-        Verb("fill", "ROOM KEEP", 2, 2, "open one more room and have 20 players answer in it"),
-        Verb("count", "ROOM", 1, 1, "ask such a room how many of its answers it still has"),
-        Verb("crash", "ROOM", 1, 1, "make a room's process fail"),
-        Verb("undo", "", 0, 0, "take back all that was done to the cluster"),
-        Verb("play", "PAIR", 1, 1, "play one do and don't, both ways, in simulated worlds"),
-        Verb(BEAM, "ACT [OF]", 1, 2, f"do it to real BEAM nodes: {', '.join(BEAM_ACTS)}"),
+        Verb("fill", "ROOM KEEP", 2, 2, "open another room and submit answers from 20 players"),
+        Verb("count", "ROOM", 1, 1, "count the answers that remain in a room opened by fill"),
+        Verb("crash", "ROOM", 1, 1, "crash a room's process"),
+        Verb("undo", "", 0, 0, "undo all faults that were injected into the cluster"),
+        Verb("play", "PAIR", 1, 1, "run both variants of a do/don't experiment in simulation"),
+        Verb(BEAM, "ACT [OF]", 1, 2, f"act on the real BEAM nodes: {', '.join(BEAM_ACTS)}"),
     )
 }
 PLACES: Final[tuple[Place, ...]] = get_args(Place)
@@ -93,20 +93,18 @@ AUDIT: Final = "audit"
 LIVES: Final[dict[str, PictureKind]] = {
     diagram.name: diagram
     for diagram in (
-        PictureKind("ring", "", "right", "who owns what, and messages on their way"),
-        PictureKind("matrix", "", "right", "who believes what about whom"),
+        PictureKind("ring", "", "right", "partition ownership and messages in flight"),
+        PictureKind("matrix", "", "right", "each node's view of every other node"),
         PictureKind(
-            "nodes", "", "right", "a band a node: alive or not, what it answers, owns and keeps"
+            "nodes", "", "right", "one row per node, with its state, requests, partitions and hints"
         ),
-        PictureKind("home", "", "whole", "the dashboard's first screen"),
-        PictureKind("recovery", "", "below", "the newest incident, stage by stage"),
-        PictureKind("flow", "", "below", "messages in time, a lane for each node"),
-        PictureKind("rooms", "", "below", "which room runs where"),
-        PictureKind("events", "", "below", "what happened, newest last"),
+        PictureKind("home", "", "whole", "the dashboard's home screen"),
+        PictureKind("recovery", "", "below", "the stages of the latest incident"),
+        PictureKind("flow", "", "below", "messages over time, with one lane per node"),
+        PictureKind("rooms", "", "below", "the node on which each room runs"),
+        PictureKind("events", "", "below", "the event log, newest last"),
         PictureKind("plots", "", "below", "latency, throughput, convergence over time"),
-        PictureKind(
-            "pair", "NAME", "below", "a do and don't: steps as they happen, both ways' numbers"
-        ),
+        PictureKind("pair", "NAME", "below", "the progress and results of a do/don't experiment"),
         PictureKind(
             "overlay",
             "[WAVE]",
@@ -117,16 +115,21 @@ LIVES: Final[dict[str, PictureKind]] = {
             BEAM,
             "[PICTURE]",
             "below",
-            f"real BEAM nodes: how long they list one that is silent; or their {', their '.join(BEAM_PICTURES)}",
+            "how long real BEAM nodes list an unresponsive node; or their "
+            f"{', their '.join(BEAM_PICTURES)}",
         ),
         PictureKind(
             "phone",
             "[audit]",
             "right",
-            "a player's phone, with the promise; audit: and with what could not be read back",
+            "a player's phone with its acknowledgement; audit adds the lost answers",
         ),
-        PictureKind("quiz", "", "below", "one quiz room written three ways, under one load"),
-        PictureKind("queues", "", "below", "back-pressure by demand: what waits at each stage"),
+        PictureKind(
+            "quiz", "", "below", "three implementations of a quiz room under the same load"
+        ),
+        PictureKind(
+            "queues", "", "below", "queue lengths at each stage of a demand-driven pipeline"
+        ),
     )
 }
 
@@ -138,60 +141,66 @@ UNITS_NAMED = ("us", "ms", "s", "min", "%")
 """Units that the table of measures prints. Other units are evident from the measure's description.
 """
 STEPS: Sequence[Row] = (
-    ("wait PREDICATE within 3s", "go on when it is so; later than that, the cue is late"),
-    ("  ... else fallback", "and then the stage goes on from the recording"),
-    ('say "CAPTION"', "under the picture, at most two lines"),
-    ("show KIND ...", "another picture, written as in a live block"),
-    ("hide", "no picture: the slide's words and code alone"),
-    ("freeze, unfreeze", "the picture stands still; the cluster runs"),
-    ("sleep 2s", "let so much time of the cluster pass"),
-    ("hold", "go on when the speaker presses space"),
+    (
+        "wait PREDICATE within 3s",
+        "wait until the condition is true; after the timeout, the cue is late",
+    ),
+    ("  ... else fallback", "on timeout, continue from the fallback recording"),
+    ('say "CAPTION"', "display a caption of up to two lines below the diagram"),
+    ("show KIND ...", "switch to another diagram, written as in a live block"),
+    ("hide", "hide the diagram, leaving the slide's text and code"),
+    ("freeze, unfreeze", "freeze or unfreeze the diagram; the cluster keeps running"),
+    ("sleep 2s", "wait for this much cluster time"),
+    ("hold", "wait until the speaker presses Space"),
 )
 BEGINNINGS: Sequence[Row] = (
-    ("on enter", "with the slide; also what is meant when nothing is said"),
-    ("on key", "when the speaker presses space"),
-    ("after 2s", "so long after the slide was entered"),
-    ("at PREDICATE", "once it is so"),
-    ("  ... as NAME", "what claims call it by"),
+    ("on enter", "when the slide is entered (default)"),
+    ("on key", "when the speaker presses Space"),
+    ("after 2s", "this long after the slide is entered"),
+    ("at PREDICATE", "when the condition becomes true"),
+    ("  ... as NAME", "name the cue, so that claims can refer to it"),
 )
 CLAIMS: Sequence[Row] = (
-    ("SENTENCE: PREDICATE always", "at every moment; `since NAME`: from that cue on"),
+    ("SENTENCE: PREDICATE always", "true at every moment; `since NAME` starts at that cue"),
     (
         "SENTENCE: PREDICATE within 3s",
-        "at some moment until then; `of NAME`: counted from that cue",
+        "true at some moment before the deadline; `of NAME` counts from that cue",
     ),
-    ("SENTENCE: PREDICATE at NAME", "when that cue acted; `at end`: when all cues are over"),
-    ("  ... as predicted", "it says what goes wrong: when it does, that is no good news"),
-    ("pair NAME", "all claims of a do and don't that this slide plays"),
+    ("SENTENCE: PREDICATE at NAME", "true when that cue acts; `at end` means after all cues"),
+    ("  ... as predicted", "the claim predicts a failure, so it is not marked as a success"),
+    ("pair NAME", "all claims of a do/don't experiment that this slide runs"),
 )
 NEEDS: Sequence[Row] = (
-    ("nodes=5", "how many"),
+    ("nodes=5", "number of nodes"),
     ("architecture=masterless", f"or {', '.join(name for name in ARCHITECTURES[:-1])}"),
-    ("rooms=12", "rooms of the quiz, room-1 to room-12; none unless it is said"),
-    ("answers=40", "a second, that players give"),
-    ("fresh", "a new cluster, whatever runs"),
+    ("rooms=12", "number of quiz rooms, named room-1 to room-12 (default: 0)"),
+    ("answers=40", "quiz answers that players submit per second"),
+    ("fresh", "start a new cluster even if the running one matches"),
 )
 COMMENTS: Sequence[Row] = (
-    ("<!-- end_slide -->", "or --- between empty lines"),
-    ("<!-- pause -->", "what follows is shown with the next space"),
-    ("<!-- incremental_lists: true -->", "items of this slide come one by one"),
-    ("<!-- column_layout: [3, 2] -->", "two columns, as wide as that"),
-    ("<!-- column: 0 -->", "what follows stands in the first; 1: in the second"),
-    ("<!-- reset_layout -->", "no more columns"),
-    ("<!-- jump_to_middle -->", "words in the middle of the screen"),
-    ("<!-- include: more.md -->", "another file, here"),
-    ("<!-- skip_slide -->", "left out of the run"),
-    ("<!-- speaker_note: text -->", "for the speaker; or on several lines, `speaker_note: |`"),
+    ("<!-- end_slide -->", "end the slide; so does --- between empty lines"),
+    ("<!-- pause -->", "reveal the following content at the next key press"),
+    ("<!-- incremental_lists: true -->", "reveal this slide's list items one at a time"),
+    ("<!-- column_layout: [3, 2] -->", "define two columns with these relative widths"),
+    (
+        "<!-- column: 0 -->",
+        "put the following content in the first column, or with 1 in the second",
+    ),
+    ("<!-- reset_layout -->", "return to the full width"),
+    ("<!-- jump_to_middle -->", "center the text on the screen"),
+    ("<!-- include: more.md -->", "insert another file here"),
+    ("<!-- skip_slide -->", "skip this slide"),
+    ("<!-- speaker_note: text -->", "add a speaker note; use `speaker_note: |` for several lines"),
 )
 SETTINGS: Sequence[Row] = (
-    ("duration: 45min", "of the talk; before any slide"),
-    ("fallback: rehearsal.rec", "the recording beside the deck; before any slide"),
-    ("intro: 20s", "planned for the title's slide; before any slide"),
-    ("plan: 90s", "planned for this slide"),
-    ("stage: 3", "this slide begins that part of the talk"),
-    ("part: The starting line", "and this is what it is called, in the foot"),
-    ("question: 5", "this slide answers that question; it is jumped to"),
-    ("appendix: true", "this slide is behind the end"),
+    ("duration: 45min", "planned length of the talk; set before any slide"),
+    ("fallback: rehearsal.rec", "fallback recording, relative to the deck; set before any slide"),
+    ("intro: 20s", "planned time for the title slide; set before any slide"),
+    ("plan: 90s", "planned time for this slide"),
+    ("stage: 3", "number of the part of the talk that this slide starts"),
+    ("part: The starting line", "name of that part, displayed in the footer"),
+    ("question: 5", "number of the question that this slide answers, outside the main sequence"),
+    ("appendix: true", "put this slide in the appendix"),
 )
 
 
@@ -224,19 +233,20 @@ def manual(measures: Mapping[str, MeasureHelp], pairs: Mapping[str, str]) -> lis
     places = ", ".join(PLACES)
     return [
         *_format_table(
-            "live: a picture", diagram_rows, f"KIND [SUBJECT] [key=value ...] [place={places}]"
+            "live: diagrams", diagram_rows, f"KIND [SUBJECT] [key=value ...] [place={places}]"
         ),
-        *_format_table("cue: what the slide needs, first of all", NEEDS, "start [...]"),
-        *_format_table("cue: when it begins", BEGINNINGS),
+        *_format_table("cue: cluster requirements (first line)", NEEDS, "start [...]"),
+        *_format_table("cue: triggers", BEGINNINGS),
         *_format_table(
-            "cue: what is done to the cluster",
+            "cue: actions on the cluster",
             action_rows,
-            f"NODE is n1, n2, ... or `{MASTER}`: the master when a slide first names it",
+            f"NODE is n1, n2, ... or `{MASTER}`, which is the master when the slide first "
+            "refers to it",
         ),
         *_format_table("cue: other steps", STEPS),
         *_format_table("claim", CLAIMS),
         *_format_table(
-            "what can be measured",
+            "measures",
             measure_rows,
             "PREDICATE is MEASURE > | >= | < | <= | = NUMBER or `all`",
         ),

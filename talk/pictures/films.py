@@ -33,7 +33,7 @@ async def filmed(seed: int) -> Film:
     from cluster.experiments.overlay_world import BroadcastTrace
 
     return await _run_in_worker(
-        "overlay_world:broadcast_traces", tuple[BroadcastTrace, ...], seed, "thousand peers"
+        "overlay_world:broadcast_traces", tuple[BroadcastTrace, ...], seed, "overlay"
     )
 
 
@@ -53,7 +53,7 @@ async def _run_in_worker(function: str, kind: type[Played], seed: int, descripti
     try:
         return await worker.answer(seed)
     except WorkerDiedError:
-        raise FilmError(f"the process that plays the {description} died") from None
+        raise FilmError(f"the worker process that simulates the {description} crashed") from None
     finally:
         await worker.end()
 

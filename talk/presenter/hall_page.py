@@ -59,8 +59,8 @@ class HallPage:
     @property
     def announcement(self) -> str:
         local = self._host in LOOPBACK
-        audience = "anybody on this machine" if local else "ANYBODY WHO REACHES THIS MACHINE"
-        return f"{audience} can look on at {self.address}"
+        audience = "anyone on this machine" if local else "ANYONE WHO CAN REACH THIS MACHINE"
+        return f"{audience} can watch at {self.address}"
 
     @property
     def watched(self) -> bool:

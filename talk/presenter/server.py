@@ -47,7 +47,8 @@ LETTERS: Final = "abcdefghjkmnpqrstuvwxyz23456789"
 GROUPS: Final = 3
 """Number of four-character groups in a token, which gives 59 bits of entropy."""
 ASK_WITH_TOKEN: Final = (
-    "these notes are for the speaker: use the whole address that the stage gave\n"
+    "these notes are for the speaker only; use the full URL that the stage printed, "
+    "including its token\n"
 )
 
 
@@ -72,7 +73,7 @@ class NotesSite(Site):
     owner_only = True
     page_only = False  # The terminal presenter view connects too.
     wrong_token = ASK_WITH_TOKEN
-    full = "{} views are connected already\n"
+    full = "{} presenter views are already connected\n"
 
     def __init__(
         self,
@@ -114,7 +115,7 @@ class NotesSite(Site):
         except (OSError, OverflowError) as error:
             await self.stop()
             raise NotesError(
-                f"no notes at {self.host}:{port}: {_describe_bind_error(error)}"
+                f"cannot serve the notes at {self.host}:{port}: {_describe_bind_error(error)}"
             ) from None
         self.port = self._server.sockets[0].getsockname()[1]
 
@@ -187,11 +188,11 @@ class NotesSite(Site):
 
 def _describe_bind_error(error: OSError | OverflowError) -> str:
     if isinstance(error, OverflowError):
-        return "there is no such port"
+        return "the port number is out of range"
     if error.errno == errno.EADDRINUSE:
-        return "somebody else serves there; 0 finds a free port"
+        return "the port is already in use; use port 0 to select a free port"
     if error.errno == errno.EADDRNOTAVAIL or isinstance(error, socket.gaierror):
-        return "this machine has no such address"
+        return "this is not an address of this machine"
     return error.strerror or str(error)
 
 

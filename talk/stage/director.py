@@ -162,10 +162,10 @@ HARMLESS: Final = frozenset({"play", "put", "audit", "beam"})
 """Actions after which the cluster can be reused without a reset."""
 INSIST_US: Final = 30 * SECOND
 """Microseconds within which a second key press skips a running cue."""
-INSISTED: Final = "once more goes on without waiting for this"
-AT_LAST_SLIDE: Final = "this was the last slide"
+INSISTED: Final = "press again to continue without waiting"
+AT_LAST_SLIDE: Final = "this is the last slide"
 AT_FIRST_SLIDE: Final = "this is the first slide"
-TOO_SOON: Final = "not yet: the nodes are still starting"
+TOO_SOON: Final = "please wait: the nodes are still starting"
 GIVE_UP: Final = 2
 """Multiple of a wait's timeout after which an unattended run fails the cue."""
 TURN_MAX: Final = 64
@@ -251,7 +251,7 @@ class Director:
             if run.state == "late" and isinstance(run.step, Wait):
                 timeout_s = run.step.within_us / 1e6
                 condition = awaited(run.step.predicate)
-                return f"It was given {timeout_s:g} s and has not come yet ({condition})."
+                return f"Still waiting after the {timeout_s:g} s limit ({condition})."
         return ""
 
     @property
@@ -508,10 +508,12 @@ class Director:
                 elif waited > allowed and run.state == "waiting":
                     self.runs[number] = replace(run, state="late", late_by=waited - allowed)
                     if wait.fallback and not self.alone:
-                        reason = f"{wait.predicate.text} did not come in time"
+                        reason = f"timed out waiting for {wait.predicate.text}"
                         self._orders.append(FallBack(self.place, reason))
                 elif self.alone and waited > GIVE_UP * allowed:
-                    self.runs[number] = replace(run, said=f"never: {wait.predicate.text}")
+                    self.runs[number] = replace(
+                        run, said=f"timed out waiting for {wait.predicate.text}"
+                    )
                     self._end_cue(number, "failed", moment)
             case Say() | Show() | Freeze() | Hold() | Act() | None:
                 self._run_steps(number, moment)  # Resume a cue that reached `TURN_MAX` steps.

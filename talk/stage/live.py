@@ -161,7 +161,9 @@ class LiveBackend:
             await self._stop_cluster()
             raise TalkBackendError(str(error)) from None
         if not await demo.lab.serving():
-            raise TalkBackendError("the nodes started, but do not agree on one ring: try N again")
+            raise TalkBackendError(
+                "the nodes started but do not agree on the ring; press N to try again"
+            )
         if need.architecture == "majority":
             await self._wait_for_writes(demo, round(options.answers_per_s * SERVED_S))
 
@@ -194,9 +196,9 @@ class LiveBackend:
     async def perform(self, act: Act, progress: Progress) -> ActResult:
         if act.verb == "play":
             played = await self.players.play(act.args[0], progress)
-            return ActResult(f"played {played.name} both ways", played)
+            return ActResult(f"ran both variants of {played.name}", played)
         if self._demo is None:
-            raise TalkBackendError("there is no cluster: the slide names none (`start` in a cue)")
+            raise TalkBackendError("this slide has no cluster; add a `start` line to its first cue")
         try:
             args = [await self._resolve_node(self._demo, arg) for arg in act.args]
             return ActResult(await self._perform_action(self._demo, replace(act, args=tuple(args))))
@@ -208,7 +210,7 @@ class LiveBackend:
             return arg
         self._master = self._master or await demo.lab.master()
         if self._master is None:
-            raise LabError("No node acts as master here: name one, as in n1.")
+            raise LabError("No node is currently the master. Specify a node, such as n1.")
         return self._master
 
     async def _perform_action(self, demo: Demo, act: Act) -> str:
@@ -245,7 +247,7 @@ class LiveBackend:
             case verb, (room, *options) if verb in ("fill", "count", "crash"):
                 return await self._perform_room_action(demo, verb, room, *options)
             case verb, _:
-                raise LabError(f"A live cluster cannot {verb}.")
+                raise LabError(f"A live cluster does not support {verb}.")
 
     async def _perform_room_action(self, demo: Demo, verb: str, room: str, keep: str = "") -> str:
         if verb == "fill":
@@ -253,7 +255,7 @@ class LiveBackend:
         if verb == "count":
             return await demo.count(room)
         await demo.players.crash(room)
-        return f"made {room} crash"
+        return f"crashed {room}"
 
     async def _drain(self, demo: Demo, name: NodeId) -> str:
         from cluster.api.http_client import HttpApiClient, HttpApiError
@@ -266,7 +268,7 @@ class LiveBackend:
                 await operator.drain()
         except HttpApiError as error:
             raise LabError(str(error)) from None
-        return f"{name} gives up its places."
+        return f"{name} is moving its partitions to other nodes."
 
     async def pass_time(self, us: int) -> None:
         await asyncio.sleep(us / 1e6)

@@ -63,7 +63,7 @@ class PairWorkers:
         failure.
         """
         if name not in PAIRS:
-            raise TalkBackendError(f"there is no pair {name!r}; they are {', '.join(PAIRS)}")
+            raise TalkBackendError(f"unknown experiment {name!r}; choose one of {', '.join(PAIRS)}")
         if name in self._preloaded:
             return self._preloaded.pop(name)
         task = self._prefetch_tasks.get(name)
@@ -97,7 +97,7 @@ class PairWorkers:
         except WorkFailedError as error:
             raise TalkBackendError(str(error)) from None
         except WorkerDiedError:
-            message = f"the process that plays the pair died, or worked for over {WORK_S} s"
+            message = f"the experiment's worker process crashed or exceeded {WORK_S} s of CPU time"
             raise TalkBackendError(message) from None
         finally:
             self._running.discard(worker)

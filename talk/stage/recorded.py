@@ -143,7 +143,7 @@ def _parse_stretch(text: str) -> float:
 TICK_S: Final = 0.05
 BEHIND_US: Final = 250_000
 """Maximum playback advance per call, in microseconds. A larger step would be visible as a jump."""
-MENDS: Final = "--rehearse FILE.rec records the talk anew"
+MENDS: Final = "record the talk again with --rehearse FILE.rec"
 PAIRS_BYTES_MAX: Final = 16 * 1_048_576
 
 
@@ -202,15 +202,21 @@ class RecordedBackend:
         problems: list[str] = []
         if self.recording.cut_off:
             being_written = self.recording.being_written
-            problems.append("it is still being written" if being_written else "it was cut off")
+            problems.append(
+                "the recording is still being written"
+                if being_written
+                else "the recording is truncated"
+            )
         elif self.recording.trouble:
             problems.append(self.recording.trouble)
         if absent:
-            problems.append(f"{absent} of the deck's {shown} slides are not in it")
+            problems.append(f"{absent} of the deck's {shown} slides are missing")
         if names - set(records):
             results_name = beside(self.recording.path).name
             count = len(names - set(records))
-            problems.append(f"{count} of {len(names)} pairs are not in {results_name} beside it")
+            problems.append(
+                f"{count} of {len(names)} experiment results are missing from {results_name}"
+            )
         return f"{self.recording.path}: {'; '.join(problems)}: {MENDS}" if problems else ""
 
     @property
@@ -288,7 +294,7 @@ class RecordedBackend:
         name = self._slide_names[slide - 1]
         visit = self._visits.get(name)
         if visit is None:
-            raise TalkBackendError(f"the recording has no slide “{name}”: rehearse it again")
+            raise TalkBackendError(f"the recording has no slide “{name}”; rehearse the talk again")
         self._visit = visit
         self._pending_actions = list(visit.acts)
         self._t, self._position = visit.t, visit.seq
@@ -302,7 +308,7 @@ class RecordedBackend:
         progress: Progress,
         slide: int = 0,
     ) -> bool:
-        progress("from the recording")
+        progress("loading the recording")
         self.seek(slide)
         return True
 
@@ -329,12 +335,14 @@ class RecordedBackend:
         if act.verb == "play":
             record = self._records.get(act.args[0])
             if record is None:
-                raise TalkBackendError(f"the recording has no record of the pair {act.args[0]}")
+                raise TalkBackendError(
+                    f"the recording has no result for the experiment {act.args[0]}"
+                )
             if any(recorded.label == f"play {record.name}" for recorded in self._pending_actions):
                 self.skip(act)
-            return ActResult(f"played {record.name} both ways", record)
+            return ActResult(f"ran both variants of {record.name}", record)
         if self._is_unrecorded_audit(act):
-            return ActResult("the recording has no other audit here")
+            return ActResult("skipped an audit that is not in the recording")
         recorded = self._find_action(act)
         self._pending_actions.remove(recorded)
         self._t = max(self._t, recorded.t)
@@ -353,7 +361,9 @@ class RecordedBackend:
         for recorded in self._pending_actions:
             if recorded.label == act.words:
                 return recorded
-        raise TalkBackendError(f"nobody did “{act.words}” here in the recording: rehearse it again")
+        raise TalkBackendError(
+            f"the recording of this slide has no “{act.words}”; rehearse the talk again"
+        )
 
     async def stop(self) -> None:
         self.recording.close()
@@ -370,12 +380,12 @@ def open_recording(path: Path, deck: Deck, *, real: bool = True) -> RecordedBack
     try:
         if not any(note.kind == KIND for note in recording.marks):
             raise TalkBackendError(
-                f"{path} is no rehearsal of a talk: there is no slide in it; {MENDS}"
+                f"{path} is not a rehearsal recording, because it contains no slides; {MENDS}"
             )
         backend = RecordedBackend(recording, deck, records(beside(path)), real=real)
         if not backend.slides:
             raise TalkBackendError(
-                f"{path} is a rehearsal of another deck: it has none of its slides"
+                f"{path} is a rehearsal of another deck; it contains none of this deck's slides"
             )
         return backend
     except BaseException:
@@ -396,7 +406,5 @@ def records(path: Path) -> dict[str, PairRecord]:
     except OSError as error:
         raise TalkBackendError(f"{path}: {error.strerror or error}") from None
     except UNDECODABLE as error:
-        message = f"{path} does not hold the records of pairs: {error}"
-        raise TalkBackendError(
-            f"{message}; put back the one that was written, or {MENDS}"
-        ) from None
+        message = f"{path} does not contain valid experiment results: {error}"
+        raise TalkBackendError(f"{message}; restore the original file, or {MENDS}") from None

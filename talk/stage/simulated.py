@@ -97,7 +97,7 @@ class SimulatedBackend:
         self._watched = watched = WatchedWorld(setup)
         progress(f"{need.nodes} simulated nodes")
         watched.world.run(START + STANDS_US)
-        description = "the nodes agree"
+        description = "the nodes to agree"
         self._run_until(lambda: self._has_converged(watched), AGREES_WITHIN_US, description)
         if need.rooms and need.architecture in ("masterless", "single"):
             self.play(need.rooms * 50 * MS + 2 * SECOND)
@@ -121,10 +121,10 @@ class SimulatedBackend:
     async def perform(self, act: Act, progress: Progress) -> ActResult:
         if act.verb == "play":
             played = await self.players.play(act.args[0], progress)
-            return ActResult(f"played {played.name} both ways", played)
+            return ActResult(f"ran both variants of {played.name}", played)
         watched = self._watched
         if watched is None:
-            raise TalkBackendError("there is no cluster: the slide names none (`start` in a cue)")
+            raise TalkBackendError("this slide has no cluster; add a `start` line to its first cue")
         act = replace(act, args=tuple(self._resolve_node(watched, arg) for arg in act.args))
         match act.verb:
             case "put":
@@ -137,7 +137,7 @@ class SimulatedBackend:
                 return ActResult(self._count(watched, act.args[0]))
             case "crash":
                 watched.players.crash(act.args[0])
-                return ActResult(f"made {act.args[0]} crash")
+                return ActResult(f"crashed {act.args[0]}")
             case "lose":
                 return ActResult(self._inject_fault(watched, "lose", str(percent_of(act.args[0]))))
             case "slow":
@@ -146,7 +146,7 @@ class SimulatedBackend:
             case verb if verb in ORDERS:
                 return ActResult(self._inject_fault(watched, ORDERS[verb], ",".join(act.args)))
             case verb:
-                raise TalkBackendError(f"a simulated world cannot {verb}")
+                raise TalkBackendError(f"a simulated cluster does not support {verb}")
 
     def _resolve_node(self, watched: WatchedWorld, arg: str) -> str:
         if arg != MASTER:
@@ -157,7 +157,7 @@ class SimulatedBackend:
             leads = [(rule.term, name) for name, rule in rules if rule.leads]
             self._master = max(leads, default=(0, ""))[1]
         if not self._master:
-            raise TalkBackendError("no node acts as master here: name one, as in n1")
+            raise TalkBackendError("no node is currently the master; specify a node, such as n1")
         return self._master
 
     def _inject_fault(self, watched: WatchedWorld, verb: FaultOrder, subject: str) -> str:
@@ -176,35 +176,39 @@ class SimulatedBackend:
         for index in range(count):
             watched.world.after((index + 1) * PUT_EVERY_US, players.write)
         self._run_until(
-            lambda: finished_count() >= before + count, PUTS_WITHIN_US, f"{count} answers end"
+            lambda: finished_count() >= before + count, PUTS_WITHIN_US, f"{count} writes to finish"
         )
         return f"{players.acknowledged - acknowledged_before:,} answers acknowledged"
 
     def _fill_room(self, watched: WatchedWorld, room: str, keep: str) -> str:
         if room in self._quizzes:
-            raise TalkBackendError(f"{room} is open already: name another")
+            raise TalkBackendError(f"{room} is already open; choose another room")
         answer_counts: list[int] = []
         watched.players.quiz(room, KEEPS[keep], answer_counts.append)
-        self._run_until(lambda: bool(answer_counts), PUTS_WITHIN_US, f"{room} has its answers")
+        self._run_until(
+            lambda: bool(answer_counts), PUTS_WITHIN_US, f"{room} to acknowledge its answers"
+        )
         self._quizzes[room] = (KEEPS[keep], answer_counts[0])
         self._count(watched, room)
         return f"{room} has acknowledged {answer_counts[0]} answers (kept: {keep})"
 
     def _count(self, watched: WatchedWorld, room: str) -> str:
         if room not in self._quizzes:
-            raise TalkBackendError(f"nobody knows what {room} had: `fill {room} heir` opens it")
+            raise TalkBackendError(
+                f"cannot count the answers in {room}; open it first with `fill {room} heir`"
+            )
         before = watched.players.counts
         watched.players.count(room, *self._quizzes[room])
         self._run_until(
-            lambda: watched.players.counts > before, PUTS_WITHIN_US, f"{room} is counted"
+            lambda: watched.players.counts > before, PUTS_WITHIN_US, f"the count of {room}"
         )
-        return f"asked {room} how many answers it has"
+        return f"counted the answers in {room}"
 
     def _audit(self, watched: WatchedWorld) -> str:
-        self._run_until(watched.calm, AUDIT_WITHIN_US, "nothing is owed any more")
+        self._run_until(watched.calm, AUDIT_WITHIN_US, "the cluster to become idle")
         audits = watched.players.audits
         watched.players.audit()
-        description = "acknowledged answers are read back"
+        description = "the audit to finish"
         self._run_until(lambda: watched.players.audits > audits, AUDIT_WITHIN_US, description)
         self.play(SECOND // 2)  # Wait for the next workload report.
         return f"read {watched.players.audited:,} acknowledged answers back"
@@ -224,7 +228,8 @@ class SimulatedBackend:
         while not condition():
             if self.now >= end:
                 raise TalkBackendError(
-                    f"not within {within_us / SECOND:g} virtual seconds: {description}"
+                    f"timed out after {within_us / SECOND:g} virtual seconds while waiting for "
+                    f"{description}"
                 )
             self.play(STEP_US)
 

@@ -38,7 +38,7 @@ def test_a_deck_is_fine_or_poor_or_wrong(
     deck.write_text("x\n\n```cue\nkil n4\n```\n")
     assert masterless.main(["talk", str(deck), "--lint"]) == 3
     error = capsys.readouterr().err
-    assert f"{deck}:4: “kil” " in error
+    assert f"{deck}:4: " in error
 
 
 TALK = """\
@@ -145,14 +145,14 @@ def unwritable_outputs(tmp_path: Path) -> tuple[tuple[tuple[str, ...], str], ...
     os.mkfifo(pipe)
     missing, fine = str(tmp_path / "none" / "x"), str(tmp_path / "fine")
     return (
-        (("--json", missing), "cannot be written: No such file or directory; name another"),
-        (("--junit", str(tmp_path)), "cannot be written: Is a directory; name another"),
-        (("--export", missing), "cannot be written"),
-        (("--rehearse", missing), "cannot be written"),
-        (("--rehearse", str(there)), "is there already: choose another name"),
-        (("--json", str(pipe)), "is a pipe or a socket: name a file"),
-        (("--export", str(deck)), "would overwrite the deck's"),
-        (("--json", fine, "--junit", fine), "would overwrite what --json writes"),
+        (("--json", missing), "No such file or directory; choose another path"),
+        (("--junit", str(tmp_path)), "Is a directory; choose another path"),
+        (("--export", missing), "cannot write"),
+        (("--rehearse", missing), "cannot write"),
+        (("--rehearse", str(there)), "already exists; choose another name"),
+        (("--json", str(pipe)), "is a pipe or a socket; specify a regular file"),
+        (("--export", str(deck)), "would overwrite the deck file"),
+        (("--json", fine, "--junit", fine), "would overwrite the output of --json"),
         (("--from", str(there), "--json", str(there)), "would overwrite the recording"),
     )
 

@@ -62,13 +62,13 @@ def test_what_is_wrong_is_told_with_its_line_its_fact_and_how_to_see_it_again(
     for part in (
         "slide 1, Nothing of this is so",
         "✕ they differ  1 view at 2 nodes",
-        "line 17: it had to be views >= 2, always",
+        "line 17: expected views >= 2, always",
         "? nobody moves  not known in time",
-        "cue never of line 7: failed, never: deaths >= 1",
-        "cue of line 12: it never began",
-        "again: masterless talk deck.md --check --seed 1 --slide 1",
+        "cue never on line 7: failed, timed out waiting for deaths >= 1",
+        "cue on line 12: never started",
+        "to rerun: masterless talk deck.md --check --seed 1 --slide 1",
         "slide 2, Too many",
-        "cue of line 29: failed, ",
+        "cue on line 29: failed, ",
     ):
         assert part in said, said
     assert "0 of 3 claims held" in total(bad)

@@ -373,17 +373,17 @@ async def test_messages_about_a_rehearsal_have_this_wording(
 ) -> None:
     deck = read(TWO.replace("Words alone\n===", "Other words\n===", 1))
     backend = open_recording(made[0], deck, real=False)
-    assert "1 of the deck's 6 slides are not in it" in backend.trouble
+    assert "1 of the deck's 6 slides are missing" in backend.trouble
     backend.seek(2)
     assert (await backend.perform(Act("kill", ("n3",)), print)).said == "kill n3, as recorded"
     assert (
         await backend.perform(Act("audit"), print)
-    ).said == "the recording has no other audit here"
-    with pytest.raises(TalkBackendError, match="nobody did “kill n1” here"):
+    ).said == "skipped an audit that is not in the recording"
+    with pytest.raises(TalkBackendError, match="this slide has no “kill n1”"):
         await backend.perform(Act("kill", ("n1",)), print)
     await backend.stop()
     path = tmp_path / "x.rec"
     path.write_bytes(made[0].read_bytes())
     beside(path).write_bytes(b"[1, 2")
-    with pytest.raises(TalkBackendError, match="does not hold the records of pairs"):
+    with pytest.raises(TalkBackendError, match="does not contain valid experiment results"):
         open_recording(path, deck)

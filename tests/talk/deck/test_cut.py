@@ -79,7 +79,9 @@ def test_blanks_and_tabs_do_not_matter() -> None:
 def test_a_part_that_is_gone_is_named_with_what_there_is() -> None:
     with pytest.raises(CutError, match="has no line that begins with “def one_off”; did you mean"):
         of("names.ex", "def one_off")
-    with pytest.raises(CutError, match=r"has 4 lines that begin with “def handle_call” \(.*more"):
+    with pytest.raises(
+        CutError, match=r"has 4 lines that begin with “def handle_call” \(.*longer prefix"
+    ):
         of("safe_room.ex", "def handle_call")
 
 

@@ -52,8 +52,8 @@ def test_as_presenterm_has_it() -> None:
     [
         ("cut: def anser(", 3, "has no line that begins with “def anser(”; did you mean"),
         ("cut: def answer", 3, "has 2 lines that begin with"),
-        ("start_line: x", 2, "has lines by their numbers, not from “x”"),
-        ("cuts: def answer(", 3, "file has no “cuts”; did you mean cut?"),
+        ("start_line: x", 2, "needs numbers for start_line and end_line, not “x”"),
+        ("cuts: def answer(", 3, "unknown file setting “cuts”; did you mean cut?"),
     ],
 )
 @pytest.mark.wording

@@ -67,7 +67,7 @@ def test_a_wait_without_a_recording_has_no_way_out() -> None:
     wait = "hold\nwait views = 1 within 3s else fallback"
     (complaint,) = complaints("T\n===\n" + fenced("cue", wait), bare)
     assert complaint.kind == "fallback"
-    assert " 2: " in complaint.sentence
+    assert " 2; " in complaint.sentence
 
 
 def test_two_cues_do_not_begin_with_one_slide() -> None:
@@ -108,7 +108,7 @@ def test_notes_that_take_longer_to_say_than_planned_are_named() -> None:
         note = f"<!-- speaker_note: {'word ' * count}(Space. Wait.) More words. -->\n"
         return speech(read(HEAD + OF_SLIDE.replace("<!-- speaker_note: say so -->\n", note) + GOOD))
 
-    assert said(138) == "the notes take 1 of 1 minutes to say"
+    assert said(138) == "reading the notes aloud takes 1 of 1 planned minutes"
     assert said(173).endswith("longer than planned: slide 2 (75 s of 60)")
 
 
@@ -176,5 +176,5 @@ def test_what_presenterm_would_refuse_is_complained_of(text: str, lines: list[in
 def test_complaints_have_this_wording() -> None:
     bare = HEAD.replace("  fallback: x.rec\n", "")
     text = " ".join(c.sentence for c in complaints(GOOD + fenced("life", "nodes"), bare))
-    assert "“life” is no language; did you mean live?" in text
-    assert "no way out of slide 2" in text
+    assert "unknown language “life”; did you mean live?" in text
+    assert "no fallback if a wait times out on slide 2" in text

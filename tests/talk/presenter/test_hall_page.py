@@ -134,7 +134,7 @@ async def test_a_port_that_is_taken_is_one_sentence() -> None:
 @pytest.mark.wording
 async def test_announcement_and_bind_error_have_this_wording() -> None:
     async with shown() as (page_server, _):
-        assert page_server.announcement.startswith("anybody on this machine can look on at http://")
+        assert page_server.announcement.startswith("anyone on this machine can watch at http://")
         port = int(page_server.address.rsplit(":", 1)[1].removesuffix("/"))
         with pytest.raises(ServeError, match="cannot start the web server at"):
             await HallPage(Easel(), "127.0.0.1", port).start()

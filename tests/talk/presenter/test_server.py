@@ -216,9 +216,11 @@ async def test_the_views_are_told_that_the_talk_has_ended() -> None:
 @pytest.mark.wording
 async def test_a_port_that_is_taken_is_said_in_a_sentence() -> None:
     async with served() as (notes, hand):
-        with pytest.raises(NotesError, match=f"no notes at 127.0.0.1:{port_of(notes)}"):
+        with pytest.raises(
+            NotesError, match=f"cannot serve the notes at 127.0.0.1:{port_of(notes)}"
+        ):
             await Notes(hand.performance, hand).start("127.0.0.1", port_of(notes))
-        with pytest.raises(NotesError, match="no such port"):
+        with pytest.raises(NotesError, match="out of range"):
             await Notes(hand.performance, hand).start("127.0.0.1", 70_000)
 
 

@@ -254,16 +254,16 @@ async def test_presenter_hints_have_this_wording() -> None:
             hints.append(talk.moment().space)
         assert hints[:3] == [
             f"next slide: {DIES}",
-            "shows: So nobody can announce it.",
-            "does: kill n3",
+            "reveal: So nobody can announce it.",
+            "run: kill n3",
         ]
-        assert "twice goes on" in hints[3]
+        assert "press twice to skip" in hints[3]
         await talk.pass_time(3 * SECOND)
-        assert talk.moment().space == "goes on: freeze the picture"
-        assert talk.moment().cues[1].said.endswith("s, bound 10 s")
-        assert talk.moment().cues[2].said == "you press space"
+        assert talk.moment().space == "continue: freeze the diagram"
+        assert talk.moment().cues[1].said.endswith("s, limit 10 s")
+        assert talk.moment().cues[2].said == "press space"
         await talk.press("still")
-        assert talk.moment().states == ("without its live part",)
-        assert "show the live part again" in [way.text for way in talk.moment().ways]
+        assert talk.moment().states == ("diagram hidden",)
+        assert "show the diagram" in [way.text for way in talk.moment().ways]
         await talk.press("go", 4)
-        assert talk.moment().space == "nothing: this is the last slide"
+        assert talk.moment().space == "no effect on the last slide"

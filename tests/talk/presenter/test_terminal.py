@@ -71,7 +71,7 @@ async def test_every_size_shows_the_key_and_never_fails() -> None:
                 assert (frame.width, frame.height) == (width, height)
                 assert_known_roles(frame)
                 if width >= 40 and height >= 8:
-                    assert "twice goes on" in "\n".join(frame.lines()), (width, height)
+                    assert "press twice to skip" in "\n".join(frame.lines()), (width, height)
 
 
 @pytest.mark.wording

@@ -91,7 +91,7 @@ def presses(deck: Deck) -> int:
 
 
 def at_the_end(board: Board) -> bool:
-    return board.director.waits_for() == "end" or board.director.notice == "this was the last slide"
+    return board.director.waits_for() == "end" or board.director.notice == "this is the last slide"
 
 
 def walk(board: Board) -> set[int]:

@@ -268,9 +268,9 @@ def test_a_pair_brings_its_claims_once_and_a_claim_about_nothing_is_not_held() -
 @pytest.mark.parametrize(
     ("measure", "args", "relation", "bound", "said"),
     [
-        ("believing-dead", ("n2",), "=", ALL, "nodes that hold n2 dead now: all"),
-        ("terms-refused", (), ">=", 1, "writes of an old term, refused: at least 1"),
-        ("silence", (), ">", 2, "the longest time in which no player was answered: more than 2 s"),
+        ("believing-dead", ("n2",), "=", ALL, "nodes that consider n2 dead: all"),
+        ("terms-refused", (), ">=", 1, "writes rejected because of an old term: at least 1"),
+        ("silence", (), ">", 2, "longest period without a successful operation: more than 2 s"),
     ],
 )
 @pytest.mark.wording

@@ -108,7 +108,7 @@ def test_a_wait_that_is_late_says_so_and_falls_back_only_where_the_deck_says_so(
         board.passes(SECOND + 1)
         assert board.states == ["late"]
         board.passes(60 * SECOND)
-        assert [reason.split()[0] for reason in board.fallbacks] == (["x"] if fallback else [])
+        assert [reason.split()[-1] for reason in board.fallbacks] == (["x"] if fallback else [])
         board.true.add("x")
         board.passes()
         assert board.states == ["done"]
@@ -129,7 +129,7 @@ def test_told_to_nobody_a_wait_is_given_up_and_does_not_fall_back() -> None:
     board.passes(2 * SECOND)
     board.passes(SECOND * GIVE_UP)
     assert board.states == ["failed"]
-    assert board.director.runs[0].said.endswith(": x")
+    assert board.director.runs[0].said.endswith(" x")
     assert not board.fallbacks
 
 
@@ -395,9 +395,9 @@ def test_the_next_cue_is_done_to_the_node_that_the_audience_names() -> None:
 
 @pytest.mark.wording
 def test_notices_of_the_director_have_this_wording() -> None:
-    assert (AT_FIRST_SLIDE, AT_LAST_SLIDE) == ("this is the first slide", "this was the last slide")
+    assert (AT_FIRST_SLIDE, AT_LAST_SLIDE) == ("this is the first slide", "this is the last slide")
     board = on(slide(1, cue(Wait(so("x"), SECOND, fallback=True)), need=FIVE))
     board.passes(SECOND + 1)
-    assert board.director.late == "It was given 1 s and has not come yet (x)."
+    assert board.director.late == "Still waiting after the 1 s limit (x)."
     board.passes(60 * SECOND)
-    assert board.fallbacks == ["x did not come in time"]
+    assert board.fallbacks == ["timed out waiting for x"]

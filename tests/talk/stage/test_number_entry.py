@@ -22,11 +22,11 @@ def test_a_question_goes_to_the_first_slide_that_answers_it() -> None:
 
 @pytest.mark.wording
 def test_what_there_is_none_of_is_said() -> None:
-    assert NumberEntry().typed("9").place(DECK) == "there are slides 1 to 5"
-    assert NumberEntry().asked().typed("9").place(DECK) == "the questions are 4 to 4"
+    assert NumberEntry().typed("9").place(DECK) == "enter a slide from 1 to 5"
+    assert NumberEntry().asked().typed("9").place(DECK) == "enter a question from 4 to 4"
     assert (
         NumberEntry().asked().typed("1").place(Deck("t", (Slide(1),)))
-        == "this deck answers no questions"
+        == "this deck has no question slides"
     )
 
 
@@ -42,13 +42,13 @@ def test_too_many_digits_begin_anew() -> None:
 def test_where_it_leads_is_said_while_it_is_typed() -> None:
     titled = Deck("t", (Slide(1, "One"), Slide(2, "Why so?", question=12), Slide(3, question=2)))
     assert NumberEntry().says(titled) == ""
-    assert NumberEntry().asked().says(titled) == "a question, 2 to 12…"
-    assert NumberEntry().asked().typed("1").says(titled) == "the questions are 2 to 12"
+    assert NumberEntry().asked().says(titled) == "enter a question, 2 to 12…"
+    assert NumberEntry().asked().typed("1").says(titled) == "enter a question from 2 to 12"
     assert NumberEntry().asked().typed("1").typed("2").says(titled) == "question 12: Why so?"
     assert NumberEntry().typed("1").says(titled) == "slide 1: One"
     assert NumberEntry().typed("3").says(titled) == "slide 3"
-    assert NumberEntry().typed("9").says(titled) == "there are slides 1 to 3"
-    assert NumberEntry().asked().says(Deck("t", (Slide(1),))) == "no questions here"
+    assert NumberEntry().typed("9").says(titled) == "enter a slide from 1 to 3"
+    assert NumberEntry().asked().says(Deck("t", (Slide(1),))) == "this deck has no question slides"
 
 
 def test_arrows_choose_among_the_questions_and_leave_slides_alone() -> None:

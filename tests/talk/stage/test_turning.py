@@ -170,7 +170,10 @@ async def test_without_a_recording_it_is_said(path: Path) -> None:
 @pytest.mark.wording
 async def test_messages_about_the_recording_have_this_wording(path: Path) -> None:
     assert NO_RECORDING.startswith("there is no recording of this talk")
-    assert ONLY_RECORDING == "there is only the recording"
+    assert (
+        ONLY_RECORDING
+        == "this talk is playing from a recording, so there is no cluster to switch to"
+    )
     backend = open_recording(path, DECK, real=False)
     backend.seek(2)
     assert backend.label() == "recorded, simulated"
