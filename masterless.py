@@ -267,17 +267,17 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _run_command(argv: list[str] | None) -> int:
-    from tui.cli.errors import FINE, INTERRUPTED, NOT_FINE, CommandError
-    from tui.cli.interrupts import end_on_interrupt, raise_on_interrupt
+    from tui.cli.errors import EXIT_FAILURE, EXIT_OK, INTERRUPTED, CommandError
+    from tui.cli.interrupts import exit_on_interrupt, raise_on_interrupt
     from tui.cli.output import discard, warn
-    from tui.terminal import write_plainly
+    from tui.terminal import enable_ascii_fallback
 
     # Replace closed standard streams with the null device, so that reads and writes don't fail.
     # Standard input is opened first, so that it gets file descriptor 0.
     sys.stdin = sys.stdin or open(os.devnull)  # noqa: SIM115
     sys.stdout = sys.stdout or open(os.devnull, "w")  # noqa: SIM115
     sys.stderr = sys.stderr or open(os.devnull, "w")  # noqa: SIM115
-    write_plainly()
+    enable_ascii_fallback()
     arguments = sys.argv[1:] if argv is None else argv
     if not arguments or (arguments[0][:1] == "-" and not arguments[0].startswith(OWN_OPTIONS)):
         arguments = ["demo", *arguments]
@@ -287,7 +287,7 @@ def _run_command(argv: list[str] | None) -> int:
         raise_on_interrupt()
         return args.run(args)
     except CommandError as error:
-        end_on_interrupt()  # Avoid a traceback if Ctrl-C interrupts the error message.
+        exit_on_interrupt()  # Avoid a traceback if Ctrl-C interrupts the error message.
         warn(f"{prog}: {error}")
         return error.code
     except KeyboardInterrupt:
@@ -296,14 +296,14 @@ def _run_command(argv: list[str] | None) -> int:
         # The reader closed the pipe, as `| head` does. Commands whose exit status is a result
         # handle this case themselves, with `ignore_broken_pipe`.
         discard(sys.stdout)
-        return FINE
+        return EXIT_OK
     except OSError as error:
-        end_on_interrupt()
+        exit_on_interrupt()
         warn(f"{prog}: I/O error: {error.strerror or error}. Check that the output can be written.")
         discard(sys.stdout)
-        return NOT_FINE
+        return EXIT_FAILURE
     finally:
-        end_on_interrupt()
+        exit_on_interrupt()
 
 
 def parser(called: list[str], prog: str) -> Parser:

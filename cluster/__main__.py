@@ -44,11 +44,11 @@ PREFIX: Final = "masterless: "  # verbatim
 PARTITIONS_MAX: Final = 4_096
 REPLICAS_MAX: Final = 9
 QUEUE_HELP: Final = "Maximum number of queued requests at the master in the primary architecture; 0 means no limit (default: %(default)s)"
-LEAVE_S: Final = 5.0
+LEAVE_GRACE_S: Final = 5.0
 """Extra seconds that a graceful leave may take, beyond its configured time limits, before the
 process exits.
 """
-FAREWELL_S: Final = 0.2
+FINAL_FLUSH_S: Final = 0.2
 """Seconds that observers and peers get to receive the node's final messages before it exits."""
 
 
@@ -240,7 +240,7 @@ def add_arguments(parser: ArgumentParser) -> None:
     )
 
 
-def options_from(args: Namespace) -> NodeOptions:
+def options_from_args(args: Namespace) -> NodeOptions:
     return NodeOptions(
         name=args.name,
         data=args.data,
@@ -279,12 +279,12 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
     """
     from cluster.runtime.process import (
         die_with_parent,
-        import_lightly,
         new_event_loop,
+        prepare_fast_imports,
         run,
     )
 
-    import_lightly()
+    prepare_fast_imports()
     from msgspec.structs import replace
 
     from cluster.runtime.addresses import BindError
@@ -471,7 +471,7 @@ class _Security(Struct, frozen=True):
         from cluster.runtime import clock
 
         if self.certificate is not None:
-            await self.certificate.follow(clock.wall_ms)
+            await self.certificate.watch_files(clock.wall_ms)
 
 
 def _load_security(options: NodeOptions) -> _Security:
@@ -496,7 +496,7 @@ def _load_security(options: NodeOptions) -> _Security:
     return _Security(ring, tokens, certificate)
 
 
-def warn_if_open(options: NodeOptions) -> None:
+def warn_if_unauthenticated(options: NodeOptions) -> None:
     """Log a warning if the node listens on a non-loopback address without authentication."""
     from cluster.runtime.addresses import is_loopback, parse_address, resolve_address
     from cluster.runtime.node_log import LOG
@@ -570,8 +570,8 @@ async def _run(
     from cluster.node import Node
     from cluster.runtime import addresses
     from cluster.runtime.driver import Driver
-    from cluster.runtime.names import follow_names, own_addresses, told_names
-    from cluster.runtime.node_log import LOG, keep_log
+    from cluster.runtime.names import advertised_names, follow_names, resolve_own_addresses
+    from cluster.runtime.node_log import LOG, run_operator_log
     from cluster.runtime.process import Ready, ShutdownRequests
 
     name, security = NodeId(options.name), _load_security(options)
@@ -584,14 +584,14 @@ async def _run(
         store = _open_store(options, config)
         cleanup.callback(store.close)
         bound = addresses.bound_address(udp), addresses.bound_address(listener)
-        names = told_names(*bound, options.advertise, options.advertise_window, options.join)
-        resolved = await own_addresses(names, LOG.warning)
+        names = advertised_names(*bound, options.advertise, options.advertise_window, options.join)
+        resolved = await resolve_own_addresses(names, LOG.warning)
         gossip, http_address = resolved.gossip, resolved.window
         faults = random_stream(options.seed, name, "faults")
         driver = Driver(name, config, store, faults, security.ring)
         rng = random_stream(options.seed, name, "node")
         node = Node(name, store.epoch, gossip, http_address, config, store, rng)
-        shutdown = ShutdownRequests(driver.defect)
+        shutdown = ShutdownRequests(driver.halt_on_error)
         api = HttpApi(driver, security.tokens, security.tls)
         await driver.start(node, udp, tcp, gossip, http_address)
         await api.open(listener)
@@ -600,7 +600,7 @@ async def _run(
     tasks = [
         asyncio.create_task(item)
         for item in (
-            keep_log(driver, facts=bool(options.log)),
+            run_operator_log(driver, facts=bool(options.log)),
             security.follow(),
             *([rooms.serve(driver)] if rooms else []),
         )
@@ -611,15 +611,15 @@ async def _run(
         Booted(resolved.seeds, os.getpid(), boot_id, last_epoch, joins, commits, options.restored)
     )
     ready = Ready(name, os.getpid(), gossip, http_address, options.data)
-    warn_if_open(options)
-    shutdown.settle(guarded=options.stdin_guard)
+    warn_if_unauthenticated(options)
+    shutdown.finish_startup(guarded=options.stdin_guard)
     _print_ready(ready)
     if not names.numeric:
         tasks += [asyncio.create_task(follow_names(names, resolved, driver.names_changed))]
     failed = await _wait_for_shutdown(
         driver, shutdown, config, leaves=not options.keep_places, json_errors=json_errors
     )
-    await driver.farewell(FAREWELL_S)
+    await driver.drain_feeds(FINAL_FLUSH_S)
     for task in tasks:
         task.cancel()
     await api.close()
@@ -678,7 +678,7 @@ async def _wait_for_shutdown(
         LOG.info("received %s; leaving the cluster", shutdown.reason.result())
         leaving = asyncio.create_task(driver.request(LeaveCommand()))
         longest_us = config.data.drain_max_us + config.membership.leave_linger_us
-        linger_s = longest_us / 1e6 + LEAVE_S
+        linger_s = longest_us / 1e6 + LEAVE_GRACE_S
         await asyncio.wait((driver.halted,), timeout=linger_s)
         leaving.cancel()
         reason = "timed out while leaving the cluster"
@@ -716,7 +716,7 @@ def main() -> int:
     )
     try:
         args = parser.parse_args()
-        return run_node(options_from(args), json_errors=args.json_errors)
+        return run_node(options_from_args(args), json_errors=args.json_errors)
     except KeyboardInterrupt:
         return 128 + signal.SIGINT
 

@@ -789,7 +789,7 @@ def with_architecture(config: Config) -> Config:
 
 FRAME_BYTES_MAX: Final = 24 * 1_048_576
 """Maximum size of a frame from a peer, in bytes. A larger frame closes the connection."""
-STRANGER_FRAME_BYTES_MAX: Final = 2 * 1_048_576
+CLIENT_FRAME_BYTES_MAX: Final = 2 * 1_048_576
 """Maximum size of a frame on a connection that hasn't identified itself as a peer, such as a
 client's, in bytes.
 """

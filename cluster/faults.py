@@ -25,7 +25,7 @@ FaultOrder = Literal[
 """The fault commands that users can run on a live cluster. `undo` reverts the latest command."""
 ORDERS: Final[dict[str, FaultOrder]] = {order: order for order in get_args(FaultOrder)}
 
-Doer = Literal["lab", "node", "simulator", "dashboard", "shell", "deck"]
+FaultInjector = Literal["lab", "node", "simulator", "dashboard", "shell", "deck"]
 """A component that can inject faults.
 
 The launcher (`lab`) acts on processes, a node started with `--allow-faults` acts on its own
@@ -49,7 +49,7 @@ class Fault(NamedTuple):  # A msgspec Struct would add 20 ms to `masterless --he
     done: str
     """Text that follows the node's name after the fault is injected, as in "n4 killed"."""
     help: str
-    by: tuple[Doer, ...]
+    by: tuple[FaultInjector, ...]
     order: FaultOrder | None = None
     """The command that injects the fault, if it differs from `kind`."""
     doing: str = ""
@@ -129,7 +129,7 @@ FAULTS: Final[dict[str, Fault]] = {fault.kind: fault for fault in _ROWS}
 BY_ORDER: Final[dict[str, Fault]] = {fault.order or fault.kind: fault for fault in _ROWS}
 
 
-def offered(doer: Doer) -> tuple[Fault, ...]:
+def supported_faults(doer: FaultInjector) -> tuple[Fault, ...]:
     """Return the faults that a component can inject, in the order in which help lists them."""
     return tuple(fault for fault in _ROWS if doer in fault.by)
 
@@ -140,7 +140,7 @@ _DELAY_PATTERN: Final = re.compile(r"([0-9]{1,5}(?:\.[0-9]{1,3})?)(ms|s)")
 NOTHING: Final = "nothing"
 
 
-def percent_of(share: str) -> int:
+def parse_loss_percent(share: str) -> int:
     """Parse a packet loss such as `20%`. Return 0 for `nothing`, and -1 if the text is invalid."""
     if share == NOTHING:
         return 0
@@ -149,7 +149,7 @@ def percent_of(share: str) -> int:
     return int(digits) if is_valid and 1 <= int(digits) <= LOST_PERCENT_MAX else -1
 
 
-def late_ms_of(text: str) -> int:
+def parse_delay_ms(text: str) -> int:
     """Parse a delay such as `2s` into milliseconds. Return 0 for `nothing`, and -1 if the text is
     invalid.
     """

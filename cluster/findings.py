@@ -115,7 +115,7 @@ class Finding(Struct, frozen=True, array_like=True):
         return "; ".join(part for part in (self.cause, self.next_step) if part)
 
 
-ANSWERED: Final = "Still serving; "
+STILL_SERVING_PREFIX: Final = "Still serving; "
 """Prefix of the message for an alarm that doesn't affect clients yet."""
 OUT_OF_REACH: Final = "out-of-reach"
 """The code for members that their peers can reach but the inspector cannot."""

@@ -118,13 +118,13 @@ class Inbox:
     flows: Pipelines
     identity: ClusterIdentity
 
-    def received(self, event: Received) -> None:
+    def dispatch_packet(self, event: Received) -> None:
         """Validate a packet, apply its membership updates and dispatch its messages."""
         packet = event.packet
         self.report.bytes_in += event.size
         out, members = self.out, self.members
         if packet.cluster != self.config.cluster:
-            refusal = self.identity.refusal(packet)
+            refusal = self.identity.describe_rejection(packet)
             self.report.reject(
                 Rejected("foreign", packet.sender or event.source, refusal, "other-cluster")
             )
@@ -138,11 +138,13 @@ class Inbox:
             return
         if packet.identity != out.identity and not self.identity.takes(packet):
             self.report.reject(
-                Rejected("foreign", sender, self.identity.refusal(packet), "other-cluster")
+                Rejected(
+                    "foreign", sender, self.identity.describe_rejection(packet), "other-cluster"
+                )
             )
             self.view_exchange.refuse(packet, event.source)
             return
-        out.heard(packet)
+        out.record_received(packet)
         sender_claim = members.claims.get(sender)
         if sender_claim is not None and packet.epoch < sender_claim.epoch:
             self.report.reject(
@@ -153,7 +155,7 @@ class Inbox:
                     "earlier-epoch",
                 )
             )
-            self.view_exchange.tell_earlier_life(sender_claim, event.source)
+            self.view_exchange.notify_superseded(sender_claim, event.source)
             return
         alive = sender_claim is not None and sender_claim.state is ALIVE
         if (
@@ -163,20 +165,20 @@ class Inbox:
             and not _has_new_disk(packet, sender_claim)
         ):
             self.report.reject(Rejected("foreign", sender, f"{sender} was forgotten", "forgotten"))
-            self.view_exchange.tell_forgotten(packet, sender_claim, event.source)
+            self.view_exchange.notify_forgotten(packet, sender_claim, event.source)
             return
         if sender:
-            members.hear(sender, packet.epoch)
+            members.record_contact(sender, packet.epoch)
             for claim in packet.claims:
                 members.learn(claim, "gossip", sender)
             if not alive:
-                self.view_exchange.undead(sender, packet.epoch)
+                self.view_exchange.notify_suspected(sender, packet.epoch)
         if type(body) is not Compound:
-            MACHINES[type(body)](self, event, body)
+            MESSAGE_HANDLERS[type(body)](self, event, body)
             return
         for message in body.messages:
-            out.because(())
-            MACHINES[type(message)](self, event, message)
+            out.set_causes(())
+            MESSAGE_HANDLERS[type(message)](self, event, message)
 
     def _on_membership_message(self, event: Received, body: _MembershipMessage) -> None:
         sender = event.packet.sender
@@ -219,11 +221,13 @@ class Inbox:
     def _on_written(self, event: Received, body: ReplicaWritten) -> None:
         number = body.number
         if number > 0:
-            self.coordinator.writes.written(number, event.packet.sender, body.refused, body.fence)
+            self.coordinator.writes.on_replica_response(
+                number, event.packet.sender, body.refused, body.fence
+            )
         elif number < REPAIR_NUMBERS:
-            self.antientropy.pushed(number, event.packet.sender, body.refused)
+            self.antientropy.on_push_response(number, event.packet.sender, body.refused)
         else:
-            self.hints.written(number, body.refused)
+            self.hints.on_write_response(number, body.refused)
 
     def _on_read(self, event: Received, body: ReplicaRead) -> None:
         packet = event.packet
@@ -272,25 +276,25 @@ class Inbox:
                 if sender in self.members.claims:
                     self.coordinator.request(ReplyTo(node=sender, number=number), request)
             case Forwarded(number, response):
-                self.coordinator.writes.forwarded(number, response)
+                self.coordinator.writes.on_forward_response(number, response)
             case Fetch() as fetch:
                 self.transfers.source.serve(fetch, sender)
             case FetchPage() as page:
-                self.transfers.page(page, sender)
+                self.transfers.on_page(page, sender)
             case DrainAsk() as drain_request:
-                self.drain.asked(drain_request, sender)
+                self.drain.on_request(drain_request, sender)
             case DrainAnswer() as drain_response:
-                self.drain.answered(drain_response, sender)
+                self.drain.on_response(drain_response, sender)
 
     def _on_reaping_message(self, event: Received, body: _ReapingMessage) -> None:
         sender = event.packet.sender
         match body:
             case ReapAsk() as request:
-                self.reaper.asked(request, sender)
+                self.reaper.on_proposal(request, sender)
             case ReapAnswer() as response:
-                self.reaper.answered(response, sender)
+                self.reaper.on_response(response, sender)
             case ReapCommit() as commit:
-                self.reaper.committed(commit, sender)
+                self.reaper.on_commit(commit, sender)
             case ClientCall() | ClientAnswer():
                 detail = "a node sent a message that only clients may send"
                 self.report.reject(Rejected("unknown", event.source, detail, "client-message"))
@@ -318,7 +322,7 @@ class Inbox:
 
     def _on_room_message(self, event: Received, body: RoomMessage) -> None:
         if self._validate_sender(event.packet.sender):
-            self.rooms.heard(body, event.packet.sender)
+            self.rooms.on_message(body, event.packet.sender)
 
     def _on_flow_message(self, event: Received, body: _FlowMessage) -> None:
         sender = event.packet.sender
@@ -326,11 +330,11 @@ class Inbox:
             return
         match body:
             case FlowDemand() as request:
-                self.flows.on_ask(request, sender, event.packet.epoch)
+                self.flows.on_demand(request, sender, event.packet.epoch)
             case FlowItems() as items:
                 self.flows.on_items(items, sender)
             case FlowAnnouncement() as announcement:
-                self.flows.on_tell(announcement)
+                self.flows.on_announcement(announcement)
 
     def _on_broadcast_message(self, event: Received, body: _BroadcastMessage) -> None:
         sender = event.packet.sender
@@ -338,15 +342,15 @@ class Inbox:
             return
         match body:
             case BroadcastItems() as batch:
-                self.topics.on_spread(batch, sender)
+                self.topics.on_broadcast_items(batch, sender)
             case BroadcastDigest() as digest:
                 self.topics.on_digest(digest, sender)
             case SubscriberMessage() as message:
                 self.topics.subscribers.on_deliver(message, sender, event.packet.epoch)
             case SubscribersAsk() as request:
-                self.topics.census.on_ask(request, sender)
+                self.topics.census.on_count_request(request, sender)
             case SubscribersAnswer() as response:
-                self.topics.census.on_told(response, sender)
+                self.topics.census.on_count_response(response, sender)
 
     def _on_repair_message(self, event: Received, body: _RepairMessage) -> None:
         sender = event.packet.sender
@@ -365,7 +369,7 @@ class Inbox:
 
 # A lookup by type is faster than `match`, where each failed pattern costs 80 ns. Every message type
 # needs an entry here, and a test reports missing entries.
-MACHINES: Final[Mapping[type, Callable[..., None]]] = {
+MESSAGE_HANDLERS: Final[Mapping[type, Callable[..., None]]] = {
     ReplicaWrite: Inbox._on_write,
     ReplicaWritten: Inbox._on_written,
     ReplicaRead: Inbox._on_read,

@@ -25,7 +25,7 @@ from cluster.membership.members import (
 from cluster.rooms.behaviour import NO_TOKEN, BehaviourName, Keep, RoomName, Token
 from cluster.snapshot import RoomRow
 from cluster.store.crdt import Update
-from cluster.store.versions import Context, ShownContext, Versions
+from cluster.store.versions import ClientContext, Context, Versions
 from cluster.streams.pipeline import FlowEntry, FlowName
 
 # These field types are shared by many messages. A packet that exceeds their limits is malformed.
@@ -164,9 +164,9 @@ class Precondition(Struct, frozen=True, array_like=True):
     """Whether the key must have a value."""
     absent: bool = False
     """Whether the key must have no value."""
-    one_of: tuple[ShownContext, ...] | None = None
+    one_of: tuple[ClientContext, ...] | None = None
     """The key's context must equal one of these contexts. None allows any context."""
-    none_of: tuple[ShownContext, ...] = ()
+    none_of: tuple[ClientContext, ...] = ()
     """If the key has a value, its context must differ from all of these contexts."""
 
 
@@ -181,7 +181,7 @@ class PutRequest(Struct, frozen=True, array_like=True, gc=False, tag=20):
     key: bytes
     value: bytes
     content_type: ContentType = "application/octet-stream"
-    context: ShownContext = {}
+    context: ClientContext = {}
     w: Quorum = 0
     pw: Quorum = 0
     unchanged: bool = False
@@ -197,7 +197,7 @@ class DeleteRequest(Struct, frozen=True, array_like=True, tag=21):
     """A client's request to delete a key. It writes a tombstone under the same rules as a value."""
 
     key: bytes
-    context: ShownContext = {}
+    context: ClientContext = {}
     w: Quorum = 0
     pw: Quorum = 0
     unchanged: bool = False

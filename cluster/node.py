@@ -113,7 +113,7 @@ class Node:
         config = self.config = with_architecture(config)
         out = self._out = Outbox(name, epoch, config)
         cache = self._records = records = RecordCache(records)
-        out.on_writes = cache.wrote
+        out.on_writes = cache.apply_writes
         members = self.members = Membership(out, config.membership, gossip, window)
         out.piggyback = lambda room: members.rumours.take(room, len(members.claims))
         placement = self.placement = Placement(out, config, members)
@@ -121,7 +121,7 @@ class Node:
         self.reaped_keys = ReapedKeys(out, config.reap, records)
         replica = self.replica = Replica(out, records, placement, hints, self.reaped_keys)
         self.coordinator = Coordinator(out, config.data, config.ring, members, placement, replica)
-        self.policy = self.coordinator.policy = policy_of(
+        self.policy = self.coordinator.policy = create_policy(
             out, members, self.coordinator, records, rng
         )
         self.transfers = Transfers(out, config.data, members, placement, records, replica)
@@ -144,14 +144,14 @@ class Node:
         self.antientropy.filling = self.transfers.filling
         self.drain = Drain(out, config, members, placement, records, self.transfers, hints)
         self.drain.complete_owners = self.misplaced.complete_owners
-        self.drain.prove_copies = self.antientropy.prove_copies
+        self.drain.prove_copies = self.antientropy.verify_misplaced_copies
         operations = self.coordinator.operations
         self.reaper = Reaper(
             out, config.reap, members, placement, records, hints, operations, self.reaped_keys
         )
         self.prober = Prober(out, config.membership, members, rng)
-        self.departure = Departure(out, members, placement, self.drain, self.prober.tell)
-        self.drain.on_leave = self.departure.ready
+        self.departure = Departure(out, members, placement, self.drain, self.prober.send_gossip)
+        self.drain.on_leave = self.departure.on_drain_ended
         self.view_exchange = ViewExchange(out, config.membership, members, rng)
         self.identity = ClusterIdentity(out, members)
         self.identity.joining = self.view_exchange.joining
@@ -159,7 +159,7 @@ class Node:
         self.rooms = RoomService(
             out, config, members, placement, self.coordinator, cache, self.topics
         )
-        self.drain.rooms = self.rooms.left
+        self.drain.rooms = self.rooms.describe_pending_handoff
         self._roster = members.roster
         self._checked_version, self._checked_ring = -1, placement.ring
         """The membership version and the ring for which room placement was last checked."""
@@ -215,7 +215,7 @@ class Node:
             or self.placement.ring is not self._checked_ring
         ):
             self._checked_version, self._checked_ring = self._roster.version, self.placement.ring
-            self.rooms.look()  # A room may now belong on another node.
+            self.rooms.schedule_review()  # A room may now belong on another node.
         effects, out.effects = out.effects, []
         return effects
 
@@ -225,12 +225,12 @@ class Node:
         self.members.on_removed = self._mark_all_incomplete
         self.members.on_forgotten = self._save_state
         self.view_exchange.on_all_whole = self._save_state
-        self.view_exchange.whole = self.transfers.whole
+        self.view_exchange.whole = self.transfers.is_complete
 
     def _build_input_handlers(self) -> Mapping[type, Callable[..., None]]:
         """Return a table that maps every `Input` type to its handler."""
         return {
-            Received: self._inbox.received,
+            Received: self._inbox.dispatch_packet,
             TimerFired: self._timer,
             Persisted: self._on_persisted,
             Requested: self._on_request,
@@ -258,22 +258,22 @@ class Node:
     def _on_persist_refused(self, event: PersistRefused) -> None:
         self._report.trouble, self._report.disk_full = event.reason, event.disk_full
         self._out.emit(PersistFailed(event.reason, event.disk_full))
-        self.replica.distrust_actors()
+        self.replica.retire_actors()
         self._out.persist_refused(event.token, event.reason)
-        self.trees.doubt_all()
-        self.reaper.doubt_all()
+        self.trees.invalidate_all()
+        self.reaper.rescan_all()
 
     def _on_process_measured(self, event: ProcessMeasured) -> None:
         self._report.measured, self._report.trouble = event, event.trouble
         self._report.disk_full = event.disk_full
         self._count_commits(event.commits)
-        self.members.health.measured(event.lag_us)
+        self.members.health.record_timer_lag(event.lag_us)
 
     def _on_corruption_found(self, event: CorruptionFound) -> None:
         self._report.rotted += event.count
         self._out.emit(RecordCorrupted(event.kind, event.partition, event.count))
         if event.kind == "record":
-            self.trees.doubt((event.partition,))
+            self.trees.invalidate((event.partition,))
             self.policy.damaged()
 
     def _on_request_abandoned(self, event: RequestAbandoned) -> None:
@@ -318,7 +318,7 @@ class Node:
         # voter's disk isn't new even without keys, because it might be an older copy.
         new_disk = drained or event.restored or not (keys or state or self.policy.stores_vote())
         disks.may_be_older_copy = not new_disk
-        self.members.began(self._load_disk_epoch(new=new_disk))
+        self.members.set_disk_epoch(self._load_disk_epoch(new=new_disk))
         if state is not None:
             self.members.restore(state.claims)
         self.identity.boot(event, self._records)
@@ -326,13 +326,13 @@ class Node:
             self.placement.restore(state.ring)
             # If this node left before the restart, the saved ring excludes it and must be updated.
             self.placement.members_changed()
-            self.view_exchange.greet_all()
+            self.view_exchange.announce_restart()
             self.transfers.restore(state.complete, state.unproven)
             if state.drained:
                 self.drain.begin(leaving=False)
         if drained or (state is None and (event.seeds or event.joins or self._report.rotted)):
             self._mark_all_incomplete()
-        self.view_exchange.follow(event.seeds, sent=self.identity.alone)
+        self.view_exchange.update_seeds(event.seeds, sent=self.identity.alone)
         config = self.config.membership
         out.set_timer(("probe",), out.now + config.probe_period_us)
         out.set_timer(("gossip",), out.now + config.gossip_period_us)
@@ -348,16 +348,16 @@ class Node:
         """Return the boot epoch in which this disk was first used, or 0 if an earlier release
         created it.
         """
-        saved_epoch = self._records.meta(DISK_BEGAN)
+        saved_epoch = self._records.meta(DISK_EPOCH_KEY)
         if saved_epoch and not new:
             return int(saved_epoch)
         disk_epoch = self.epoch if new else 0
-        self._out.persist((PutMeta(DISK_BEGAN, b"%d" % disk_epoch),))
+        self._out.persist((PutMeta(DISK_EPOCH_KEY, b"%d" % disk_epoch),))
         return disk_epoch
 
     def _on_names_changed(self, event: NamesChanged) -> None:
         self.members.move(event.gossip, event.window)
-        self.view_exchange.follow(event.seeds, sent=self._is_newcomer())
+        self.view_exchange.update_seeds(event.seeds, sent=self._is_newcomer())
 
     def _is_newcomer(self) -> bool:
         """Return whether this node may adopt the cluster that it finds at its seeds.
@@ -373,7 +373,7 @@ class Node:
         before reads.
         """
         if self.policy.merges:
-            self.transfers.doubt_all()
+            self.transfers.restart_all()
 
     def _load_state(self) -> SavedState | None:
         """Load the state that the previous boot saved. Return None if it is missing or corrupt."""
@@ -384,12 +384,12 @@ class Node:
         return state
 
     def _save_state(self) -> None:
-        claim_to_persist = self.members.replaced.remembered
+        claim_to_persist = self.members.replaced.claim_to_persist
         claims = tuple(
             claim_to_persist(c) for n, c in sorted(self.members.claims.items()) if n != self.name
         )
         complete = tuple(sorted(self.transfers.source.complete))
-        drain_status = self.drain.row()
+        drain_status = self.drain.progress()
         drained = drain_status is not None and not drain_status.leaving
         state = SavedState(
             claims,
@@ -411,9 +411,9 @@ class Node:
             self.reaper.changed(partition, new)
 
     def _on_member_alive(self, name: NodeId) -> None:
-        self.view_exchange.met(name)
-        self.prober.newcomer(name)
-        self.flows.met(name)
+        self.view_exchange.on_member_alive(name)
+        self.prober.add_to_round(name)
+        self.flows.on_member_alive(name)
         if self.policy.merges:
             self.hints.deliver(name)
             self.transfers.pump()
@@ -432,8 +432,8 @@ class Node:
         if name is None or name == self.name:
             return
         if event.reason == "refused":
-            self.members.suspicions.refused(name)
-            self.prober.refused(name)
+            self.members.suspicions.on_connection_refused(name)
+            self.prober.on_connection_refused(name)
         if self.members.alive(name):
             self.prober.probe(name)
         self.coordinator.peer_lost(name)
@@ -451,7 +451,7 @@ class Node:
             case JoinCommand(address):
                 if len(self.placement.ring.members) == 1:
                     self._mark_all_incomplete()
-                self.identity.go_as_newcomer()
+                self.identity.become_newcomer()
                 self.view_exchange.join((address,), sent=True)
                 self._out.reply(event.id, None)
             case LeaveCommand():
@@ -463,7 +463,7 @@ class Node:
             case TransferCommand() as command:
                 self.transfers.command(event.id, command)
             case SnapshotQuery():
-                self._out.reply(event.id, self._out.as_of_now(self._report.snapshot()))
+                self._out.reply(event.id, self._out.make_private_fact(self._report.snapshot()))
             case RoomRequest() | RoomsQuery() as request:
                 self.rooms.request(event.id, request)
             case WorkerReport() as report:
@@ -472,7 +472,7 @@ class Node:
                 self._out.reply(event.id, self.flows.request(request))
             case request:
                 self.topics.request(event.id, request)
-                self.rooms.listened()
+                self.rooms.on_subscribers_changed()
 
     def _drain(self, request: RequestId, *, on: bool) -> None:
         if not self.policy.merges:
@@ -483,7 +483,7 @@ class Node:
             self.drain.begin(leaving=False)
         else:
             self.drain.undo()
-        self.departure.tell_all()
+        self.departure.notify_members()
         self._save_state()
         self._out.reply(request, None)
 
@@ -494,7 +494,7 @@ class Node:
             else "members can't be forgotten in an architecture that depends on its founders"
         )
         for name in names:
-            if reason := unsupported or self.members.unforgettable(name):
+            if reason := unsupported or self.members.describe_forget_obstacle(name):
                 self._out.reply(request, Refusal(409, "not forgotten", reason))
                 return
         for name in names:
@@ -549,7 +549,7 @@ class Node:
             "push-pull": lambda _timer, _late: self.view_exchange.push_pull(),
             "reconnect": lambda _timer, _late: self.view_exchange.reconnect(),
             "remember": lambda _timer, _late: self._save_state(),
-            "left": lambda _timer, _late: self.departure.left(),
+            "left": lambda _timer, _late: self.departure.finish_leaving(),
             "hints": lambda timer, _late: self.hints.retry(NodeId(timer[1])),
             "transfers": lambda _timer, _late: self.transfers.pump(),
             "drain": lambda _timer, _late: self.drain.tick(),
@@ -591,14 +591,14 @@ class Departure:
             self._depart(drained=False)
         elif not self._members.leaving:
             self._drain.begin(leaving=True)
-            self.tell_all()
+            self.notify_members()
 
-    def tell_all(self) -> None:
+    def notify_members(self) -> None:
         """Send pending membership updates to every live member immediately."""
         for name in self._members.others(MemberState.SUSPECT):
             self._send_gossip(name)
 
-    def ready(self, how: DrainOutcome) -> None:
+    def on_drain_ended(self, how: DrainOutcome) -> None:
         """Leave after the drain has ended, first recording on disk if the local data is no longer
         needed.
         """
@@ -612,10 +612,10 @@ class Departure:
 
     def _depart(self, *, drained: bool) -> None:
         self._members.leave(drained=drained)
-        self.tell_all()
+        self.notify_members()
         self._out.set_timer(("left",), self._out.now + self._out.config.membership.leave_linger_us)
 
-    def left(self) -> None:
+    def finish_leaving(self) -> None:
         """Reply to the pending leave requests and halt the node."""
         self._out.emit(NodeStopped("left"))
         for request_id in self._waiting:
@@ -623,7 +623,7 @@ class Departure:
         self._out.halt("left the cluster", failed=False, kind="left")
 
 
-DISK_BEGAN = "disk"
+DISK_EPOCH_KEY = "disk"
 """Metadata key of the boot epoch in which the disk was first used."""
 SAVED_STATE = "memory"
 """Metadata key of the encoded `SavedState`."""
@@ -653,13 +653,13 @@ def read_saved_state(blob: bytes) -> SavedState | None:
         return None
 
 
-def policy_of(
+def create_policy(
     out: Outbox, members: Membership, coordinator: Coordinator, records: Records, rng: Random
 ) -> Policy:
     """Create the policy for the configured architecture.
 
     To add an architecture, write a `Policy` in `cluster.masters`, add its ownership table to
-    `cluster.store.ring.lay_out`, add its settings to `cluster.config.with_architecture`, and add a
+    `cluster.store.ring.build_layout`, add its settings to `cluster.config.with_architecture`, and add a
     case here. Other components don't depend on the architecture. They check `Policy.merges` if they
     only apply to replicas that merge.
     """

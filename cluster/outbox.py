@@ -96,7 +96,7 @@ class Outbox:
 
     # --- facts -------------------------------------------------------------------------------
 
-    def because(self, causes: tuple[FactId, ...]) -> tuple[FactId, ...]:
+    def set_causes(self, causes: tuple[FactId, ...]) -> tuple[FactId, ...]:
         """Set the default causes of the facts that the current input emits, and return the previous
         causes.
 
@@ -125,7 +125,7 @@ class Outbox:
         self.effects.append(Emit(fact))
         return fact
 
-    def as_of_now(self, payload: Payload) -> Fact:
+    def make_private_fact(self, payload: Payload) -> Fact:
         """Return a fact for a single requester, without emitting it.
 
         The fact reuses the latest sequence number, so that the node's emitted facts have no gaps.
@@ -134,7 +134,7 @@ class Outbox:
 
     # --- messages ----------------------------------------------------------------------------
 
-    def heard(self, packet: Packet) -> None:
+    def record_received(self, packet: Packet) -> None:
         """Count a received packet and advance the logical clock.
 
         If the packet is traced, its arrival becomes the cause of the facts that follow.
@@ -189,7 +189,7 @@ class Outbox:
             traced = self.may_trace()
         fact_ids: tuple[FactId, ...] = ()
         if traced:
-            key_label = key_text(key) if key else ""
+            key_label = format_key(key) if key else ""
             fact_ids = (self.emit(MessageSent(number, to, kind, 0, key_label, about)).id,)
         else:
             self.untraced += 1
@@ -255,7 +255,7 @@ class Outbox:
     def reply(self, request: RequestId, response: Response) -> None:
         self.effects.append(Reply(request, response))
 
-    def hand_over(self, item: BroadcastItem, listener: int = 0) -> None:
+    def deliver_to_listeners(self, item: BroadcastItem, listener: int = 0) -> None:
         """Deliver a message to one local listener, or to all listeners of its topic if `listener`
         is 0.
         """
@@ -275,7 +275,7 @@ class Outbox:
 
 
 @lru_cache(maxsize=4_096)
-def key_text(key: bytes) -> str:
+def format_key(key: bytes) -> str:
     """Format a key for display, with at most 40 characters and no control characters."""
     text = key[:64].decode("utf-8", "replace")
     if not text.isprintable():

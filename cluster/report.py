@@ -13,7 +13,7 @@ from cluster.config import SECOND, Config
 from cluster.effects import Records
 from cluster.facts import MessageDropped, PulseReported, SnapshotTaken
 from cluster.inputs import ProcessMeasured, Rejected
-from cluster.membership.identity import in_words
+from cluster.membership.identity import format_cluster_name
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
 from cluster.rooms.router import RoomService
@@ -28,11 +28,11 @@ from cluster.streams.topics import Topics
 
 REFUSALS_MAX = 64
 OTHER_SECRETS_MAX = 64
-REFUSAL_LASTS_US = 2 * SECOND
-REFUSAL_AGAIN_US = 600 * SECOND
+REFUSAL_REPORT_DELAY_US = 2 * SECOND
+REFUSAL_REPEAT_US = 600 * SECOND
 RECENT_US = 10 * SECOND
 """Time span that `RecentOperations` covers, in microseconds."""
-DROPS_TOLD_PER_PULSE = 5
+DROPS_REPORTED_PER_PULSE = 5
 """Maximum number of dropped packets that are reported individually per metrics interval."""
 
 
@@ -91,7 +91,7 @@ class NodeReport(Struct):
             self.other_secrets[drop.peer] = self.out.now
         count = self.dropped.get(event.reason, 0) + 1
         self.dropped[event.reason] = count
-        if count <= DROPS_TOLD_PER_PULSE and (
+        if count <= DROPS_REPORTED_PER_PULSE and (
             event.reason != "foreign" or self._should_report_rejection(event.detail)
         ):
             self.out.emit(drop)
@@ -107,11 +107,11 @@ class NodeReport(Struct):
         if due is None:
             if len(self.refusals) >= REFUSALS_MAX:
                 del self.refusals[next(iter(self.refusals))]
-            self.refusals[refusal] = self.out.now + REFUSAL_LASTS_US
+            self.refusals[refusal] = self.out.now + REFUSAL_REPORT_DELAY_US
             return False
         if self.out.now < due:
             return False
-        self.refusals[refusal] = self.out.now + REFUSAL_AGAIN_US
+        self.refusals[refusal] = self.out.now + REFUSAL_REPEAT_US
         return True
 
     def _count_owned_keys(self) -> int:
@@ -120,7 +120,7 @@ class NodeReport(Struct):
     def _tree_comparisons(self) -> tuple[TreeComparison, ...]:
         """Return the hash tree comparisons, which are empty if replicas follow a master."""
         merges = self.sources.coordinator.policy.merges
-        return self.sources.antientropy.table() if merges else ()
+        return self.sources.antientropy.comparisons() if merges else ()
 
     def snapshot(self) -> SnapshotTaken:
         """Return a snapshot of the node's complete state."""
@@ -136,7 +136,7 @@ class NodeReport(Struct):
             started_at=self.started_at,
             write_quorum=self.config.data.write_quorum,
             read_quorum=self.config.data.read_quorum,
-            members=sources.members.fates(),
+            members=sources.members.known_members(),
             ring=sources.placement.table(),
             keys=self._count_owned_keys(),
             filling=sources.transfers.waiting(),
@@ -147,13 +147,13 @@ class NodeReport(Struct):
             disk_full=self.disk_full,
             transfers=sources.transfers.rows(),
             trees=self._tree_comparisons(),
-            drain=sources.drain.row(),
+            drain=sources.drain.progress(),
             architecture=self.config.architecture.kind,
             rule=sources.coordinator.policy.rule(),
             rooms=tuple(sources.rooms.rows()),
             room_code=sources.rooms.code(),
             stock=tuple(map(sources.records.keys, range(self.config.ring.partitions))),
-            cluster=in_words(self.config.cluster, self.out.identity),
+            cluster=format_cluster_name(self.config.cluster, self.out.identity),
             other_secrets=dict(self.other_secrets),
             new_disks=sources.members.replaced.names(),
             unproven=len(sources.transfers.unproven),

@@ -42,7 +42,7 @@ KEY_BYTES: Final = 32
 ID_BYTES: Final = 4
 TAG_BYTES: Final = 16
 
-Place = tuple[str, int]
+SocketAddress = tuple[str, int]
 """A socket address, as (host, port)."""
 
 
@@ -131,7 +131,7 @@ class Keyring:
         self.speaks_clear, self.takes_clear = lines[0] == CLEAR, CLEAR in lines
         return tuple(Secret(secret) for secret in dict.fromkeys(secrets))
 
-    def datagrams(self, send: Callable[[bytes, Place], None]) -> DatagramSeal:
+    def datagrams(self, send: Callable[[bytes, SocketAddress], None]) -> DatagramSeal:
         return DatagramSeal(self, send)
 
     def link(self, send: Callable[[bytes], None], *, dialled: bool) -> LinkSeal:
@@ -145,18 +145,18 @@ def _nonce(counter: int) -> bytes:
 # --- datagrams -----------------------------------------------------------------------------------
 
 BOOT_BYTES: Final = 8
-NOT_KNOWN: Final = bytes(BOOT_BYTES)
+UNKNOWN_BOOT: Final = bytes(BOOT_BYTES)
 _HEADER: Final = Layout(f">c{ID_BYTES}s{BOOT_BYTES}s{BOOT_BYTES}sQ")
 """Datagram header: marker byte, secret ID, sender's boot ID, receiver's boot ID and counter."""
 DATAGRAM_OVERHEAD: Final = _HEADER.size + TAG_BYTES
-WINDOW: Final = 1_024
+REPLAY_WINDOW: Final = 1_024
 """Size of the replay window, in datagrams. A datagram that is reordered by more than this is
 rejected.
 """
 SESSIONS_MAX: Final = 8_192
 """Maximum number of sender boots for which a replay window is kept."""
-PLACES_MAX: Final = 8_192
-ANSWERS_MAX: Final = 256
+PEERS_MAX: Final = 8_192
+BOOT_RESPONSES_MAX: Final = 256
 """Maximum number of boot ID responses that this node sends between two calls to `refresh`."""
 
 
@@ -179,10 +179,12 @@ class Session:
         """
         ahead = counter - self._highest
         if ahead > 0:
-            self._seen = (self._seen << ahead | 1) & (1 << WINDOW) - 1 if ahead < WINDOW else 1
+            self._seen = (
+                (self._seen << ahead | 1) & (1 << REPLAY_WINDOW) - 1 if ahead < REPLAY_WINDOW else 1
+            )
             self._highest = counter
             return True
-        if -ahead >= WINDOW or self._seen >> -ahead & 1:
+        if -ahead >= REPLAY_WINDOW or self._seen >> -ahead & 1:
             return False
         self._seen |= 1 << -ahead
         return True
@@ -194,7 +196,7 @@ class _Peer:
     __slots__ = ("boot", "last", "secret")
 
     def __init__(self) -> None:
-        self.boot = NOT_KNOWN
+        self.boot = UNKNOWN_BOOT
         self.secret: Secret | None = None
         """The secret that the peer requested, or None to use the keyring's first secret."""
         self.last = b""
@@ -206,7 +208,7 @@ class _Peer:
 class DatagramSeal:
     """Encryption and decryption of one node's datagrams."""
 
-    def __init__(self, ring: Keyring, send: Callable[[bytes, Place], None]) -> None:
+    def __init__(self, ring: Keyring, send: Callable[[bytes, SocketAddress], None]) -> None:
         self._keyring = ring
         self._send = send
         self._boot = os.urandom(BOOT_BYTES)
@@ -215,7 +217,7 @@ class DatagramSeal:
         """Ciphers for outgoing datagrams, by secret ID."""
         self._sessions: dict[tuple[bytes, bytes], Session] = {}
         """Sessions for incoming datagrams, by secret ID and sender's boot ID."""
-        self._peers: dict[Place, _Peer] = {}
+        self._peers: dict[SocketAddress, _Peer] = {}
         self._responses_sent = 0
 
     def refresh(self, *, changed: bool) -> None:
@@ -228,14 +230,14 @@ class DatagramSeal:
             for peer in self._peers.values():
                 peer.secret = None
 
-    def seal(self, data: bytes, place: Place) -> bytes:
+    def seal(self, data: bytes, place: SocketAddress) -> bytes:
         if self._keyring.speaks_clear:
             return data
         peer = self._get_peer(place)
         peer.last = data
         return self._encrypt(peer.secret or self._keyring.first, peer.boot, data)
 
-    def open(self, data: bytes, place: Place) -> bytes | None:
+    def open(self, data: bytes, place: SocketAddress) -> bytes | None:
         """Decrypt a datagram, or return None if it only served to exchange boot IDs.
 
         Raise `SealError` if the datagram is unencrypted, uses an unknown secret, is corrupt or is a
@@ -267,7 +269,7 @@ class DatagramSeal:
         return self._accept_plaintext(plaintext, place, secret, sender)
 
     def _accept_plaintext(
-        self, plaintext: bytes, place: Place, secret: Secret, sender: bytes
+        self, plaintext: bytes, place: SocketAddress, secret: Secret, sender: bytes
     ) -> bytes | None:
         peer = self._get_peer(place)
         if plaintext:
@@ -297,16 +299,18 @@ class DatagramSeal:
         self._ciphers.clear()
         self._sessions.clear()
 
-    def _send_boot_id(self, data: bytes, place: Place, secret: Secret, sender: bytes) -> None:
+    def _send_boot_id(
+        self, data: bytes, place: SocketAddress, secret: Secret, sender: bytes
+    ) -> None:
         """Send this node's boot ID and secret ID to a peer, unless `data` is itself such a notice."""
         self._responses_sent += 1
-        if len(data) > DATAGRAM_OVERHEAD and self._responses_sent <= ANSWERS_MAX:
+        if len(data) > DATAGRAM_OVERHEAD and self._responses_sent <= BOOT_RESPONSES_MAX:
             self._send(self._encrypt(secret, sender, b""), place)
 
-    def _get_peer(self, place: Place) -> _Peer:
+    def _get_peer(self, place: SocketAddress) -> _Peer:
         peer = self._peers.get(place)
         if peer is None:
-            if len(self._peers) >= PLACES_MAX:
+            if len(self._peers) >= PEERS_MAX:
                 del self._peers[next(iter(self._peers))]
             peer = self._peers[place] = _Peer()
         return peer

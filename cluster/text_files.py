@@ -18,7 +18,7 @@ from typing import Final, Literal
 from cluster.errors import ClassifiedError
 from cluster.input_limits import SECRET_FILE_BYTES_MAX, read_file
 
-MARKS: Final = (
+BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
@@ -28,7 +28,7 @@ MARKS: Final = (
 """Byte order marks and their encodings. UTF-32 is checked before UTF-16, whose mark is a prefix of
 it.
 """
-WESTERN: Final = "cp1252"
+WESTERN_CODE_PAGE: Final = "cp1252"
 """The Windows code page for Western Europe and the Americas."""
 _NON_WESTERN_TEXT: Final = re.compile(r"[^\W\d_a-zA-Z]{3}")
 """Pattern for three consecutive non-ASCII letters, which indicate a non-Western code page."""
@@ -45,18 +45,18 @@ class UnknownTextError(ValueError):
 
 def _detect_encoding(data: bytes) -> str:
     """Return the encoding that the first bytes indicate, or an empty string if they indicate none."""
-    marked = next((name for mark, name in MARKS if data.startswith(mark)), "")
+    marked = next((name for mark, name in BYTE_ORDER_MARKS if data.startswith(mark)), "")
     if not marked and b"\0" in data[:2]:
         return "utf-16-be" if data[:1] == b"\0" else "utf-16-le"
     return marked
 
 
-def is_marked(data: bytes) -> bool:
+def has_encoding_mark(data: bytes) -> bool:
     """Return whether the first bytes of a file indicate its encoding."""
     return _detect_encoding(data) != ""
 
 
-def decoded(data: bytes) -> str:
+def decode_text(data: bytes) -> str:
     """Decode a text file and normalize its line endings. Raise `UnicodeError` or
     `UnknownTextError`.
     """
@@ -76,7 +76,7 @@ def _decode_without_bom(data: bytes) -> str:
     except UnicodeDecodeError:
         pass
     try:
-        text = data.decode(WESTERN)
+        text = data.decode(WESTERN_CODE_PAGE)
     except UnicodeDecodeError:
         text = ""
     if not text or _NON_WESTERN_TEXT.search(text):
@@ -84,7 +84,7 @@ def _decode_without_bom(data: bytes) -> str:
     return text
 
 
-def plain_blanks(text: str) -> str:
+def normalize_spaces(text: str) -> str:
     """Replace Unicode spaces and line separators with ASCII ones, and remove zero-width characters."""
     return text.translate(_BLANKS)
 
@@ -113,8 +113,8 @@ class SecretFile:
         try:
             data = read_file(self.path, SECRET_FILE_BYTES_MAX)
             # In a file without a byte order mark, a secret may contain arbitrary bytes.
-            if is_marked(data):
-                data = decoded(data).encode()
+            if has_encoding_mark(data):
+                data = decode_text(data).encode()
         except OSError as error:
             raise SecretError(
                 f"{self.path} cannot be read ({error.strerror}).", kind="file-unreadable"

@@ -19,7 +19,7 @@ _CHARACTERS: Final = re.compile(
 _COMPARISONS: Final = {"<=": "at most", ">=": "at least", "<": "less than", ">": "more than"}
 
 
-def complaint(error: Exception) -> str:
+def describe_validation_error(error: Exception) -> str:
     """Convert a msgspec validation error into a message that names the field and its allowed
     values.
     """

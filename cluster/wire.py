@@ -122,7 +122,7 @@ _decode_unread = msgspec.msgpack.Decoder(_UnreadPacket).decode
 _decode_call = msgspec.msgpack.Decoder(ClientCall).decode
 
 
-def sound_calls(data: bytes | memoryview) -> list[ClientCall]:
+def recover_valid_calls(data: bytes | memoryview) -> list[ClientCall]:
     """Return the valid calls in a malformed `Compound`, so that one invalid call doesn't fail the
     rest.
     """

@@ -26,13 +26,13 @@ SLIDE_US_MAX: Final = 300 * SECOND
 """Maximum cluster time for one slide, in microseconds. A slide that takes longer is reported as
 stuck.
 """
-PATIENCE_S: Final = 300.0
+SLIDE_TIMEOUT_S: Final = 300.0
 """Maximum wall-clock time for one slide, in seconds."""
-UNBIDDEN_US: Final = 30 * SECOND
+CONDITION_WAIT_US: Final = 30 * SECOND
 """Microseconds to wait for a cue with an `at` trigger after everything else on the slide has
 finished.
 """
-STANDS_MAX: Final = 200
+STALLED_STEPS_MAX: Final = 200
 """Maximum number of consecutive steps in which the clock doesn't advance. This happens on a slide
 without a cluster and at the end of a recording.
 """
@@ -82,14 +82,14 @@ class DeckReport(Struct, frozen=True):
         return 2 if any(slide.late or slide.stuck for slide in self.slides) else 0
 
 
-def order(deck: Deck) -> list[int]:
+def slide_order(deck: Deck) -> list[int]:
     """Return the indexes of all slides that aren't skipped, with question and appendix slides last."""
     shown = [index for index, slide in enumerate(deck.slides) if not slide.still]
     extra = [p for p in shown if deck.slides[p].question or deck.slides[p].appendix]
     return [p for p in shown if p not in extra] + extra
 
 
-def pairs_of(deck: Deck, only: int | None = None) -> list[str]:
+def claimed_experiments(deck: Deck, only: int | None = None) -> list[str]:
     """Return the names of the experiments that have claims in the deck, or only on the slide at
     index `only`.
     """
@@ -117,7 +117,9 @@ async def check(
     performance = Performance(deck, backend, alone=True)
     performance.listeners += listeners
     reports: list[SlideReport] = []
-    indexes = [index for index in order(deck) if deck.slides[index].number not in backend.missing]
+    indexes = [
+        index for index in slide_order(deck) if deck.slides[index].number not in backend.missing
+    ]
     if only is not None:
         indexes = [only]
     try:
@@ -167,7 +169,7 @@ async def _run_slide(performance: Performance, on_step: Callable[[Performance], 
     """
     director, backend = performance.director, performance.backend
     loop = asyncio.get_running_loop()
-    deadline = loop.time() + PATIENCE_S
+    deadline = loop.time() + SLIDE_TIMEOUT_S
     index, idle_us, stalled_steps = director.place, 0, 0
     while True:
         await performance.settled()
@@ -186,15 +188,15 @@ async def _run_slide(performance: Performance, on_step: Callable[[Performance], 
             continue
         elif (
             not _has_pending_condition(performance)
-            or idle_us >= UNBIDDEN_US
-            or stalled_steps > STANDS_MAX
+            or idle_us >= CONDITION_WAIT_US
+            or stalled_steps > STALLED_STEPS_MAX
         ):
             on_step(performance)
             return ""
         else:
             idle_us += STEP_US
         timed_out = backend.now - director.entered > SLIDE_US_MAX or loop.time() > deadline
-        if timed_out or stalled_steps > STANDS_MAX:
+        if timed_out or stalled_steps > STALLED_STEPS_MAX:
             pending_steps = [str(run.step) for run in director.runs if not run.over]
             return "; ".join(pending_steps) or "a claim's deadline"
         before = backend.now
@@ -221,7 +223,7 @@ def _has_more_steps(performance: Performance) -> bool:
 
 def _has_pending_condition(performance: Performance) -> bool:
     """Return whether a cue still waits for its `at` condition, or a claim can't be evaluated yet."""
-    if performance.slide_claims is not None and performance.slide_claims.unsure:
+    if performance.slide_claims is not None and performance.slide_claims.has_undecided_end_claims:
         return True
     return any(
         run.state == "pending" and run.cue.trigger.kind == "at" for run in performance.director.runs

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from tui.cli.argument_types import port
-from tui.cli.errors import FINE, NO_ANSWER, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
 from tui.cli.options import add_appearance, appearance_of
 from tui.cli.output import say, show, warn
 from tui.cli.parser import Commands, run_async
@@ -43,7 +43,7 @@ def add_notes(word: argparse.ArgumentParser) -> None:
     )
 
 
-def looks(args: argparse.Namespace) -> bool:
+def is_notes_url(args: argparse.Namespace) -> bool:
     """Return whether `--notes` is a URL rather than a port. Raises `CommandError` if the port is
     out of range.
     """
@@ -51,45 +51,45 @@ def looks(args: argparse.Namespace) -> bool:
         return args.notes is not None
     if not (args.notes.isascii() and int(args.notes[:9]) <= PORT_MAX):
         raise CommandError(
-            f"invalid --notes port {args.notes}: must be between 0 and {PORT_MAX}", WRONG_CALL
+            f"invalid --notes port {args.notes}: must be between 0 and {PORT_MAX}", EXIT_USAGE
         )
     return False
 
 
-def look(args: argparse.Namespace) -> int:
+def open_presenter_view(args: argparse.Namespace) -> int:
     """Open the presenter view of a running talk in this terminal."""
     from talk.presenter.server import NotesError
-    from talk.presenter.terminal import PresenterApp, line_of
+    from talk.presenter.terminal import PresenterApp, connection_from_url
 
     try:
-        line = line_of(args.notes)
+        line = connection_from_url(args.notes)
     except NotesError as error:
-        raise CommandError(str(error), WRONG_CALL) from None
+        raise CommandError(str(error), EXIT_USAGE) from None
     if not sys.stdout.isatty():
         raise CommandError(
             "the presenter view requires a terminal. Run this command in a terminal, or open "
             "the URL in a browser.",
-            WRONG_CALL,
+            EXIT_USAGE,
         )
     app = PresenterApp(line, appearance_of(args))
     code = app.run()
-    if app.never:
-        raise CommandError(app.never, NO_ANSWER)
-    return code or FINE
+    if app.exit_reason:
+        raise CommandError(app.exit_reason, EXIT_UNREACHABLE)
+    return code or EXIT_OK
 
 
 async def serve_notes(app: StageApp, args: argparse.Namespace) -> Notes | None:
     from talk.presenter.server import Notes, NotesError
-    from talk.rehearsal import TimingError, known
+    from talk.rehearsal import TimingError, load_timings
 
     if args.notes is None:
         return None
     host = args.notes_host or LOOPBACK
     try:
-        notes = Notes(app.performance, app, known(app.performance.deck), stage=app)
+        notes = Notes(app.performance, app, load_timings(app.performance.deck), stage=app)
         await notes.start(host, int(args.notes))
     except (NotesError, TimingError) as error:
-        raise CommandError(str(error), WRONG_CALL) from None
+        raise CommandError(str(error), EXIT_USAGE) from None
     app.on_tick.append(notes.changed)
     warning = "" if host == LOOPBACK else " Anyone with this URL can control the talk."
     say(f"Presenter view: {notes.address}")
@@ -98,7 +98,7 @@ async def serve_notes(app: StageApp, args: argparse.Namespace) -> Notes | None:
     return notes
 
 
-async def enter() -> None:
+async def wait_for_enter() -> None:
     """Wait for the user to press Enter, without blocking the web servers."""
     import asyncio
 
@@ -136,7 +136,7 @@ def add_serve(word: argparse.ArgumentParser) -> None:
     )
 
 
-async def serve_hall(app: StageApp, args: argparse.Namespace) -> HallPage | None:
+async def serve_audience_page(app: StageApp, args: argparse.Namespace) -> HallPage | None:
     from talk.presenter.hall_page import HallPage
     from tui.web.dashboard_page import ServeError
 
@@ -146,7 +146,7 @@ async def serve_hall(app: StageApp, args: argparse.Namespace) -> HallPage | None
     try:
         await hall_page.start()
     except ServeError as error:
-        raise CommandError(str(error), NOT_FINE) from None
+        raise CommandError(str(error), EXIT_FAILURE) from None
     app.on_tick.append(hall_page.changed)
     say(hall_page.announcement)
     return hall_page
@@ -154,14 +154,14 @@ async def serve_hall(app: StageApp, args: argparse.Namespace) -> HallPage | None
 
 # --- The talk command ------------------------------------------------------------------------------
 
-BUNDLED: Final = Path(__file__).resolve().parent / "slides" / "road.md"
+BUNDLED_DECK: Final = Path(__file__).resolve().parent / "slides" / "road.md"
 SIZE: Final = (120, 36)
 """Size of exported slides and of a talk without a terminal, in columns and rows."""
-STAGE_UNSEEN: Final = (
+NO_TERMINAL_MESSAGE: Final = (
     "presenting requires a terminal. To run without one, use --check, or use both --serve PORT "
     "and --notes PORT."
 )
-ENDS: Final = """\
+TALK_EPILOG: Final = """\
 keyboard shortcuts:
   Space  Go to the next step, or wait for the current live demo
   Left   Go back
@@ -270,7 +270,7 @@ def add(words: Commands) -> None:
     add_notes(command)
     add_serve(command)
     add_appearance(command)
-    command.epilog = ENDS.format(prog=words.top.prog)
+    command.epilog = TALK_EPILOG.format(prog=words.top.prog)
     command.formatter_class = argparse.RawDescriptionHelpFormatter
 
 
@@ -278,16 +278,16 @@ def talk(args: argparse.Namespace) -> int:
     from talk import cli_files
 
     if args.words:
-        return cli_files.words()
+        return cli_files.print_keywords()
     if args.lint:
-        return cli_files.lint(args.deck or BUNDLED)
+        return cli_files.lint(args.deck or BUNDLED_DECK)
     _validate_options(args)
-    if looks(args):
-        return look(args)
-    deck = _load_deck(args.deck or BUNDLED)
+    if is_notes_url(args):
+        return open_presenter_view(args)
+    deck = _load_deck(args.deck or BUNDLED_DECK)
     if args.shipped:
-        args.recorded = cli_files.shipped(deck)
-    cli_files.tried(args, deck)
+        args.recorded = cli_files.fallback_path(deck)
+    cli_files.check_output_paths(args, deck)
     if args.check or args.export is not None:
         return run_async(_check(deck, args))
     return run_async(_present(deck, args))
@@ -295,55 +295,55 @@ def talk(args: argparse.Namespace) -> int:
 
 def _load_deck(path: Path) -> Deck:
     from cluster.experiments.pair_record import PAIRS
-    from talk.cli_files import DECK_WRONG
+    from talk.cli_files import EXIT_INVALID_DECK
     from talk.deck.model import DeckError
-    from talk.deck.parser import mistakes, open_deck
+    from talk.deck.parser import find_deck_errors, open_deck
     from talk.stage.measures import MEASURES
 
     pairs = frozenset(PAIRS)
     try:
         return open_deck(str(path), measures=MEASURES, pairs=pairs)
     except DeckError as error:
-        more = len(mistakes(str(path), measures=MEASURES, pairs=pairs)) - 1
+        more = len(find_deck_errors(str(path), measures=MEASURES, pairs=pairs)) - 1
         hint = f" ({more} more; use --lint to list all errors)" if more > 0 else ""
-        raise CommandError(f"{error}{hint}", DECK_WRONG) from None
+        raise CommandError(f"{error}{hint}", EXIT_INVALID_DECK) from None
 
 
 def _validate_options(args: argparse.Namespace) -> None:
     """Raise `CommandError` if options conflict or would have no effect."""
     if args.real and args.simulated:
-        raise CommandError("--real and --simulated cannot be used together", WRONG_CALL)
+        raise CommandError("--real and --simulated cannot be used together", EXIT_USAGE)
     if args.check and args.stage is not None:
         raise CommandError(
             "--stage cannot be used with --check. Use --slide N to check a single slide.",
-            WRONG_CALL,
+            EXIT_USAGE,
         )
     checked = args.check or args.export is not None
     if checked and (args.serve is not None or args.serve_host is not None):
-        raise CommandError("--serve cannot be used with --check or --export", WRONG_CALL)
+        raise CommandError("--serve cannot be used with --check or --export", EXIT_USAGE)
     if args.serve_host is not None and args.serve is None:
-        raise CommandError("--serve-host requires --serve PORT", WRONG_CALL)
-    if args.notes_host is not None and (args.notes is None or looks(args)):
-        raise CommandError("--notes-host requires --notes PORT", WRONG_CALL)
+        raise CommandError("--serve-host requires --serve PORT", EXIT_USAGE)
+    if args.notes_host is not None and (args.notes is None or is_notes_url(args)):
+        raise CommandError("--notes-host requires --notes PORT", EXIT_USAGE)
     if args.with_notes and args.export is None:
-        raise CommandError("--with-notes requires --export FILE.html", WRONG_CALL)
+        raise CommandError("--with-notes requires --export FILE.html", EXIT_USAGE)
     if args.check and args.notes is not None:
-        raise CommandError("--notes cannot be used with --check", WRONG_CALL)
+        raise CommandError("--notes cannot be used with --check", EXIT_USAGE)
     if args.serve and args.notes is not None and args.notes == str(args.serve):
-        raise CommandError("--serve and --notes must use different ports", WRONG_CALL)
+        raise CommandError("--serve and --notes must use different ports", EXIT_USAGE)
     if args.recorded is not None and args.shipped:
-        raise CommandError("--from and --recorded cannot be used together", WRONG_CALL)
-    if (args.recorded is not None or args.shipped) and args.rehearse is not None:
-        raise CommandError("--rehearse cannot be used with --from or --recorded", WRONG_CALL)
+        raise CommandError("--from and --recorded cannot be used together", EXIT_USAGE)
+    if (args.recorded is not None or args.shipped) and args.start_pre_vote is not None:
+        raise CommandError("--rehearse cannot be used with --from or --recorded", EXIT_USAGE)
     if not (args.check or args.export) and (args.json or args.junit):
-        raise CommandError("--json and --junit require --check", WRONG_CALL)
+        raise CommandError("--json and --junit require --check", EXIT_USAGE)
 
 
 def _first_slide_index(deck: Deck, args: argparse.Namespace) -> int:
     """Return the index of the first slide to show."""
     if args.slide is not None:
         if not 1 <= args.slide <= len(deck.slides):
-            raise CommandError(f"--slide must be between 1 and {len(deck.slides)}", WRONG_CALL)
+            raise CommandError(f"--slide must be between 1 and {len(deck.slides)}", EXIT_USAGE)
         return args.slide - 1
     if args.stage is not None:
         stages = {slide.stage: index for index, slide in enumerate(deck.slides) if slide.stage}
@@ -351,7 +351,7 @@ def _first_slide_index(deck: Deck, args: argparse.Namespace) -> int:
             known = ", ".join(map(str, sorted(stages))) or "none"
             raise CommandError(
                 f"the deck has no section {args.stage}. Valid values for --stage: {known}",
-                WRONG_CALL,
+                EXIT_USAGE,
             )
         return stages[args.stage]
     return 0
@@ -366,42 +366,47 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
     from talk.stage.performance import Performance
     from talk.stage.simulated import PacedBackend, SimulatedBackend
     from tui.app import ignore_suspend, leave_on_signal
-    from tui.dashboard import calm_collector
+    from tui.dashboard import configure_collector
     from tui.terminal import can_draw
 
     start = _first_slide_index(deck, args)
     has_terminal = can_draw()
-    if not has_terminal and args.serve is None and args.notes is None and args.rehearse is None:
-        return cli_files.read_out(deck, start)
+    if (
+        not has_terminal
+        and args.serve is None
+        and args.notes is None
+        and args.start_pre_vote is None
+    ):
+        return cli_files.print_slides(deck, start)
     if not has_terminal and (args.serve is None or args.notes is None):
-        raise CommandError(STAGE_UNSEEN, WRONG_CALL)
+        raise CommandError(NO_TERMINAL_MESSAGE, EXIT_USAGE)
     if args.recorded is not None:
-        backend = cli_files.recorded(deck, args.recorded, real=True)
+        backend = cli_files.open_recorded_backend(deck, args.recorded, real=True)
     else:
         workers = PairWorkers(args.seed)
-        workers.know(cli_files.played_before(deck))
+        workers.preload(cli_files.saved_experiment_results(deck))
         backend = (
             PacedBackend(SimulatedBackend(args.seed, workers))
             if args.simulated
             else LiveBackend(args.seed, workers)
         )
     performance = Performance(deck, backend)
-    cli_files.fallback(deck, performance)
+    cli_files.attach_fallback(deck, performance)
     app = StageApp(performance, StageOptions(appearance_of(args), start, args.seed))
     leave_on_signal(app.leave)
     notes = await serve_notes(app, args)
     hall_page = None
     with ExitStack() as cleanup:
         try:
-            hall_page = await serve_hall(app, args)
+            hall_page = await serve_audience_page(app, args)
             if notes is not None or hall_page is not None:
-                await enter()
-            calm_collector()
-            if args.rehearse is not None:
+                await wait_for_enter()
+            configure_collector()
+            if args.start_pre_vote is not None:
                 rehearsal = cleanup.enter_context(
-                    cli_files.rehearsed(deck, args.rehearse, args.prog, paced=True)
+                    cli_files.record_rehearsal(deck, args.start_pre_vote, args.prog, paced=True)
                 )
-                rehearsal.complain = performance.noticed
+                rehearsal.complain = performance.show_notice
                 performance.listeners.append(rehearsal)
             code = await app.run_async(
                 headless=not has_terminal, size=None if has_terminal else SIZE
@@ -415,13 +420,13 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
             await performance.stop()
     if app.failure is not None:
         raise app.failure
-    return code or FINE
+    return code or EXIT_OK
 
 
 async def _check(deck: Deck, args: argparse.Namespace) -> int:
     from talk import cli_files
     from talk import report as reporting
-    from talk.check import check, pairs_of
+    from talk.check import check, claimed_experiments
     from talk.export import PageExport
     from talk.stage.live import LiveBackend
     from talk.stage.pair_worker import PairWorkers
@@ -430,11 +435,11 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
     only = None if args.slide is None else _first_slide_index(deck, args)
     workers = PairWorkers(args.seed)
     if args.recorded is None:
-        workers.ahead(pairs_of(deck, only))
+        workers.prefetch(claimed_experiments(deck, only))
     backend_name = "real processes" if args.real else "simulated nodes"
     if args.recorded is not None:
         backend, backend_name = (
-            cli_files.recorded(deck, args.recorded, real=False),
+            cli_files.open_recorded_backend(deck, args.recorded, real=False),
             str(args.recorded),
         )
     else:
@@ -449,8 +454,10 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
     with ExitStack() as cleanup:
         listeners: list[PerformanceListener] = []
         rehearsal = None
-        if args.rehearse is not None:
-            recording = cli_files.rehearsed(deck, args.rehearse, args.prog, paced=False)
+        if args.start_pre_vote is not None:
+            recording = cli_files.record_rehearsal(
+                deck, args.start_pre_vote, args.prog, paced=False
+            )
             rehearsal = cleanup.enter_context(recording)
             listeners.append(rehearsal)
         export = PageExport(deck, args)
@@ -461,11 +468,11 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
             await export.ready()
         finally:
             await export.stop()
-    for line in reporting.troubles(report, _rerun_command(args)):
+    for line in reporting.failure_lines(report, _rerun_command(args)):
         show([line])
-    for complaint in cli_files.complaints(deck):
+    for complaint in cli_files.lint_warnings(deck):
         show([str(complaint)])
-    show([reporting.total(report)])
+    show([reporting.summary_line(report)])
     # The bundled deck's notes are public, and readers who missed the talk need them.
     export.save(report, seed=args.seed, notes=args.with_notes or args.deck is None)
     if args.junit is not None:
@@ -473,7 +480,7 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
     if args.json is not None:
         cli_files.save(args.json, json.dumps(reporting.as_json(report, args.seed), indent=1) + "\n")
     if rehearsal is not None and rehearsal.trouble:
-        return report.code or NOT_FINE  # The requested recording is incomplete.
+        return report.code or EXIT_FAILURE  # The requested recording is incomplete.
     return report.code
 
 
@@ -488,7 +495,7 @@ def _rerun_command(args: argparse.Namespace) -> str:
 # --- The overlay command ---------------------------------------------------------------------------
 
 OVERLAY_SEED: Final = 1
-OVERLAY_ENDS: Final = """\
+OVERLAY_EPILOG: Final = """\
 The animation shows four broadcasts: flooding over every link, along a spanning
 tree, while 30% of the peers fail, and after the tree is repaired. Press Space
 to pause, 1 to 4 to select a broadcast, r to restart it, and q to quit.
@@ -507,7 +514,7 @@ def add_overlay(words: Commands) -> None:
         metavar="SEED",
         help=f"Random seed of the simulation (default: {OVERLAY_SEED})",
     )
-    command.epilog = OVERLAY_ENDS
+    command.epilog = OVERLAY_EPILOG
     command.formatter_class = argparse.RawDescriptionHelpFormatter
     add_appearance(command)
 
@@ -519,18 +526,18 @@ def overlay(args: argparse.Namespace) -> int:
 async def _watch_overlay(args: argparse.Namespace) -> int:
     import os
 
-    from talk.pictures.films import FilmError, filmed
+    from talk.pictures.films import FilmError, simulate_overlay
     from tui.draw.themes import initial_appearance
     from tui.terminal import can_draw
 
     if not can_draw():
-        raise CommandError("the overlay command requires an interactive terminal", WRONG_CALL)
+        raise CommandError("the overlay command requires an interactive terminal", EXIT_USAGE)
     warn("Simulating 1,000 peers; this takes a few seconds...")
     try:
-        film = await filmed(args.seed)
+        film = await simulate_overlay(args.seed)
     except FilmError as error:
-        raise CommandError(str(error), NOT_FINE) from error
-    from talk.stage.app import FilmApp
+        raise CommandError(str(error), EXIT_FAILURE) from error
+    from talk.stage.app import OverlayApp
 
-    await FilmApp(film, initial_appearance(appearance_of(args), os.environ)).run_async()
-    return FINE
+    await OverlayApp(film, initial_appearance(appearance_of(args), os.environ)).run_async()
+    return EXIT_OK

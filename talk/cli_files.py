@@ -14,7 +14,7 @@ from pathlib import Path
 from shutil import get_terminal_size
 from typing import TYPE_CHECKING, Final
 
-from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import say, show, warn
 from tui.saving import is_device, replace_text
 
@@ -27,17 +27,17 @@ if TYPE_CHECKING:
     from talk.stage.recorded import RecordedBackend
 
 
-def tried(args: argparse.Namespace, deck: Deck) -> None:
+def check_output_paths(args: argparse.Namespace, deck: Deck) -> None:
     """Raise `CommandError` if an output file isn't writable or would overwrite an input or another
     output.
     """
-    from talk.rehearsal import beside
+    from talk.rehearsal import experiment_results_path
 
     outputs: dict[str, Path | None] = {
         "--json": args.json,
         "--junit": args.junit,
         "--export": args.export,
-        "--rehearse": args.rehearse,
+        "--rehearse": args.start_pre_vote,
     }
     taken = {os.path.realpath(file): f"the deck file {file}" for file in _source_files(deck)}
     if args.recorded is not None:
@@ -48,13 +48,13 @@ def tried(args: argparse.Namespace, deck: Deck) -> None:
         real = os.path.realpath(path)
         if real in taken:
             raise CommandError(
-                f"{option} {path} would overwrite {taken[real]}; choose another file", WRONG_CALL
+                f"{option} {path} would overwrite {taken[real]}; choose another file", EXIT_USAGE
             )
         if not is_device(path):
             taken[real] = f"the output of {option}"
         if option == "--rehearse":
             _check_new_file(path)
-            _check_writable(beside(path))
+            _check_writable(experiment_results_path(path))
         else:
             _check_writable(path)
 
@@ -67,14 +67,14 @@ def _source_files(deck: Deck) -> list[str]:
 def _check_new_file(path: Path) -> None:
     """Raise `CommandError` if the path exists or isn't writable. Recordings are never overwritten."""
     if path.exists() or path.is_symlink():
-        raise CommandError(f"{path} already exists; choose another name", NOT_FINE)
+        raise CommandError(f"{path} already exists; choose another name", EXIT_FAILURE)
     _check_writable(path)
 
 
 def _check_writable(path: Path) -> None:
     """Raise `CommandError` if the path isn't writable. The check leaves the file system unchanged."""
     if path.exists() and not path.is_dir() and not path.is_file() and not is_device(path):
-        raise CommandError(f"{path} is a pipe or a socket; specify a regular file", WRONG_CALL)
+        raise CommandError(f"{path} is a pipe or a socket; specify a regular file", EXIT_USAGE)
     existed = path.exists()
     try:
         with path.open("ab"):
@@ -95,44 +95,44 @@ def save(path: Path, text: str) -> None:
 
 def _write_error(path: Path, error: OSError) -> CommandError:
     return CommandError(
-        f"cannot write {path}: {error.strerror or error}; choose another path", NOT_FINE
+        f"cannot write {path}: {error.strerror or error}; choose another path", EXIT_FAILURE
     )
 
 
 # --- keywords, --lint and plain-text output --------------------------------------------------------
 
-READ_OUT: Final = (
+NO_TERMINAL_HINT: Final = (
     "The presentation needs an interactive terminal. Use --export FILE.html to save the slides "
     "and their measurements as a web page."
 )
 TEXT_WIDTH: Final = 100
 """Maximum width of slides that are printed as plain text, in columns."""
-DECK_WRONG: Final = 3
+EXIT_INVALID_DECK: Final = 3
 """Exit status for a deck that contains an error."""
 
 
-def words() -> int:
+def print_keywords() -> int:
     """Print the keyword reference of the deck format, and return the exit status."""
     from cluster.experiments.pair_record import PAIRS
-    from talk.deck.vocabulary import manual
+    from talk.deck.vocabulary import keyword_reference
     from talk.stage.measures import MEASURES
 
-    return show(manual(MEASURES, {name: pair.do for name, pair in PAIRS.items()}))
+    return show(keyword_reference(MEASURES, {name: pair.do for name, pair in PAIRS.items()}))
 
 
-def read_out(deck: Deck, start: int) -> int:
+def print_slides(deck: Deck, start: int) -> int:
     """Print the slides as plain text, starting at index `start`."""
     from talk.stage.painting import as_text
 
     width = min(TEXT_WIDTH, get_terminal_size().columns)
     lines = [line for slide in deck.slides[start:] for line in as_text(slide, width)]
-    return show([*lines, READ_OUT])
+    return show([*lines, NO_TERMINAL_HINT])
 
 
-def complaints(deck: Deck) -> list[Complaint]:
+def lint_warnings(deck: Deck) -> list[Complaint]:
     """Return all lint warnings for a valid deck, sorted by file and line."""
-    from talk.deck.lint import Complaint, lint, refused
-    from talk.deck.parser import from_disk
+    from talk.deck.lint import Complaint, lint, presenterm_warnings
+    from talk.deck.parser import read_deck_text
     from talk.stage.painting import overflowing
 
     files = list(dict.fromkeys([deck.path, *(slide.path for slide in deck.slides)]))
@@ -143,7 +143,9 @@ def complaints(deck: Deck) -> list[Complaint]:
             f"{deck.fallback}"
         )
         warnings.append(Complaint(1, missing, "fallback", deck.path))
-    warnings += [warning for path in files for warning in refused(from_disk(path), path)]
+    warnings += [
+        warning for path in files for warning in presenterm_warnings(read_deck_text(path), path)
+    ]
     return sorted(warnings, key=lambda warning: (files.index(warning.path), warning.line))
 
 
@@ -152,25 +154,25 @@ def lint(path: Path) -> int:
     either.
     """
     from cluster.experiments.pair_record import PAIRS
-    from talk.deck.lint import speech
-    from talk.deck.parser import mistakes, open_deck
+    from talk.deck.lint import speaking_time_summary
+    from talk.deck.parser import find_deck_errors, open_deck
     from talk.stage.measures import MEASURES
 
     known, pairs = MEASURES, frozenset(PAIRS)
-    errors = mistakes(str(path), measures=known, pairs=pairs)
+    errors = find_deck_errors(str(path), measures=known, pairs=pairs)
     if errors:
-        raise CommandError("\n".join(map(str, errors)), DECK_WRONG)
+        raise CommandError("\n".join(map(str, errors)), EXIT_INVALID_DECK)
     deck = open_deck(str(path), measures=known, pairs=pairs)
-    warnings = complaints(deck)
+    warnings = lint_warnings(deck)
     lines = [str(complaint) for complaint in warnings] or [f"{deck.path}: no problems found"]
-    show([*lines, *filter(None, [speech(deck)])])
-    return NOT_FINE if warnings else FINE
+    show([*lines, *filter(None, [speaking_time_summary(deck)])])
+    return EXIT_FAILURE if warnings else EXIT_OK
 
 
 # --- rehearse, --from and the fallback recording ---------------------------------------------------
 
 
-def shipped(deck: Deck) -> Path:
+def fallback_path(deck: Deck) -> Path:
     """Return the path of the deck's fallback recording for `--recorded`. Raise `CommandError` if
     it's missing.
     """
@@ -183,11 +185,11 @@ def shipped(deck: Deck) -> Path:
         else "this deck has no `fallback: FILE.rec` setting"
     )
     raise CommandError(
-        f"--recorded: {reason}; create a recording with --rehearse FILE.rec", WRONG_CALL
+        f"--recorded: {reason}; create a recording with --rehearse FILE.rec", EXIT_USAGE
     )
 
 
-def recorded(deck: Deck, path: Path, *, real: bool) -> RecordedBackend:
+def open_recorded_backend(deck: Deck, path: Path, *, real: bool) -> RecordedBackend:
     """Open the recording that was given with `--from`. Raise `CommandError` if it's unusable."""
     from talk.stage.backend import TalkBackendError
     from talk.stage.recorded import open_recording
@@ -195,12 +197,12 @@ def recorded(deck: Deck, path: Path, *, real: bool) -> RecordedBackend:
     try:
         backend = open_recording(path, deck, real=real)
     except TalkBackendError as error:
-        raise CommandError(str(error), NOT_FINE) from None
+        raise CommandError(str(error), EXIT_FAILURE) from None
     warn(backend.trouble)
     return backend
 
 
-def fallback(deck: Deck, performance: Performance) -> None:
+def attach_fallback(deck: Deck, performance: Performance) -> None:
     """Attach the deck's fallback recording to the performance, if it exists. Show any error as a
     notice.
     """
@@ -217,40 +219,44 @@ def fallback(deck: Deck, performance: Performance) -> None:
         performance.director.notice = str(error)
 
 
-def played_before(deck: Deck) -> list[PairRecord]:
+def saved_experiment_results(deck: Deck) -> list[PairRecord]:
     """Return the experiment results that were saved with the fallback recording, or an empty list."""
-    from talk.rehearsal import beside
+    from talk.rehearsal import experiment_results_path
     from talk.stage.backend import TalkBackendError
-    from talk.stage.recorded import records
+    from talk.stage.recorded import load_experiment_results
 
     if not deck.fallback:
         return []
     try:
-        return list(records(beside(Path(deck.path).parent / deck.fallback)).values())
+        return list(
+            load_experiment_results(
+                experiment_results_path(Path(deck.path).parent / deck.fallback)
+            ).values()
+        )
     except TalkBackendError:
         return []  # The error is reported when the recording is opened.
 
 
 @contextmanager
-def rehearsed(deck: Deck, path: Path, prog: str, *, paced: bool) -> Generator[Rehearsal]:
+def record_rehearsal(deck: Deck, path: Path, prog: str, *, paced: bool) -> Generator[Rehearsal]:
     """Yield a `Rehearsal` that records the performance to a new file.
 
     Set `paced` if a speaker is presenting. The time spent on each slide is then saved too.
     """
-    from talk.rehearsal import Rehearsal, TimingError, keep
+    from talk.rehearsal import Rehearsal, TimingError, save_timing
     from tui.sources.live import now_us
 
     try:
         rehearsal = Rehearsal(path, deck, now_us())
     except FileExistsError:
-        raise CommandError(f"{path} already exists; choose another name", NOT_FINE) from None
+        raise CommandError(f"{path} already exists; choose another name", EXIT_FAILURE) from None
     except OSError as error:
-        raise CommandError(f"{path}: {error.strerror or error}", NOT_FINE) from None
+        raise CommandError(f"{path}: {error.strerror or error}", EXIT_FAILURE) from None
     try:
         with rehearsal:
             yield rehearsal
     except OSError as error:
-        raise CommandError(f"{path}: {error.strerror or error}", NOT_FINE) from None
+        raise CommandError(f"{path}: {error.strerror or error}", EXIT_FAILURE) from None
     if rehearsal.trouble:
         warn(f"{path}: {rehearsal.trouble}; the recording is incomplete")
         if path.stat().st_size:
@@ -262,6 +268,6 @@ def rehearsed(deck: Deck, path: Path, prog: str, *, paced: bool) -> Generator[Re
     say(f"{path}: recorded {rehearsal.facts:,} facts for {len(rehearsal.timing.slides)} slides")
     if rehearsal.timing.slides and paced:
         try:
-            say(f"saved the slide timings to {keep(deck, rehearsal.timing)}")
+            say(f"saved the slide timings to {save_timing(deck, rehearsal.timing)}")
         except TimingError as error:
             say(str(error))

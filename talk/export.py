@@ -21,17 +21,17 @@ from msgspec.structs import replace
 
 from talk import cli_files
 from talk.check import DeckReport, SlideReport
-from talk.deck.lint import for_readers
+from talk.deck.lint import strip_stage_directions
 from talk.deck.model import Live, Slide
 from talk.deck.vocabulary import MESH, WAVES
-from talk.notebook import notebook
-from talk.pictures.appendix import SLOWER
-from talk.pictures.appendix import TAKES_US as QUIZ_US
-from talk.pictures.films import FLOOD, KIND, MOVING, Film, FilmPlayer, Flood
-from talk.pictures.overlay import DRAWN_US, STANDS_US, length_us
-from talk.pictures.slide import Playing, label, shows_recording
-from talk.report import total
-from talk.stage.claims import Judgement, bound, found, mark_of
+from talk.notebook import render_notebook
+from talk.pictures.appendix import QUIZ_ANIMATION_US as QUIZ_US
+from talk.pictures.appendix import SLOW_MOTION_FACTOR
+from talk.pictures.films import ANIMATED_KINDS, FLOOD, KIND, Film, FilmPlayer, Flood
+from talk.pictures.overlay import DRAWN_US, PAUSE_US, length_us
+from talk.pictures.slide import Playing, shows_recording, source_label
+from talk.report import summary_line
+from talk.stage.claims import Judgement, format_condition, format_measurement, mark_of
 from talk.stage.painting import StageScene, paint
 from talk.stage.performance import Performance
 from tui.cli.output import say
@@ -111,7 +111,7 @@ class ShotCollector:
         """Return the length of a diagram's animation in microseconds, or 0 if the diagram is
         static.
         """
-        if live.kind not in MOVING:
+        if live.kind not in ANIMATED_KINDS:
             return 0
         if live.kind == KIND and live.subject == MESH:
             return DRAWN_US
@@ -119,9 +119,9 @@ class ShotCollector:
             return 0
         if live.kind == KIND:
             shown = (self.film[WAVES.index(live.subject)],) if live.subject else self.film
-            return sum(map(length_us, shown)) - STANDS_US
+            return sum(map(length_us, shown)) - PAUSE_US
         if live.kind == FLOOD:
-            return max((c.pulses[-1].at_us for c in self.flood), default=0) * SLOWER
+            return max((c.pulses[-1].at_us for c in self.flood), default=0) * SLOW_MOTION_FACTOR
         return QUIZ_US
 
 
@@ -169,7 +169,7 @@ def stage_scene(performance: Performance, *, zone_us: int = 0, elapsed_s: int = 
             beam_view=performance.beam.cluster.view,
             beam_now=performance.beam.cluster.now,
         ),
-        label=label(
+        label=source_label(
             director.live,
             backend.label(),
             recorded=bool(performance.beam.cluster.result.recorded),
@@ -179,7 +179,7 @@ def stage_scene(performance: Performance, *, zone_us: int = 0, elapsed_s: int = 
             cluster_recorded=not backend.makes,
             beam_recorded=bool(performance.beam.cluster.result.recorded),
         ),
-        beside=performance.beam.beside,
+        beside=performance.beam.footer_note,
         following=following.title if following is not None else "",
         parts=performance.deck.parts,
         part=director.part,
@@ -202,11 +202,13 @@ STATES: Final = {
 }
 
 
-def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, notes: bool = False) -> str:
+def render_page(
+    report: DeckReport, shots: Sequence[Shot], *, seed: int, notes: bool = False
+) -> str:
     style = files("talk.presenter.page").joinpath("page.css").read_text("utf-8")
     script = files("talk.presenter.page").joinpath("page.js").read_text("utf-8")
     title = escape(report.deck.title or "A talk")
-    summary = escape(f"{total(report)}, seed {seed}")
+    summary = escape(f"{summary_line(report)}, seed {seed}")
     slides = [_slide_html(slide, report, shots, notes=notes) for slide in report.slides]
     return f"""\
 <!doctype html>
@@ -245,7 +247,7 @@ def _slide_html(
         last = number == len(slide_shots)
         caption = f"<p class='caption'>“{escape(shot.caption)}”</p>" if shot.caption else ""
         notes_html = (
-            f"<aside>{_notes_html(for_readers(slide.notes))}</aside>"
+            f"<aside>{_notes_html(strip_stage_directions(slide.notes))}</aside>"
             if notes and slide.notes
             else ""
         )
@@ -291,7 +293,7 @@ def _claims_html(report: SlideReport) -> str:
         return ""
     rows = [
         f'<tr class="{_css_class(j)}"><td title="{STATES[j.state]}">{mark_of(j)}</td>'
-        f"<td>{escape(j.text)}</td><td>{escape(found(j))}</td><td>{escape(bound(j))}</td></tr>"
+        f"<td>{escape(j.text)}</td><td>{escape(format_measurement(j))}</td><td>{escape(format_condition(j))}</td></tr>"
         for j in report.judgements
     ]
     head = "<tr><th></th><th>claim</th><th>measured</th><th>expected</th></tr>"
@@ -332,13 +334,13 @@ class PageExport:
 
     def save(self, report: DeckReport, *, seed: int, notes: bool) -> None:
         if self._is_notebook and self._path is not None:
-            content = notebook(report, seed=seed, notes=notes)
+            content = render_notebook(report, seed=seed, notes=notes)
             cli_files.save(self._path, content)
             say(f"{self._path}: a Livebook notebook of {len(report.slides)} slides")
         if self.collector is None or self._path is None:
             return
         shots = self.collector.shots()
-        content = page(report, shots, seed=seed, notes=notes)
+        content = render_page(report, shots, seed=seed, notes=notes)
         cli_files.save(self._path, content)
         say(f"{self._path}: {len(shots)} steps, {len(content) / 1e6:.1f} MB")
         if self._films.trouble:

@@ -20,13 +20,13 @@ from textwrap import indent
 from typing import Final
 
 from talk.check import DeckReport, SlideReport
-from talk.deck.lint import for_readers
+from talk.deck.lint import strip_stage_directions
 from talk.deck.model import Block, Run, Style
-from talk.report import total
-from talk.stage.claims import bound, found, mark_of
+from talk.report import summary_line
+from talk.stage.claims import format_condition, format_measurement, mark_of
 
 ELIXIR: Final = ("elixir", "ex", "exs")
-SHOWN: Final = '<!-- livebook:{"force_markdown":true} -->'
+FORCE_MARKDOWN: Final = '<!-- livebook:{"force_markdown":true} -->'
 """Marker that stops Livebook from turning the next Elixir, Erlang or Python block into a runnable
 cell.
 """
@@ -35,7 +35,7 @@ _SPECIAL: Final = re.compile(r"([\\`*_<>\[\]|])|^(#+ |[-+] |\d+[.)] )")
 _STYLED: Final[dict[Style, str]] = {"strong": "**", "em": "*", "code": "`"}
 
 
-def notebook(report: DeckReport, *, seed: int, notes: bool = False) -> str:
+def render_notebook(report: DeckReport, *, seed: int, notes: bool = False) -> str:
     """Return the contents of the `.livemd` notebook for a checked deck."""
     deck = report.deck
     project = _find_mix_project(block for slide in deck.slides for block in slide.blocks)
@@ -44,7 +44,7 @@ def notebook(report: DeckReport, *, seed: int, notes: bool = False) -> str:
         parts.append(_code_cell(_program_source(project)))
     parts.append("## " + (deck.sub_title or "Claims and measurements"))
     parts.append(
-        f"Each claim was measured when this notebook was written: {total(report)}, seed {seed}."
+        f"Each claim was measured when this notebook was written: {summary_line(report)}, seed {seed}."
     )
     if project is not None and (project / "try" / "setup.exs").exists():
         parts.append(_code_cell((project / "try" / "setup.exs").read_text("utf-8")))
@@ -117,7 +117,7 @@ def _slide_parts(report: SlideReport, used_scripts: set[Path], *, notes: bool) -
             yield _code_cell(cell.read_text("utf-8"))
     yield "\n".join(items)
     yield _claims_table(report)
-    yield for_readers(slide.notes) if notes else ""
+    yield strip_stage_directions(slide.notes) if notes else ""
 
 
 def _format_block(block: Block) -> str:
@@ -126,7 +126,7 @@ def _format_block(block: Block) -> str:
         case "code":
             text = "\n".join("".join(part for part, _ in runs) for runs in block.lines)
             language = "elixir" if block.language in ELIXIR else block.language
-            return f"{SHOWN}\n\n```{language}\n{text}\n```"
+            return f"{FORCE_MARKDOWN}\n\n```{language}\n{text}\n```"
         case "table":
             return _format_table(block.rows)
         case "quote":
@@ -168,5 +168,7 @@ def _format_table(rows: Sequence[Sequence[str]]) -> str:
 def _claims_table(report: SlideReport) -> str:
     if not report.judgements:
         return ""
-    rows = [(mark_of(j), j.text, found(j), bound(j)) for j in report.judgements]
+    rows = [
+        (mark_of(j), j.text, format_measurement(j), format_condition(j)) for j in report.judgements
+    ]
     return _format_table([("", "claim", "measured", "expected"), *rows])

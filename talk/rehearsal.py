@@ -65,12 +65,12 @@ class TalkTimings(Struct, frozen=True):
 
     timings: tuple[TalkTiming, ...] = field(default=(), name="tellings")
 
-    def usual(self, name: str) -> float | None:
+    def median_seconds(self, name: str) -> float | None:
         """Return the median seconds spent on a slide, or None if it was never rehearsed."""
         durations = [timing.slides[name] for timing in self.timings if name in timing.slides]
         return median(durations) if durations else None
 
-    def waits(self, claim: str, most: int = 5) -> tuple[float, ...]:
+    def claim_seconds(self, claim: str, most: int = 5) -> tuple[float, ...]:
         """Return the seconds that a claim took to become true in recent rehearsals, oldest first."""
         durations = [timing.claims[claim] for timing in self.timings if claim in timing.claims]
         return tuple(durations[-most:])
@@ -83,7 +83,7 @@ class TimingError(Exception):
     """The timings file can't be read or written."""
 
 
-def names(slides: Sequence[Slide]) -> list[str]:
+def slide_names(slides: Sequence[Slide]) -> list[str]:
     """Return a unique name for each slide: its title, followed by a number if the title repeats."""
     seen: Counter[str] = Counter()
     unique_names: list[str] = []
@@ -94,16 +94,16 @@ def names(slides: Sequence[Slide]) -> list[str]:
     return unique_names
 
 
-def file_of(deck: Deck) -> Path:
+def timings_path(deck: Deck) -> Path:
     """Return the path of a deck's timings file, such as `talk.pace.json` for `talk.md`."""
     return Path(deck.path).with_suffix(".pace.json")
 
 
-def known(deck: Deck) -> TalkTimings:
+def load_timings(deck: Deck) -> TalkTimings:
     """Load the timings of earlier rehearsals. Raise `TimingError` if the file exists but is
     unusable.
     """
-    path = file_of(deck)
+    path = timings_path(deck)
     try:
         return msgspec.json.decode(read_file(path, BYTES_MAX), type=TalkTimings)
     except FileNotFoundError:
@@ -114,12 +114,12 @@ def known(deck: Deck) -> TalkTimings:
         raise TimingError(f"{path} is not a valid rehearsal timings file: {error}") from None
 
 
-def keep(deck: Deck, timing: TalkTiming) -> Path:
+def save_timing(deck: Deck, timing: TalkTiming) -> Path:
     """Atomically add a rehearsal to the timings file, and return its path. Raise `TimingError` on
     failure.
     """
-    path = file_of(deck)
-    timings = TalkTimings((*known(deck).timings, timing)[-TIMINGS_MAX:])
+    path = timings_path(deck)
+    timings = TalkTimings((*load_timings(deck).timings, timing)[-TIMINGS_MAX:])
     temporary = path.with_suffix(".draft")
     try:
         temporary.write_bytes(msgspec.json.format(msgspec.json.encode(timings), indent=1))
@@ -153,7 +153,7 @@ class Rehearsal:
         self.path = path
         self.timing = TalkTiming()
         self._recorder = Recorder(path, deck.title, now, "talk")
-        self._slide_names = names(deck.slides)
+        self._slide_names = slide_names(deck.slides)
         self._clock = clock
         self._slide_started_s = clock()
         self._pairs: dict[str, PairRecord] = {}
@@ -225,7 +225,7 @@ class Rehearsal:
         self._write(self._recorder.end)
         self.timing = TalkTiming(self._slides, self._claims)
         if self._pairs and not self.trouble:
-            beside(self.path).write_bytes(msgspec.json.encode(self._pairs))
+            experiment_results_path(self.path).write_bytes(msgspec.json.encode(self._pairs))
 
     def __enter__(self) -> Rehearsal:
         return self
@@ -239,6 +239,6 @@ class Rehearsal:
                 self._recorder.close()
 
 
-def beside(path: Path) -> Path:
+def experiment_results_path(path: Path) -> Path:
     """Return the path of the file that stores a recording's experiment results."""
     return path.with_suffix(".pairs.json")

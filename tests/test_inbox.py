@@ -7,7 +7,7 @@ from typing import get_args
 from msgspec.structs import replace
 
 from cluster.effects import Persist, PutRecord
-from cluster.inbox import MACHINES
+from cluster.inbox import MESSAGE_HANDLERS
 from cluster.inputs import Received
 from cluster.membership.members import Address
 from cluster.messages import Compound, Message, ReplicaWrite
@@ -19,7 +19,7 @@ KEY = b"key"
 
 
 def test_every_message_is_heard_by_one_machine() -> None:
-    assert set(MACHINES) == set(get_args(Message))
+    assert set(MESSAGE_HANDLERS) == set(get_args(Message))
 
 
 def test_writes_that_share_a_packet_are_heard_in_order_and_build_on_each_other() -> None:

@@ -15,7 +15,7 @@ from cluster.client.tls import client_context
 from cluster.input_limits import JSON_DEPTH_MAX, InputLimitError, parse_json, read_file
 from cluster.runtime.room_files import RoomFileError, read_source
 from cluster.text_files import SecretError, SecretFile
-from tui.cli.argument_types import standard_input
+from tui.cli.argument_types import read_standard_input
 from tui.cli.errors import CommandError
 from tui.cli.settings import read_settings
 from tui.engines.addresses import password_in
@@ -72,7 +72,7 @@ def test_standard_input_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     with open("/dev/zero", "rb") as endless:
         monkeypatch.setattr("sys.stdin", io.TextIOWrapper(endless))
         with pytest.raises(CommandError) as raised:
-            standard_input()
+            read_standard_input()
     assert raised.value.kind == "usage"
 
 

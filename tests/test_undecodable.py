@@ -9,7 +9,7 @@ import pytest
 from msgspec import Meta, Struct
 
 from cluster.streams.pipeline import FlowName
-from cluster.undecodable import UNDECODABLE, complaint
+from cluster.undecodable import UNDECODABLE, describe_validation_error
 
 
 class Order(Struct):
@@ -35,4 +35,4 @@ class Order(Struct):
 def test_a_limit_is_told_in_words(body: str, said: str) -> None:
     with pytest.raises(UNDECODABLE) as caught:
         msgspec.json.decode(body, type=Order)
-    assert complaint(caught.value) == said
+    assert describe_validation_error(caught.value) == said

@@ -20,8 +20,8 @@ from tui.keys import is_isolated
 from tui.view.model import ClusterView
 
 WAITING_MAX: Final = 4
-LOOKING: Final = "This view is read-only. Faults need the demo, sim or inspect --faults."
-PAST: Final = "Nothing was done, because the display shows the past. Press L for live."
+READ_ONLY_VIEW: Final = "This view is read-only. Faults need the demo, sim or inspect --faults."
+SHOWING_PAST: Final = "Nothing was done, because the display shows the past. Press L for live."
 NO_PROCESS: Final = "The dashboard didn't start these nodes, so it can only cut links (i, :cut)."
 BUSY: Final = "Earlier faults are still being injected. Try again in a moment."
 CANCELLED: Final = "Cancelled. Nothing was done."
@@ -69,7 +69,7 @@ class FaultQueue:
     ) -> None:
         """Create the queue. `past` returns whether the display shows an earlier time."""
         self.injector: FaultInjector | None = None
-        self.refusal = LOOKING
+        self.refusal = READ_ONLY_VIEW
         """The notice that is shown if there is no injector."""
         self._needs_confirmation = ask
         self._shows_past = past
@@ -89,11 +89,11 @@ class FaultQueue:
         return bool(self._tasks)
 
     @property
-    def asking(self) -> bool:
+    def awaits_confirmation(self) -> bool:
         """Whether the next key press confirms or cancels a fault."""
         return self._unconfirmed is not None
 
-    def answered(self, key: str) -> bool:
+    def handle_confirmation(self, key: str) -> bool:
         """Handle a key press, and return whether it answered a confirmation. Only `y` confirms."""
         unconfirmed, self._unconfirmed = self._unconfirmed, None
         if unconfirmed is None:
@@ -109,7 +109,7 @@ class FaultQueue:
         if self.injector is None:
             self._show_notice(self.refusal)
         elif self._shows_past():
-            self._show_notice(PAST)
+            self._show_notice(SHOWING_PAST)
         elif len(self._tasks) >= WAITING_MAX:
             self._show_notice(BUSY)
         else:
@@ -158,7 +158,7 @@ class FaultQueue:
         self._track_task(asyncio.create_task(self._perform(notice, action)))
 
     @property
-    def parting(self) -> str:
+    def exit_notice(self) -> str:
         """The notice that is shown while the dashboard exits."""
         if not self._needs_confirmation:
             return STOPPING
@@ -173,7 +173,7 @@ class FaultQueue:
             except LabError as error:
                 self._show_notice(str(error))
 
-    async def obey(self, act: Callable[[FaultInjector], Awaitable[str]]) -> str:
+    async def inject_for_viewer(self, act: Callable[[FaultInjector], Awaitable[str]]) -> str:
         """Inject a fault for a browser viewer, in the same queue as local faults. Raises LabError."""
         if self.injector is None:
             raise LabError(self.refusal)
@@ -222,8 +222,8 @@ def _progress_notice(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...])
 
 UNDO_MAX: Final = 32
 """Maximum number of cuts that can be undone. Only `heal` reverts older cuts."""
-ORDER_WITHIN_S: Final = 3.0
-NOT_OURS: Final = (
+ORDER_TIMEOUT_S: Final = 3.0
+PROCESS_NOT_CONTROLLED: Final = (
     "The dashboard can't control the process of {}. It can only cut links (i, :cut, :split)."
 )
 CutOrders = Mapping[NodeId, tuple[NodeId, ...]]
@@ -243,7 +243,7 @@ class LinkFaults:
         self._undo_hint = undo_hint
         self._cuts: list[tuple[str, CutOrders]] = []
         """The description and the orders of each cut, oldest first."""
-        self.left: list[str] = []
+        self.unhealed: list[str] = []
         """A message for each cut that could not be healed on exit."""
 
     async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
@@ -262,7 +262,7 @@ class LinkFaults:
             case (("lose" | "slow"), _):
                 raise LabError(ONLY_CUTS)
             case _:
-                raise LabError(NOT_OURS.format(nodes[0] if nodes else "a new node"))
+                raise LabError(PROCESS_NOT_CONTROLLED.format(nodes[0] if nodes else "a new node"))
 
     async def isolate(self, name: NodeId) -> str:
         """Cut all links of a node, or heal them if this dashboard has cut them."""
@@ -308,7 +308,7 @@ class LinkFaults:
             try:
                 await self._send_orders("heal", orders)
             except LabError as error:
-                self.left.append(f"{description} is still cut: {error}")
+                self.unhealed.append(f"{description} is still cut: {error}")
 
     def _others(self, side: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
         return tuple(name for name in self._view().nodes if name not in side)
@@ -366,5 +366,5 @@ class LinkFaults:
         from cluster.api.http_client import HttpApiClient
         from cluster.membership.members import Address
 
-        async with HttpApiClient(Address(address), timeout_s=ORDER_WITHIN_S) as client:
+        async with HttpApiClient(Address(address), timeout_s=ORDER_TIMEOUT_S) as client:
             await client.fault(kind, peers=peers)

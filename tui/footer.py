@@ -9,7 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from tui.keys import BY_ACTION, footer_word, has_cut_links, offered, start_target, world_is_ours
+from tui.keys import (
+    BY_ACTION,
+    controls_simulation,
+    footer_label,
+    has_cut_links,
+    offered,
+    start_target,
+)
 from tui.names import Action, ScreenName
 from tui.scene import Scene
 
@@ -54,7 +61,7 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
         for action, rank in ranks.items():
             key = BY_ACTION[action]
             if screen in key.screens and offered(key, scene):
-                label = footer_word(key, scene, screen)
+                label = footer_label(key, scene, screen)
                 labels = (label, _SHORT_LABELS.get(action, label))
                 actions = (action, _PAIRS[action]) if action in _PAIRS else (action,)
                 found.append(FooterAction(key.cap, labels, actions, rank, trailing))
@@ -63,7 +70,7 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     urgent: dict[Action, int] = {"live": 0, "freeze": 0} if scene.frozen else {}
     if has_cut_links(scene.view):
         urgent["undo"] = 0
-    if world_is_ours(scene) and scene.simulated is not None and scene.simulated.paused:
+    if controls_simulation(scene) and scene.simulated is not None and scene.simulated.paused:
         urgent["freeze"] = 0
     useful = {a: rank for a, rank in _useful(scene, screen).items() if a not in urgent}
     return [
@@ -109,8 +116,8 @@ def _useful(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     if selected:
         ranks |= {"kill": ranks.get("kill", 5), "pause": 5, "isolate": 5, "node": 5}
     ranks |= {"undo": 6, **time}
-    if world_is_ours(scene) or not scene.own:
-        ranks |= {"freeze": 3 if world_is_ours(scene) else 5, "rewind": 6, "filter": 7}
+    if controls_simulation(scene) or not scene.own:
+        ranks |= {"freeze": 3 if controls_simulation(scene) else 5, "rewind": 6, "filter": 7}
     if screen in ("events", "rooms"):
         ranks["filter"] = 3
     return ranks

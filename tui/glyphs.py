@@ -161,7 +161,7 @@ def ascii_only(text: str) -> str:
     return text if text.isascii() else text.translate(_TO_ASCII)
 
 
-def spelled(text: str, glyphs: GlyphSet) -> str:
+def spell_for_glyphs(text: str, glyphs: GlyphSet) -> str:
     """Convert text for the ASCII glyph set, spelling out fractions. For example, ⅛× becomes 1/8x."""
     if glyphs != "ascii":
         return text

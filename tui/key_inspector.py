@@ -19,7 +19,7 @@ from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
 from cluster.store.versions import CopyShown
 from cluster.undecodable import UNDECODABLE
-from tui.line_editor import ENTERS, TypedLine, edited, typed
+from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
 from tui.scene import Scene
 from tui.status.coverage import common_ring
 from tui.status.foreign import without
@@ -29,7 +29,7 @@ from tui.view.model import ClusterView, Inspection, KeyCopy, KeyReading, NodeVie
 
 ROUND_S: Final = 1.0
 """Seconds between two rounds."""
-PATIENCE_S: Final = 1.5
+REQUEST_TIMEOUT_S: Final = 1.5
 """Timeout of each request, in seconds."""
 NODES_MAX: Final = 64
 """Maximum number of nodes that one round queries. The key's replicas come first."""
@@ -75,12 +75,12 @@ class KeyInspector:
         hint = "enter follows it, esc cancels"
         return TypedLine("/", text, len(text), prompt="Find key: ", hint=hint)
 
-    def ask_for_a_name(self) -> None:
+    def open_prompt(self) -> None:
         """Open the prompt."""
         self.seen = replace(self.seen, typing="", offered=self._recent_keys())
         self._changed()
 
-    def look_at(self, key: str) -> None:
+    def show_key(self, key: str) -> None:
         offered = self.seen.offered
         self._followed = list(dict.fromkeys((key, *self._followed)))[: OFFERED_MAX // 4]
         if key != self.seen.key:
@@ -93,7 +93,7 @@ class KeyInspector:
         """Return the key after or before the shown key in the list, or "" if the list is empty."""
         return self._adjacent_key(self.seen.key, step)
 
-    def typed(self, key: str, character: str | None) -> bool:
+    def handle_key(self, key: str, character: str | None) -> bool:
         """Handle a key press in the prompt. Return False if it was cancelled and no key is shown."""
         before = self.seen.typing or ""
         if key in ("up", "down"):
@@ -102,13 +102,13 @@ class KeyInspector:
             text = self._edited(before, key, character)
         self.seen = replace(self.seen, typing=None if key in ENTERS else text)
         if key in ENTERS and text:
-            self.look_at(text)
+            self.show_key(text)
         self._changed()
         return text is not None or bool(self.seen.key)
 
     def paste(self, text: str) -> None:
         if (line := self.line) is not None:
-            self.seen = replace(self.seen, typing=typed(line, text).text)
+            self.seen = replace(self.seen, typing=insert_text(line, text).text)
 
     def _adjacent_key(self, key: str, step: int) -> str:
         keys = self.seen.offered
@@ -127,8 +127,8 @@ class KeyInspector:
         if key in ENTERS:
             return text
         if character is not None and character.isprintable():
-            return typed(line, character).text
-        after = edited(line, key)
+            return insert_text(line, character).text
+        after = apply_edit_key(line, key)
         return after.text if after is not None else None if key == "escape" else ""
 
     def follow(self, scene: Scene, *, looking: bool) -> None:
@@ -210,7 +210,7 @@ class KeyInspector:
 
 async def _read_replica(name: NodeId, address: Address, key: str) -> KeyCopy:
     try:
-        async with HttpApiClient(address, timeout_s=PATIENCE_S) as client:
+        async with HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S) as client:
             reply = await client.send("GET", key_path(key) + "?here=1")
             if reply.status != 200:
                 return KeyCopy(name, 0, trouble=f"HTTP status {reply.status}")
@@ -222,7 +222,7 @@ async def _read_replica(name: NodeId, address: Address, key: str) -> KeyCopy:
 async def _read(name: NodeId, address: Address, key: str, r: int) -> KeyReading:
     began = clock.now()
     try:
-        async with HttpApiClient(address, timeout_s=PATIENCE_S) as client:
+        async with HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S) as client:
             reply = await client.send(
                 "GET", key_path(key) + (f"?r={r}" if r else ""), headers=UNTRACED
             )

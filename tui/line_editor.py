@@ -40,14 +40,14 @@ class TypedLine(Struct, frozen=True):
     """The instructions beside the text. If they are empty, those of `kind` are shown."""
 
 
-def typed(line: TypedLine, text: str) -> TypedLine:
+def insert_text(line: TypedLine, text: str) -> TypedLine:
     """Return the line with `text` inserted at the cursor. Unprintable characters are dropped."""
     text = "".join(c for c in text if c.isprintable())[: LINE_MAX - len(line.text)]
     new_text = line.text[: line.cursor] + text + line.text[line.cursor :]
     return TypedLine(line.kind, new_text, line.cursor + len(text))
 
 
-def edited(line: TypedLine, key: str) -> TypedLine | None:
+def apply_edit_key(line: TypedLine, key: str) -> TypedLine | None:
     """Return the line after an editing key, given by its Textual name, or None if the line is
     cancelled.
     """
@@ -81,7 +81,7 @@ def _emptied(line: TypedLine) -> TypedLine | None:
     return line if line.text else None
 
 
-def walked(line: TypedLine, history: list[str], step: int) -> TypedLine:
+def browse_history(line: TypedLine, history: list[str], step: int) -> TypedLine:
     """Return the line after Up (1) or Down (-1). Moving past the newest entry restores the draft."""
     back = min(max(line.back + step, 0), len(history))
     if back == line.back:
@@ -91,7 +91,7 @@ def walked(line: TypedLine, history: list[str], step: int) -> TypedLine:
     return TypedLine(line.kind, text, len(text), back=back, draft=draft)
 
 
-def completed(line: TypedLine, offered: tuple[str, ...], step: int) -> TypedLine:
+def cycle_completion(line: TypedLine, offered: tuple[str, ...], step: int) -> TypedLine:
     """Return the line with the next (1) or previous (-1) completion, wrapping around at the ends."""
     if line.place >= 0:
         offered = line.offered
@@ -105,7 +105,7 @@ def completed(line: TypedLine, offered: tuple[str, ...], step: int) -> TypedLine
     return replace(line, text=text, cursor=len(text), offered=offered, place=index)
 
 
-Offer = Callable[[str], tuple[str, ...]]
+Completer = Callable[[str], tuple[str, ...]]
 """Returns the completions of a line."""
 
 ENTERS: Final = ("enter", "ctrl+j")
@@ -117,7 +117,7 @@ taken over the terminal.
 class LineEditor:
     """Edits one line at a time, and keeps a history for each kind of line."""
 
-    def __init__(self, offer: Offer) -> None:
+    def __init__(self, offer: Completer) -> None:
         self.line: TypedLine | None = None
         self.history: dict[LineKind, list[str]] = {":": [], "/": []}
         self._offer = offer
@@ -135,19 +135,19 @@ class LineEditor:
             self._remember(line)
             return line
         if key in ("up", "down"):
-            self._show(walked(line, self.history[line.kind], 1 if key == "up" else -1))
+            self._show(browse_history(line, self.history[line.kind], 1 if key == "up" else -1))
         elif key in ("tab", "shift+tab"):
             step = 1 if key == "tab" else -1
-            self._show(completed(line, self._completions(line), step))
+            self._show(cycle_completion(line, self._completions(line), step))
         elif character is not None and character.isprintable():
-            self._show(typed(line, character))
+            self._show(insert_text(line, character))
         else:
-            self._show(edited(line, key))
+            self._show(apply_edit_key(line, key))
         return None
 
     def paste(self, text: str) -> None:
         if self.line is not None:
-            self._show(typed(self.line, text))
+            self._show(insert_text(self.line, text))
 
     def _completions(self, line: TypedLine) -> tuple[str, ...]:
         return self._offer(line.text) if line.kind == ":" else ()

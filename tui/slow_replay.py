@@ -35,14 +35,14 @@ class SlowReplay:
         playback.seek(failure - LEAD_US, now)
         playback.pace(SPEED, now)
         return (
-            f"Replaying the last failure at {playback.player.pace_word} speed. Press L to return."
+            f"Replaying the last failure at {playback.player.speed_label} speed. Press L to return."
         )
 
     def leave(self, playback: TimelineView) -> bool:
         """Return to the position in a recording before the replay. Return False if there is none."""
         origin, self._origin = self._origin, None
         if origin is not None:
-            playback.go_back(origin)
+            playback.restore_player(origin)
         return origin is not None
 
     def _find_failure(self, playback: TimelineView, live_view: ClusterView, now: int) -> int | None:

@@ -231,7 +231,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         partition_faults = [f for f in related if f.kind == "partition"]
         return max(own_faults or partition_faults or related, key=lambda f: f.at, default=None)
 
-    def last_sign(self, subject: NodeId, observer: NodeId, before: int) -> int:
+    def last_heard_at(self, subject: NodeId, observer: NodeId, before: int) -> int:
         """Return the last time at which `observer` or the poller heard from `subject`.
 
         The result is at most `before`. If neither has ever heard from the subject, return `before`.
@@ -440,22 +440,22 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         filling=len(payload.filling),
         ring=payload.ring.digest,
         table=payload.ring if payload.ring.led else None,
-        leads=leading(payload.ring) if payload.ring.led else {},
+        leads=count_led_partitions(payload.ring) if payload.ring.led else {},
     )
 
 
-def leading(table: RingTable) -> Counter[NodeId]:
+def count_led_partitions(table: RingTable) -> Counter[NodeId]:
     """Return the number of partitions of which each member is the master, omitting zero counts."""
     return Counter(table.members[owners[0]] for owners in table.owners if owners)
 
 
-def inherited(before: RingTable | None, after: RingTable) -> dict[NodeId, NodeId]:
+def find_successors(before: RingTable | None, after: RingTable) -> dict[NodeId, NodeId]:
     """Return the successor of each member that was a master in `before` and isn't in `after`. The
     successor is the member that took over most of its partitions.
     """
     if before is None:
         return {}
-    leaders = leading(after)
+    leaders = count_led_partitions(after)
     successor_counts: dict[NodeId, Counter[NodeId]] = {}
     for old, new in zip(before.owners, after.owners, strict=False):
         name = before.members[old[0]] if old else None
@@ -469,8 +469,8 @@ def _apply_ring_change(node: ObservedNode, payload: RingChanged) -> ObservedNode
     node = replace(node, ring=ring.digest, filling=node.filling + payload.gained)
     if not ring.led:
         return node
-    heirs = {**node.heirs, **inherited(node.table, ring)}
-    return replace(node, table=ring, leads=leading(ring), heirs=heirs)
+    heirs = {**node.heirs, **find_successors(node.table, ring)}
+    return replace(node, table=ring, leads=count_led_partitions(ring), heirs=heirs)
 
 
 def _apply_opinion(

@@ -74,7 +74,7 @@ class OpInterval(Struct, frozen=True):
     end: JepsenEnd = "ok"
 
 
-def pairs(history: list[JepsenOp]) -> list[tuple[JepsenOp, JepsenOp | None]]:
+def pair_with_completions(history: list[JepsenOp]) -> list[tuple[JepsenOp, JepsenOp | None]]:
     """Return each invocation with its completion, or with None if the history contains no
     completion.
     """

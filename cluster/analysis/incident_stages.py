@@ -284,7 +284,9 @@ class IncidentUpdate:
         """Reset a stage to its initial state, discarding its progress."""
         self._put(IncidentStage(name))
 
-    def turned_earlier(self, before: StageName, name: StageName, at: int, witness: NodeId) -> None:
+    def move_transition_earlier(
+        self, before: StageName, name: StageName, at: int, witness: NodeId
+    ) -> None:
         """Move the transition from the stage `before` to the open stage `name` back to the time
         `at`.
 
@@ -502,7 +504,7 @@ def _names_with_verb(nodes: list[NodeId], singular: str, plural: str) -> str:
     return f"{name_list(nodes)} {singular if len(nodes) == 1 else plural}"
 
 
-def partitions(count: int) -> str:
+def format_partition_count(count: int) -> str:
     return "1 partition" if count == 1 else f"{count} partitions"
 
 
@@ -536,7 +538,7 @@ def _update_detection(update: IncidentUpdate) -> None:
     ):
         return
     first, since = _first_accusation(_current_accusations(update, accused) or accused)
-    update.turned_earlier("silent", "suspected", since, first)
+    update.move_transition_earlier("silent", "suspected", since, first)
     if update["silent"].open or not update["suspected"].began:
         update.end("silent", since, first)
         update.begin("suspected", max(since, update.incident.began), first)
@@ -548,7 +550,7 @@ def _update_detection(update: IncidentUpdate) -> None:
         update.wait("suspected", waiting, due, code="refutation", nodes=accused)
         return
     declarer = min(_current_accusations(update, dead) or dead, key=lambda n: (dead[n].since, n))
-    update.turned_earlier("suspected", "dead", dead[declarer].since, declarer)
+    update.move_transition_earlier("suspected", "dead", dead[declarer].since, declarer)
     if suspected.open or not update["dead"].began:
         update.end("suspected", dead[declarer].since, declarer)
         update.begin("dead", max(dead[declarer].since, suspected.began), declarer)
@@ -614,7 +616,9 @@ def _update_hints(update: IncidentUpdate) -> None:
         )
 
 
-def to_deliver(hints: IncidentStage, returned: IncidentStage, left: int, *, removed: bool) -> int:
+def total_hints_to_deliver(
+    hints: IncidentStage, returned: IncidentStage, left: int, *, removed: bool
+) -> int:
     """Return the total number of hints for a returning member, given that `left` hints are still
     pending.
     """
@@ -654,7 +658,7 @@ def _update_rebuilt(update: IncidentUpdate) -> None:
         remaining = sum(filling.values())
         update.wait(
             "rebuilt",
-            f"{_names_with_verb(list(filling), 'is', 'are')} still receiving {partitions(remaining)}",
+            f"{_names_with_verb(list(filling), 'is', 'are')} still receiving {format_partition_count(remaining)}",
             code="transfers",
             nodes=filling,
         )
@@ -844,7 +848,7 @@ def _update_returned(update: IncidentUpdate) -> None:
     hint_counts = cluster.hints_for(subject)
     remaining = sum(hint_counts.values())
     removed = bool(update["rebuilt"].began)
-    total = to_deliver(update["hints"], update["returned"], remaining, removed=removed)
+    total = total_hints_to_deliver(update["hints"], update["returned"], remaining, removed=removed)
     pending_partitions = cluster.node(subject).filling
     fresh = all(
         cluster.node(n).pulsed > update["back"].ended
@@ -861,7 +865,7 @@ def _update_returned(update: IncidentUpdate) -> None:
     elif pending_partitions:
         update.wait(
             "returned",
-            f"{subject} is still receiving {partitions(pending_partitions)}",
+            f"{subject} is still receiving {format_partition_count(pending_partitions)}",
             code="transfers",
         )
     elif not fresh:
@@ -960,7 +964,7 @@ def _update_one_view(update: IncidentUpdate) -> None:
     elif rejoined and subject_node.table is not None and subject_node.filling:
         update.wait(
             "one view",
-            f"{update.subject} to replicate {partitions(subject_node.filling)} from its master",
+            f"{update.subject} to replicate {format_partition_count(subject_node.filling)} from its master",
             code="transfers",
         )
     elif stale:

@@ -69,7 +69,7 @@ INJECTED: Final = ("kill", "pause", "isolate")
 """Kinds of injected fault that are certain to make a single node fail."""
 SUSPECT: Final = MemberState.SUSPECT
 REMOVED: Final = MemberState.REMOVED
-LOOK_US: Final = 250_000
+REEVALUATE_INTERVAL_US: Final = 250_000
 """Minimum interval in microseconds between rule evaluations for periodic reports that contain no
 changes. Such a report can only reveal that a node has been silent for too long.
 """
@@ -124,7 +124,7 @@ def advance(log: IncidentLog, fact: Fact) -> IncidentLog:
         return IncidentLog(_keep_latest(incidents), cluster, log.looked)
     is_routine_report = (
         isinstance(payload, PulseReported)
-        and fact.at < log.looked + LOOK_US
+        and fact.at < log.looked + REEVALUATE_INTERVAL_US
         and not _has_changes(log.lives.node(fact.node), cluster.node(fact.node))
     )
     scope, changed = scope_of(log.lives, cluster, fact), log.restless
@@ -278,7 +278,7 @@ def _open_for_accusation(
     if existing is not None and not (has_returned and _fails_again(existing, fact, opinion, views)):
         return incidents
     cause = cluster.fault_on(subject)
-    began = cluster.last_sign(subject, fact.node, opinion.since)
+    began = cluster.last_heard_at(subject, fact.node, opinion.since)
     if cause is not None and cause.at <= opinion.since:
         began = cause.at
     began = min([began, *[o.doubted or o.since for o in views.values() if o.accuses]])

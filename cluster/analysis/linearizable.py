@@ -45,7 +45,7 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.analysis.history import NEVER, ClientOperation
-from cluster.analysis.losses import JUDGE, KeyHistory
+from cluster.analysis.losses import HISTORY_CHECK, KeyHistory
 
 OrderAnswer = Literal["yes", "no", "undecided"]
 ABSENT: Final = ""
@@ -260,11 +260,11 @@ class ValueCluster(Struct, frozen=True):
         return witnesses
 
 
-def contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOperation, ...]:
+def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOperation, ...]:
     """Return operations from two value clusters that must each precede the other, or an empty tuple
     if there are none. If there are several such pairs, choose the one that occurred first.
     """
-    ranked = sorted(clusters(operations), key=lambda cluster: cluster.settled)
+    ranked = sorted(find_value_clusters(operations), key=lambda cluster: cluster.settled)
     latest: list[tuple[ValueCluster, ...]] = [()]
     """Element n contains the two clusters with the latest `needed` time among the first n clusters.
     """
@@ -284,7 +284,7 @@ def contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOperatio
     return () if best is None else _merge_witnesses(best[1], best[2])
 
 
-def clusters(operations: Sequence[ClientOperation]) -> list[ValueCluster]:
+def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueCluster]:
     """Return the cluster of each value that has exactly one write. The initial, absent state also
     forms a cluster if the key was never deleted.
     """
@@ -312,7 +312,7 @@ def _merge_witnesses(first: ValueCluster, second: ValueCluster) -> tuple[ClientO
     return tuple(sorted(by_number.values(), key=lambda op: (op.invoked, op.number)))
 
 
-def shrunk(
+def shrink_counterexample(
     operations: Sequence[ClientOperation], states_max: int, tries_max: int
 ) -> tuple[ClientOperation, ...]:
     """Reduce a non-linearizable history to a small subset that is still not linearizable.
@@ -467,7 +467,7 @@ def impossible_read(key_history: KeyHistory) -> Anomaly | None:
         values = " and ".join(_format_value(value) for value in multi_read.told)
         message = f"a read of {_format_value(multi_read.key)} returned multiple values: {values}"
         anomalies.append(Anomaly("two values at once", message, (multi_read,)))
-    unexplained = key_history.nowhere(None)
+    unexplained = key_history.unexplained_values(None)
     if unexplained:
         first = min(unexplained, key=lambda n: n.read.ended if n.read is not None else NEVER)
         assert first.read is not None, (
@@ -611,7 +611,7 @@ def check_linearizable(
     operations: Iterable[ClientOperation],
     *,
     complete: bool = True,
-    states_max: int = JUDGE.states_max,
+    states_max: int = HISTORY_CHECK.states_max,
 ) -> HistoryVerdict:
     """Check whether the history of each register is linearizable. If `complete` is false, a key
     that has a value of unknown origin is reported as undecided.
@@ -636,7 +636,7 @@ def check_key(
     operations: list[ClientOperation],
     *,
     complete: bool = True,
-    states_max: int = JUDGE.states_max,
+    states_max: int = HISTORY_CHECK.states_max,
 ) -> KeyVerdict:
     relevant = [d for d in operations if (d.possible if d.changes else d.outcome == "ok")]
     anomaly = impossible_read(KeyHistory(operations, siblings=False, complete=complete))
@@ -645,12 +645,12 @@ def check_key(
     written = {op.value for op in relevant if op.kind == "write"}
     if any(value not in written for op in relevant for value in op.told):
         return KeyVerdict(key, "undecided", len(relevant))
-    core = contradiction(relevant)
+    core = find_contradiction(relevant)
     if core:
         return KeyVerdict(key, "no", len(relevant), 0, name_anomaly(core, relevant))
     result = find_order(steps_of(relevant), states_max)
     if result.answer == "no":
-        core = shrunk(relevant, states_max, JUDGE.core_tries_max)
+        core = shrink_counterexample(relevant, states_max, HISTORY_CHECK.core_tries_max)
         return KeyVerdict(key, "no", len(relevant), result.states, name_anomaly(core, relevant))
     return KeyVerdict(key, result.answer, len(relevant), result.states)
 

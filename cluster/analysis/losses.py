@@ -42,7 +42,7 @@ from cluster.config import SECOND
 from cluster.membership.members import NodeId
 
 
-class JudgeConfig(Struct, frozen=True):
+class HistoryCheckConfig(Struct, frozen=True):
     """Limits on the cost of checking a history. They aren't in `cluster.config` because nodes don't
     use them.
     """
@@ -67,7 +67,7 @@ class JudgeConfig(Struct, frozen=True):
     """
 
 
-JUDGE: Final = JudgeConfig()
+HISTORY_CHECK: Final = HistoryCheckConfig()
 
 
 class LostWrite(Struct, frozen=True):
@@ -149,7 +149,7 @@ class KeyHistory:
                 stale_reads.append(StaleRead(read, missed))
         return stale_reads
 
-    def nowhere(self, found: Sequence[str] | None) -> list[UnexplainedValue]:
+    def unexplained_values(self, found: Sequence[str] | None) -> list[UnexplainedValue]:
         """Return the values that no write explains, from all reads and from the final values in
         `found`.
         """
@@ -403,9 +403,9 @@ class Availability:
     def __init__(
         self,
         began: int,
-        bucket_us: int = JUDGE.bucket_us,
+        bucket_us: int = HISTORY_CHECK.bucket_us,
         within_us: int = 0,
-        buckets_max: int = JUDGE.buckets_max,
+        buckets_max: int = HISTORY_CHECK.buckets_max,
     ) -> None:
         self._bucket_us = bucket_us
         self._within_us = within_us
@@ -534,7 +534,9 @@ class Measures(Struct, frozen=True):
         return self.total.share
 
 
-def measure(evidence: RunHistory, bucket_us: int = JUDGE.bucket_us, within_us: int = 0) -> Measures:
+def measure(
+    evidence: RunHistory, bucket_us: int = HISTORY_CHECK.bucket_us, within_us: int = 0
+) -> Measures:
     """Compute the metrics of a run from its history. `Availability` describes `bucket_us` and
     `within_us`.
     """
@@ -561,12 +563,12 @@ def measure(evidence: RunHistory, bucket_us: int = JUDGE.bucket_us, within_us: i
         acknowledged=writes.acknowledged,
         unread=writes.unread,
         lost_count=len(writes.lost),
-        lost=tuple(writes.lost[: JUDGE.named_max]),
+        lost=tuple(writes.lost[: HISTORY_CHECK.named_max]),
         reads=writes.reads,
         stale_count=len(writes.stale),
-        stale=tuple(writes.stale[: JUDGE.named_max]),
+        stale=tuple(writes.stale[: HISTORY_CHECK.named_max]),
         nowhere_count=len(writes.nowhere),
-        nowhere=tuple(writes.nowhere[: JUDGE.named_max]),
+        nowhere=tuple(writes.nowhere[: HISTORY_CHECK.named_max]),
         counts_missing=writes.counts_missing,
         moved=count_moves(evidence.owners_before, evidence.owners_after),
         dual_master_us=dual_master_us(evidence.reigns, until),
@@ -600,5 +602,5 @@ def _writes(evidence: RunHistory) -> _WriteChecks:
         else:
             checks.lost += key_history.lost(final)
         checks.stale += key_history.stale()
-        checks.nowhere += key_history.nowhere(final)
+        checks.nowhere += key_history.unexplained_values(final)
     return checks

@@ -113,7 +113,7 @@ class MasterHistory:
         self.spans: Spans = ()
         self.discards: list[DiscardedWrites] = []
 
-    def hear(self, fact: Fact) -> None:
+    def apply_fact(self, fact: Fact) -> None:
         payload = fact.payload
         if isinstance(payload, WritesDiscarded):
             discarded = DiscardedWrites(fact.at, fact.node, payload.count, payload.master)

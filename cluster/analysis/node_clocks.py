@@ -60,14 +60,14 @@ class NodeClocks:
         ahead = at - heard
         clock = self._clocks.get(node)
         if clock is None:
-            clock = self._clocks[node] = _Clock(wrong_by(at, heard), ahead, heard)
+            clock = self._clocks[node] = _Clock(significant_offset(at, heard), ahead, heard)
             return clock.ahead_us or None
         clock.most_us = max(clock.most_us, ahead)
         # A fact from the future proves that the clock is ahead. A late fact is evidence only if the
         # delay persists.
         if ahead <= clock.ahead_us + OFF_US and heard < clock.since + MEASURED_US:
             return None
-        offset, clock.most_us, clock.since = wrong_by(clock.most_us, 0), ahead, heard
+        offset, clock.most_us, clock.since = significant_offset(clock.most_us, 0), ahead, heard
         if abs(offset - clock.ahead_us) <= OFF_US and (offset or not clock.ahead_us):
             return None
         clock.ahead_us = offset
@@ -78,12 +78,12 @@ class NodeClocks:
         return clock.ahead_us if clock is not None else 0
 
 
-def wrong_by(at: int, heard: int) -> int:
+def significant_offset(at: int, heard: int) -> int:
     """Return the clock offset `at - heard` in microseconds, or 0 if it is too small to correct."""
     return at - heard if abs(at - heard) > OFF_US else 0
 
 
-def in_our_time(facts: Sequence[Fact], ahead_us: int) -> list[Fact]:
+def to_local_time(facts: Sequence[Fact], ahead_us: int) -> list[Fact]:
     """Return the facts of one node with their times converted to the local clock."""
     if not ahead_us:
         return list(facts)

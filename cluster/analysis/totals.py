@@ -54,7 +54,7 @@ class NodeTotals(Struct):
     """Number of times that a member changed to each state, in this node's view."""
     events: Counter[CountedEvent] = field(default_factory=Counter[CountedEvent])
 
-    def take(self, fact: Fact) -> None:
+    def apply_fact(self, fact: Fact) -> None:
         payload = fact.payload
         if type(payload) is MessageSent or type(payload) is MessageReceived:
             return  # These are the most frequent facts, so skip the comparisons below.

@@ -19,14 +19,14 @@ from cluster.input_limits import PEM_FILE_BYTES_MAX, check_regular_file, read_fi
 from cluster.text_files import SecretError, SecretFile
 
 LOG: Final = logging.getLogger("masterless.http")
-LOOK_S: Final = 1.0
-PATIENCE: Final = 10
+CHECK_INTERVAL_S: Final = 1.0
+FAILURES_BEFORE_WARNING: Final = 10
 """Number of consecutive failed reloads after which a warning is logged."""
-SOON: Final = timedelta(days=7)
+EXPIRY_WARNING_PERIOD: Final = timedelta(days=7)
 """Remaining validity at which expiry warnings begin. Automatic renewal normally happens weeks
 earlier.
 """
-AGAIN: Final = timedelta(days=1)
+WARNING_INTERVAL: Final = timedelta(days=1)
 
 
 class _RenewableContext(ssl.SSLContext):
@@ -77,7 +77,7 @@ class Certificate:
             ) from None
         self.context.current = context
 
-    def look(self, now: datetime) -> str:
+    def check_files(self, now: datetime) -> str:
         """Reload the certificate if its files have changed. Return a warning for the operator, or
         an empty string if there is none.
         """
@@ -89,12 +89,12 @@ class Certificate:
                 self._failures += 1
                 return (
                     f"{error} The previous certificate remains in use."
-                    if self._failures == PATIENCE
+                    if self._failures == FAILURES_BEFORE_WARNING
                     else ""
                 )
             self._failures = 0
             self._warned_at = datetime.min.replace(tzinfo=UTC)
-        if self.ends - now > SOON or now - self._warned_at < AGAIN:
+        if self.ends - now > EXPIRY_WARNING_PERIOD or now - self._warned_at < WARNING_INTERVAL:
             return ""
         self._warned_at = now
         verb = "expired" if self.ends <= now else "expires"
@@ -103,11 +103,11 @@ class Certificate:
             "Replace the certificate and key files. The node reloads them automatically."
         )
 
-    async def follow(self, wall_ms: Callable[[], int]) -> None:
+    async def watch_files(self, wall_ms: Callable[[], int]) -> None:
         """Check the files periodically and log any warnings, until cancelled. `wall_ms` returns the
         Unix time in milliseconds.
         """
         while True:
-            if warning := self.look(datetime.fromtimestamp(wall_ms() / 1000, UTC)):
+            if warning := self.check_files(datetime.fromtimestamp(wall_ms() / 1000, UTC)):
                 LOG.warning(warning)
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(CHECK_INTERVAL_S)

@@ -29,7 +29,7 @@ from cluster.messages import BroadcastItem, Refusal
 JSON: Final = "application/json"
 RAW: Final = "application/octet-stream"
 JSON_LINES: Final = "application/x-ndjson"
-INERT: Final = {  # verbatim
+NO_SNIFF_HEADERS: Final = {  # verbatim
     "X-Content-Type-Options": "nosniff",
     "Content-Security-Policy": "sandbox; default-src 'none'",
 }
@@ -131,7 +131,7 @@ class Upgrade(Exception):  # noqa: N818 - used for control flow, not as an error
         self.lines = lines
 
 
-def unescaped(text: str, what: str) -> bytes:
+def percent_decode(text: str, what: str) -> bytes:
     """Percent-decode a part of a path. `what` names that part in the error code if the encoding is
     invalid.
     """
@@ -147,7 +147,7 @@ def json_response(value: Any, status: int = 200) -> HttpResponse:
     return HttpResponse(status, msgspec.json.encode(value))
 
 
-def flag(given: dict[str, str], name: str, meaning: str) -> bool:
+def parse_flag(given: dict[str, str], name: str, meaning: str) -> bool:
     """Parse a boolean query parameter, which must be 1 or 0 and defaults to 0."""
     text = given.get(name, "0")
     if text not in ("0", "1"):
@@ -155,7 +155,9 @@ def flag(given: dict[str, str], name: str, meaning: str) -> bool:
     return text == "1"
 
 
-def choice(given: dict[str, str], name: str, words: tuple[_Word, ...], default: _Word) -> _Word:
+def parse_choice(
+    given: dict[str, str], name: str, words: tuple[_Word, ...], default: _Word
+) -> _Word:
     """Parse a query parameter whose value must be one of `words`."""
     text = given.get(name, default)
     for option in words:
@@ -243,7 +245,7 @@ class ServedNode(Protocol):
         ...
 
 
-async def ask(node: ServedNode, request: Request, answer: type[_Answer]) -> _Answer:
+async def request_node(node: ServedNode, request: Request, answer: type[_Answer]) -> _Answer:
     """Submit a request to the node and return its response, which must be of the type `answer`.
     Raise HttpError if the node rejects the request.
     """
@@ -366,7 +368,7 @@ class Route(Struct, frozen=True):
             raise HttpError(405, "method not allowed", usage, allow)
         return handler if self.tagged else partial(serve_untagged, handler)
 
-    def around(self) -> tuple[str, str] | None:
+    def split_path(self) -> tuple[str, str] | None:
         """Return the parts of the path before and after its parameter, or None if it has no
         parameter.
         """

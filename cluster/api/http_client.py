@@ -35,7 +35,7 @@ that cluster then use TLS.
 """
 
 
-def own_token() -> str:
+def read_env_token() -> str:
     """Return the access token from the environment, or an empty string if none is set.
 
     If the token file has several tokens, use the last, which is the most privileged in a node's own
@@ -60,15 +60,15 @@ def own_token() -> str:
 
 
 def token_header() -> dict[str, str]:
-    token = own_token()
+    token = read_env_token()
     return {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
 
 
-def speak_tls() -> None:
+def enable_tls() -> None:
     os.environ[TLS] = "1"
 
 
-def speaks_tls() -> bool:
+def is_tls_enabled() -> bool:
     return bool(os.environ.get(TLS))
 
 
@@ -79,7 +79,7 @@ HANGS: Final = "takes connections and does not answer"  # verbatim
 
 def origin(window: str) -> str:
     """Return the URL scheme and authority for a node's HTTP address."""
-    return f"https://{window}" if speaks_tls() else f"http://{window}"
+    return f"https://{window}" if is_tls_enabled() else f"http://{window}"
 
 
 # --- clients --------------------------------------------------------------------------------------
@@ -189,8 +189,8 @@ class HttpApiClient(NodeRequests):
         super().__init__(window)
         self._transport = AsyncTransport(
             timeout_s,
-            token=own_token() if token is None else token,
-            tls=speaks_tls() if tls is None else tls,
+            token=read_env_token() if token is None else token,
+            tls=is_tls_enabled() if tls is None else tls,
         )
 
     async def __aenter__(self) -> HttpApiClient:

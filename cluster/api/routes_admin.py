@@ -21,8 +21,8 @@ from cluster.api.http import (
     Send,
     ServedNode,
     Upgrade,
-    ask,
     json_response,
+    request_node,
 )
 from cluster.facts import Fact
 from cluster.faults import DELAY_MS_MAX, FAULTS, FaultKind
@@ -35,7 +35,7 @@ from cluster.inputs import (
     TransferCommand,
 )
 from cluster.membership.members import Address, NodeId
-from cluster.undecodable import UNDECODABLE, complaint
+from cluster.undecodable import UNDECODABLE, describe_validation_error
 
 RESOLVE_S: Final = 2.0
 MESSAGE_PACK: Final = "application/msgpack"
@@ -89,7 +89,7 @@ _faults = msgspec.json.Decoder(_Fault)
 async def snapshot(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Return the node's complete state as one snapshot fact."""
     request.parameters()
-    return _facts_response(request, await ask(api.node, SnapshotQuery(), Fact))
+    return _facts_response(request, await request_node(api.node, SnapshotQuery(), Fact))
 
 
 async def record(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
@@ -120,7 +120,7 @@ async def command(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResp
             node_command = ForgetCommand(tuple(map(NodeId, nodes)))
         case _Transfer():
             node_command = TransferCommand(parsed.partition, parsed.do)
-    await ask(api.node, node_command, object)
+    await request_node(api.node, node_command, object)
     return json_response({"done": True})
 
 
@@ -159,7 +159,7 @@ def _decode_body(decoder: msgspec.json.Decoder[_Order], body: bytes) -> _Order:
     try:
         return decoder.decode(body)
     except UNDECODABLE as error:
-        raise HttpError(400, "bad order", complaint(error)) from None
+        raise HttpError(400, "bad order", describe_validation_error(error)) from None
 
 
 async def _resolve_address(address: str) -> Address:

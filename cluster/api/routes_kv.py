@@ -31,8 +31,8 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.api.http import (
-    INERT,
     JSON,
+    NO_SNIFF_HEADERS,
     RAW,
     ApiContext,
     HttpError,
@@ -40,13 +40,13 @@ from cluster.api.http import (
     HttpResponse,
     Route,
     ServedNode,
-    ask,
     check_content,
     json_response,
     not_modified,
+    percent_decode,
     reject_partial_content,
+    request_node,
     serve_untagged,
-    unescaped,
 )
 from cluster.api.preconditions import CONDITION_HEADERS, Conditions
 from cluster.membership.members import NodeId
@@ -60,25 +60,25 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.rooms.behaviour import decode_checkpoint
-from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, holds
+from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, is_satisfied
 from cluster.store.crdt import TYPES, Shown, TypeName, Update, decode, plain, type_name, typed
 from cluster.store.operations import WriteRequest
 from cluster.store.versions import (
+    ClientContext,
     Context,
     CopyShown,
     Kind,
     RoomCopyShown,
-    ShownContext,
     Sibling,
     SiblingShown,
     Versions,
-    readable,
+    live_siblings,
     replica_of,
 )
 from cluster.undecodable import UNDECODABLE
 
 
-def update_from(kind: str, body: bytes) -> Update:
+def parse_update(kind: str, body: bytes) -> Update:
     """Parse a request body as an update of a typed value of the type `kind`."""
     crdt = next((crdt for name, crdt in TYPES.items() if name == kind), None)
     if crdt is None:
@@ -93,7 +93,7 @@ def update_from(kind: str, body: bytes) -> Update:
         raise HttpError(400, "bad update", detail) from None
 
 
-def shown(kind: TypeName, value: Shown) -> bytes:
+def encode_typed_value(kind: TypeName, value: Shown) -> bytes:
     """Encode a typed value as JSON."""
     body: dict[str, object] = {"type": kind, "value": value}
     if kind == "lww":
@@ -116,7 +116,7 @@ async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpR
     """
     if request.parameters("here") != {"here": "1"}:
         raise HttpError(400, "bad number", "here must be 1 or omitted")
-    response = await ask(node, GetRequest(key, here=True), ReadResponse)
+    response = await request_node(node, GetRequest(key, here=True), ReadResponse)
     return json_response(
         describe_copy(response.replicas[0], response.primaries > 0, response.versions)
     )
@@ -171,7 +171,7 @@ _MEDIA_TYPE_CHARS_MAX: Final = 200
 _CODING_PARAMETER: Final = re.compile(r"; content-coding=([a-z0-9-]+(?:\+[a-z0-9-]+)*)\Z")
 """Pattern for the suffix of a stored media type that records the value's `Content-Encoding`."""
 
-_context = msgspec.msgpack.Decoder(ShownContext)
+_context = msgspec.msgpack.Decoder(ClientContext)
 _encode_sorted = msgspec.msgpack.Encoder(order="deterministic").encode
 
 
@@ -184,15 +184,15 @@ async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespons
     quorum = _parse_quorums(request.parameters("r", "pr"), "r", "pr")
     conditions = request.conditions()
     get = GetRequest(key, quorum["r"], quorum["pr"], trace=_parse_trace_header(request))
-    result = await ask(api.node, get, ReadResponse)
+    result = await request_node(api.node, get, ReadResponse)
     response = _value_response(result)
     if conditions is None or response.status != 200:
         return response
     condition = _precondition(conditions)
-    if not holds(Precondition(one_of=condition.one_of), result.versions):
+    if not is_satisfied(Precondition(one_of=condition.one_of), result.versions):
         detail = "If-Match failed, because the key has another ETag"
         raise HttpError(412, "changed", detail, {"ETag": response.headers["ETag"]})
-    return response if holds(condition, result.versions) else not_modified(response)
+    return response if is_satisfied(condition, result.versions) else not_modified(response)
 
 
 def _parse_trace_header(request: HttpRequest) -> bool | None:
@@ -214,7 +214,7 @@ async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespon
         detail = f"Content-Type must be a media type of at most {_MEDIA_TYPE_CHARS_MAX} characters"
         raise HttpError(400, "bad header", detail)
     condition = _write_condition(api.node, request)
-    context = context_from(request.headers.get(CONTEXT.lower(), ""))
+    context = parse_context_header(request.headers.get(CONTEXT.lower(), ""))
     trace = _parse_trace_header(request)
     put = PutRequest(key, request.body, media, context, quorum["w"], quorum["pw"], trace=trace)
     return _write_response(await _submit(api.node, put, condition))
@@ -237,7 +237,7 @@ async def delete(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespo
     """
     quorum = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
     condition = _write_condition(api.node, request)
-    context = context_from(request.headers.get(CONTEXT.lower(), ""))
+    context = parse_context_header(request.headers.get(CONTEXT.lower(), ""))
     tombstone = DeleteRequest(key, context, quorum["w"], quorum["pw"])
     return _write_response(await _submit(api.node, tombstone, condition), deleted=True)
 
@@ -246,7 +246,7 @@ async def update(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespo
     """Apply the update in the request body to a typed value. `?type=` specifies the type."""
     parameters = request.parameters("type", "w", "pw")
     check_content(request)
-    change = update_from(parameters.pop("type", ""), request.body)
+    change = parse_update(parameters.pop("type", ""), request.body)
     quorum = _parse_quorums(parameters, "w", "pw")
     condition = _write_condition(api.node, request)
     typed_change = UpdateRequest(key, change, quorum["w"], quorum["pw"])
@@ -284,7 +284,7 @@ def _decode_etags(tags: tuple[str, ...]) -> tuple[Context, ...]:
     contexts: list[Context] = []
     for tag in tags:
         with suppress(HttpError):
-            contexts.append(context_from(tag))
+            contexts.append(parse_context_header(tag))
     return tuple(filter(None, contexts))
 
 
@@ -293,17 +293,19 @@ async def _submit(
 ) -> WriteResponse:
     """Send a write to the node, with its precondition if it has one."""
     if condition is None or request.w or request.pw:  # `majority` rejects an explicit quorum.
-        return await ask(node, request, WriteResponse)
+        return await request_node(node, request, WriteResponse)
     if not isinstance(request, UpdateRequest):
         # Masters of earlier releases understand these two forms.
         if condition == Precondition(absent=True):
-            return await ask(node, replace(request, context={}, unchanged=True), WriteResponse)
+            return await request_node(
+                node, replace(request, context={}, unchanged=True), WriteResponse
+            )
         if condition.one_of and condition == Precondition(one_of=condition.one_of[:1]):
             unchanged = replace(request, context=condition.one_of[0], unchanged=True)
-            return await ask(node, unchanged, WriteResponse)
+            return await request_node(node, unchanged, WriteResponse)
     try:
         guarded = replace(request, pw=CONDITION_GUARD, condition=condition)
-        return await ask(node, guarded, WriteResponse)
+        return await request_node(node, guarded, WriteResponse)
     except HttpError as error:
         if error.error not in ("quorum fixed", "quorum too large"):
             raise
@@ -312,7 +314,7 @@ async def _submit(
 
 
 def _parse_key(node: ServedNode, escaped: str) -> bytes:
-    key = unescaped(escaped, "key")
+    key = percent_decode(escaped, "key")
     limit = node.config.data.key_bytes_max
     if not key:
         raise HttpError(400, "empty key", "the key is empty. Use the path /kv/KEY")
@@ -332,7 +334,7 @@ ROUTES: Final = (
 )
 
 
-def context_from(header: str) -> Context:
+def parse_context_header(header: str) -> Context:
     """Decode the causal context in a header value. An empty value is the empty context."""
     if not header:
         return {}
@@ -365,9 +367,9 @@ def _parse_quorums(parameters: dict[str, str], *names: str) -> dict[str, int]:
 
 
 def _value_response(response: ReadResponse) -> HttpResponse:
-    siblings = readable(response.versions)
+    siblings = live_siblings(response.versions)
     proof = _encode_proof("ok", response.replicas, response.primaries, response.out_of_reach)
-    headers = {PROOF: proof, **INERT}
+    headers = {PROOF: proof, **NO_SNIFF_HEADERS}
     if response.versions.context:
         headers[CONTEXT] = context_header(response.versions.context)
         headers["ETag"] = f'"{headers[CONTEXT]}"'
@@ -388,7 +390,7 @@ def _value_response(response: ReadResponse) -> HttpResponse:
     typed_value = typed(response.versions)
     if typed_value is not None:
         kind, value = typed_value
-        return HttpResponse(200, shown(kind, value), headers={**headers, TYPE: kind})
+        return HttpResponse(200, encode_typed_value(kind, value), headers={**headers, TYPE: kind})
     if len(siblings) == 1:
         only_sibling = siblings[0]
         media = _safe_type(only_sibling.content_type)
@@ -409,7 +411,7 @@ def _sibling_json(sibling: Sibling) -> dict[str, object]:
     if state is not None:
         # A typed value that conflicts with a value of another type is encoded in the same way as
         # when it has no siblings.
-        value, content_type = shown(type_name(state), plain(state)), JSON
+        value, content_type = encode_typed_value(type_name(state), plain(state)), JSON
     return {
         "value": None if value is None else b64encode(value).decode(),
         "content_type": content_type,

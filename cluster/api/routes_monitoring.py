@@ -16,13 +16,13 @@ from cluster.api.http import (
     HttpRequest,
     HttpResponse,
     Route,
-    ask,
     json_response,
+    request_node,
 )
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import DurationBuckets, RoomState, middle_of
+from cluster.snapshot import DurationBuckets, RoomState, bucket_midpoint
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -48,7 +48,7 @@ async def health(api: ApiContext, _rest: str, request: HttpRequest) -> HttpRespo
     response = await api.node.request(SnapshotQuery())
     reason = "it is shutting down"
     if isinstance(response, Fact) and isinstance(response.payload, SnapshotTaken):
-        reason = unready(response.payload)
+        reason = not_ready_reason(response.payload)
     body = {
         "ok": True,
         "name": api.node.name,
@@ -59,7 +59,7 @@ async def health(api: ApiContext, _rest: str, request: HttpRequest) -> HttpRespo
     return json_response(body, 503 if parameters and reason else 200)
 
 
-def unready(state: SnapshotTaken) -> str:
+def not_ready_reason(state: SnapshotTaken) -> str:
     """Return the reason to send clients to other nodes, or an empty string if the node is ready.
 
     A `masterless` node that knows no other member is ready, so that nodes can start one after another.
@@ -140,7 +140,7 @@ async def metrics(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResp
     from prometheus_client import CollectorRegistry, ProcessCollector
     from prometheus_client.exposition import choose_encoder
 
-    state = (await ask(api.node, SnapshotQuery(), Fact)).payload
+    state = (await request_node(api.node, SnapshotQuery(), Fact)).payload
     assert isinstance(state, SnapshotTaken)
     registry = CollectorRegistry(auto_describe=False)
     registry.register(NodeMetrics(state, api.node.totals, api.node.config.cluster))
@@ -184,7 +184,7 @@ class NodeMetrics:
         yield _gauge(
             "ready",
             "1 if the node is ready for clients, as reported by /healthz.",
-            not unready(state),
+            not not_ready_reason(state),
         )
         yield _gauge("disk_refusing", "1 if the last disk write failed.", bool(state.trouble))
         yield _gauge(
@@ -332,14 +332,14 @@ def _counters(name: str, help_text: str, label: str, values: Mapping[str, int]) 
 def _cumulative_buckets(times: DurationBuckets) -> list[tuple[str, float]]:
     """Return the cumulative histogram: the number of operations at or below each bucket bound."""
     counts = [
-        (str(bound), float(sum(n for b, n in times.items() if middle_of(b) <= bound * 1e6)))
+        (str(bound), float(sum(n for b, n in times.items() if bucket_midpoint(b) <= bound * 1e6)))
         for bound in DURATIONS_S
     ]
     return [*counts, ("+Inf", float(sum(times.values())))]
 
 
 def _total_seconds(times: DurationBuckets) -> float:
-    return sum(middle_of(bucket) * count for bucket, count in times.items()) / 1e6
+    return sum(bucket_midpoint(bucket) * count for bucket, count in times.items()) / 1e6
 
 
 ROUTES: Final = (

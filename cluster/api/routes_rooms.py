@@ -26,8 +26,8 @@ import msgspec
 from msgspec import UNSET, Struct, UnsetType
 
 from cluster.api.http import (
-    INERT,
     JSON,
+    NO_SNIFF_HEADERS,
     RAW,
     ApiContext,
     HttpError,
@@ -35,10 +35,10 @@ from cluster.api.http import (
     HttpResponse,
     Route,
     ServedNode,
-    ask,
-    choice,
-    flag,
     json_response,
+    parse_choice,
+    parse_flag,
+    request_node,
 )
 from cluster.api.routes_streams import TopicFeeds
 from cluster.effects import ClusterRooms
@@ -112,17 +112,17 @@ class RoomsShown(Struct, frozen=True):
     """Members that responded, including those that run no rooms."""
 
 
-def token_shown(token: Token) -> TokenShown:
+def describe_token(token: Token) -> TokenShown:
     return TokenShown(token.number, token.node, token.epoch)
 
 
-def rooms_shown(roll: ClusterRooms) -> RoomsShown:
+def describe_rooms(roll: ClusterRooms) -> RoomsShown:
     rooms = [
         RoomShown(
             room=row.room,
             node=node,
             behaviour=row.behaviour,
-            token=token_shown(row.token),
+            token=describe_token(row.token),
             state=row.state,
             bytes=row.bytes,
             queue=row.queue,
@@ -173,11 +173,11 @@ def room_name(escaped: str) -> str:
     return name
 
 
-async def speak(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
+async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
     """Send the request body to a room as a call, or perform the action that `?act=` specifies."""
     parameters = request.parameters("act", "behaviour", "keep", "again")
-    act: Act = choice(parameters, "act", _ACTS, "call")
-    idempotent = flag(parameters, "again", "if the message is idempotent")
+    act: Act = parse_choice(parameters, "act", _ACTS, "call")
+    idempotent = parse_flag(parameters, "again", "if the message is idempotent")
     if act == "close":
         _reject_body(request, "close")
     if act != "open":
@@ -192,14 +192,14 @@ async def speak(api: ApiContext, name: str, request: HttpRequest) -> HttpRespons
             "bad behaviour",
             "a behaviour name must have 1 to 32 lowercase letters, digits, hyphens or underscores",
         )
-    keep: Keep = choice(parameters, "keep", _KEEPS, "checkpoint")
+    keep: Keep = parse_choice(parameters, "keep", _KEEPS, "checkpoint")
     limit = api.node.config.rooms.message_bytes_max
     if len(request.body) > limit:
         raise HttpError(
             413, "message too long", f"the message exceeds the limit of {limit} bytes for a room"
         )
     room_request = RoomRequest(name, act, request.body, behaviour, keep, idempotent)
-    return _room_response(room_request, await ask(api.node, room_request, RoomResponse))
+    return _room_response(room_request, await request_node(api.node, room_request, RoomResponse))
 
 
 async def close(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
@@ -207,7 +207,7 @@ async def close(api: ApiContext, name: str, request: HttpRequest) -> HttpRespons
     request.parameters()
     _reject_body(request, "a DELETE request")
     room_request = RoomRequest(name, "close")
-    return _room_response(room_request, await ask(api.node, room_request, RoomResponse))
+    return _room_response(room_request, await request_node(api.node, room_request, RoomResponse))
 
 
 async def feed(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
@@ -217,7 +217,7 @@ async def feed(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse
 
 async def list_rooms(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     request.parameters()
-    return json_response(rooms_shown(await ask(api.node, RoomsQuery(), ClusterRooms)))
+    return json_response(describe_rooms(await request_node(api.node, RoomsQuery(), ClusterRooms)))
 
 
 def _parse_name(_node: ServedNode, escaped: str) -> str:
@@ -228,7 +228,7 @@ ROUTES: Final = (
     Route("/rooms", {"GET": list_rooms}, "use GET /rooms or POST /rooms/NAME"),
     Route(
         "/rooms/NAME",
-        {"POST": speak, "DELETE": close},
+        {"POST": post_to_room, "DELETE": close},
         "use POST or DELETE with /rooms/NAME",
         _parse_name,
     ),
@@ -242,8 +242,8 @@ def _reject_body(request: HttpRequest, action: str) -> None:
 
 
 def _room_response(room_request: RoomRequest, response: RoomResponse) -> HttpResponse:
-    token = token_shown(response.token)
-    headers = {NODE: response.node, TOKEN: msgspec.json.encode(token).decode(), **INERT}
+    token = describe_token(response.token)
+    headers = {NODE: response.node, TOKEN: msgspec.json.encode(token).decode(), **NO_SNIFF_HEADERS}
     if room_request.act == "call":
         return HttpResponse(200, response.reply, _media_type(response.reply), headers)
     body: dict[str, object] = {

@@ -31,10 +31,10 @@ from cluster.api.http import (
     ServedNode,
     TopicReader,
     Upgrade,
-    ask,
-    flag,
     json_response,
-    unescaped,
+    parse_flag,
+    percent_decode,
+    request_node,
 )
 from cluster.effects import KnownFlows, ScatterResult, TopicHistory
 from cluster.inputs import (
@@ -48,7 +48,7 @@ from cluster.inputs import (
 from cluster.messages import TOPIC_CHARACTERS_MAX, BroadcastItem, Refusal
 from cluster.rooms.behaviour import ROOM_NAME_PATTERN, ROOM_TOPICS
 from cluster.streams.pipeline import FLOW_NAME_PATTERN, FlowEntry, FlowSpec
-from cluster.undecodable import UNDECODABLE, complaint
+from cluster.undecodable import UNDECODABLE, describe_validation_error
 
 Frame = Callable[[BroadcastItem], str]
 """A function that encodes a message as the text frame that subscribers receive."""
@@ -82,7 +82,7 @@ class TopicFeeds:
         With `?kept=1`, the stream starts with the messages that this node retains, so that a client
         can catch up after a failover.
         """
-        kept = flag(request.parameters("kept"), "kept", "to start with the retained messages")
+        kept = parse_flag(request.parameters("kept"), "kept", "to start with the retained messages")
         if self._count >= LISTENERS_MAX:
             full = _subscriber_limit_error()
             raise HttpError(full.status, full.error, full.detail)
@@ -184,7 +184,7 @@ def _to_json(fields: dict[str, object]) -> str:
 
 def _parse_topic(_node: ServedNode, escaped: str) -> str:
     try:
-        topic = unescaped(escaped, "topic").decode()
+        topic = percent_decode(escaped, "topic").decode()
     except UnicodeDecodeError:
         raise HttpError(400, "bad topic", "a topic name must be valid UTF-8") from None
     if not topic or len(topic) > TOPIC_CHARACTERS_MAX:
@@ -203,8 +203,10 @@ async def publish(api: ApiContext, topic: str, request: HttpRequest) -> HttpResp
             f"only the room can publish to this topic. To send it a message, use POST /rooms/{room}"
         )
         raise HttpError(400, "reserved topic", detail)
-    if flag(request.parameters("apart"), "apart", "to send a separate message to each subscriber"):
-        sent = await ask(api.node, ScatterCommand(topic, request.body), ScatterResult)
+    if parse_flag(
+        request.parameters("apart"), "apart", "to send a separate message to each subscriber"
+    ):
+        sent = await request_node(api.node, ScatterCommand(topic, request.body), ScatterResult)
         remote_messages = sum(n for node, n in sent.subscribers.items() if node != api.node.name)
         fields = {
             "subscribers": sent.subscribers,
@@ -212,7 +214,7 @@ async def publish(api: ApiContext, topic: str, request: HttpRequest) -> HttpResp
             "silent": sent.silent,
         }
         return json_response({"topic": topic, **fields})
-    item = await ask(api.node, PublishCommand(topic, request.body), BroadcastItem)
+    item = await request_node(api.node, PublishCommand(topic, request.body), BroadcastItem)
     return json_response({"topic": topic, "origin": item.origin, "number": item.number})
 
 
@@ -238,7 +240,7 @@ class FlowsShown(Struct, frozen=True):
 async def list_flows(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """List all pipelines that this node knows, and their stages that run on this node."""
     request.parameters()
-    known_flows = await ask(api.node, FlowQuery(), KnownFlows)
+    known_flows = await request_node(api.node, FlowQuery(), KnownFlows)
     flows = [_describe_flow(entry) for entry in known_flows.entries]
     stages = [{"flow": flow, **asdict(row)} for flow, row in known_flows.rows]
     return json_response(FlowsShown(api.node.name, flows, stages))
@@ -250,8 +252,8 @@ async def declare_flow(api: ApiContext, _rest: str, request: HttpRequest) -> Htt
     try:
         spec = _spec_decoder.decode(request.body)
     except UNDECODABLE as error:
-        raise HttpError(400, "bad flow", complaint(error)) from None
-    await ask(api.node, FlowCommand(spec), object)
+        raise HttpError(400, "bad flow", describe_validation_error(error)) from None
+    await request_node(api.node, FlowCommand(spec), object)
     return json_response({"done": True})
 
 
@@ -264,7 +266,7 @@ async def stop_flow(api: ApiContext, name: str, request: HttpRequest) -> HttpRes
             "must not start with a dot"
         )
         raise HttpError(400, "bad name", detail)
-    await ask(api.node, FlowStop(name), object)
+    await request_node(api.node, FlowStop(name), object)
     return json_response({"done": True})
 
 

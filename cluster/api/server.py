@@ -26,8 +26,8 @@ from aiohttp.http_exceptions import LineTooLong
 from cluster.api import routes_admin, routes_kv, routes_monitoring, routes_rooms, routes_streams
 from cluster.api.access import Right, Tokens
 from cluster.api.http import (
-    INERT,
     JSON_LINES,
+    NO_SNIFF_HEADERS,
     ApiContext,
     Feed,
     HttpError,
@@ -297,7 +297,7 @@ async def _serve_lines(request: web.BaseRequest, feed: Feed) -> web.StreamRespon
         "Server": "masterless",
         "Content-Type": JSON_LINES,
         "Cache-Control": "no-store",
-        **INERT,
+        **NO_SNIFF_HEADERS,
     }
     response = web.StreamResponse(headers=headers)
     await response.prepare(request)
@@ -357,9 +357,9 @@ class HttpApi:
         self._context = ApiContext(node)
         self._server = HttpServer(self.handle, node.config.data.value_bytes_max)
         self._public = False
-        self._exact = {route.path: route for route in ROUTES if route.around() is None}
+        self._exact = {route.path: route for route in ROUTES if route.split_path() is None}
         parameterized = [
-            (*parts, route) for route in ROUTES if (parts := route.around()) is not None
+            (*parts, route) for route in ROUTES if (parts := route.split_path()) is not None
         ]
         self._parameterized = sorted(parameterized, key=lambda entry: -len(entry[1]))
         """Routes that have a parameter, with the path's prefix and suffix. Longer suffixes come

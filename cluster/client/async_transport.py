@@ -12,7 +12,7 @@ from yarl import URL
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
 from cluster.client.tls import client_context
-from cluster.client.transport import ANSWER_BYTES_MAX, EndlessAnswerError
+from cluster.client.transport import ANSWER_BYTES_MAX, ResponseTooLongError
 
 FAILURES: Final = (aiohttp.ClientError, TimeoutError, OSError)
 LINE_BYTES_MAX: Final = 1_048_576
@@ -149,7 +149,7 @@ async def _read_body(response: aiohttp.ClientResponse) -> bytes:
     while chunk := await response.content.readany():
         size += len(chunk)
         if size > ANSWER_BYTES_MAX:
-            raise EndlessAnswerError(f"the response is larger than {ANSWER_BYTES_MAX:,} bytes")
+            raise ResponseTooLongError(f"the response is larger than {ANSWER_BYTES_MAX:,} bytes")
         chunks.append(chunk)
     return b"".join(chunks)
 

@@ -31,11 +31,11 @@ IDLE_CONNECTIONS_MAX: Final = 8
 """Maximum number of idle connections per node that stay open for reuse."""
 
 
-class EndlessAnswerError(OSError):
+class ResponseTooLongError(OSError):
     """An error for a response that exceeds the size or duration of any valid response from a node."""
 
 
-class AnswerInTime(RawIOBase):
+class DeadlineReader(RawIOBase):
     """Reads a response within a deadline, because a socket's own timeout restarts with every byte.
 
     Each byte extends the deadline slightly, but never beyond `patience_s` seconds from now. Reading
@@ -62,7 +62,7 @@ class AnswerInTime(RawIOBase):
         count = self._received.readinto(buffer)
         self._bytes_left -= count or 0
         if self._bytes_left < 0 or (count and monotonic() > self._final_deadline):
-            raise EndlessAnswerError("the response exceeds the size or time limit")
+            raise ResponseTooLongError("the response exceeds the size or time limit")
         extended = self._deadline + (count or 0) / SLOWEST_BYTES_PER_S
         self._deadline = min(extended, monotonic() + self._timeout_s)
         return count
@@ -124,7 +124,7 @@ class LineStream:
 def _read_body(response: HTTPResponse) -> bytes:
     """Read a whole body. `http.client` would allocate whatever length the server announces."""
     if (response.length or 0) > ANSWER_BYTES_MAX:
-        raise EndlessAnswerError("the response exceeds the size limit")
+        raise ResponseTooLongError("the response exceeds the size limit")
     return response.read(ANSWER_BYTES_MAX) if response.chunked else response.read()
 
 
@@ -147,7 +147,7 @@ class Transport:
             def __init__(self, sock: socket.socket, *args: Any, **kwargs: Any) -> None:
                 super().__init__(sock, *args, **kwargs)
                 self.fp.close()
-                self.fp = BufferedReader(AnswerInTime(sock, timeout_s))
+                self.fp = BufferedReader(DeadlineReader(sock, timeout_s))
 
         self._response_class = TimedResponse
 
@@ -272,6 +272,6 @@ def _classify(address: str, error: Exception, *, sent: bool) -> TransportError:
         kind = "timeout"
     elif isinstance(error, ssl.SSLError) and not sent:
         kind = "tls"
-    elif isinstance(error, EndlessAnswerError | HTTPException):
+    elif isinstance(error, ResponseTooLongError | HTTPException):
         kind = "closed" if isinstance(error, ConnectionError) else "protocol"
     return TransportError(address, kind, error, sent=sent)

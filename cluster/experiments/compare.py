@@ -24,25 +24,25 @@ from cluster.config import DEMO, MS, SECOND, ArchitectureConfig, ArchitectureNam
 from cluster.experiments.compare_record import (
     ARCHITECTURES,
     BUCKET_US,
-    PROMISING,
+    HANDOVER_OVERLAP_US,
+    SAFE_ARCHITECTURES,
     SCHEDULES,
-    SHORT_US,
     ArchitectureResult,
     Comparison,
     NodeAnswers,
     Progress,
     RegisterVerdict,
     ScheduleName,
-    broken_by,
     percent,
+    result_violations,
     seconds,
 )
 from cluster.experiments.compare_schedules import (
-    ABOUT,
     CHURN_LASTING_US,
+    CLIENT_TIMEOUT_US,
     FOUNDERS,
     LASTING_LEAST_US,
-    PATIENCE_US,
+    SCHEDULE_DESCRIPTIONS,
     Commit,
     Load,
     ScheduledClients,
@@ -125,9 +125,9 @@ def _partition_owners(table: RingTable) -> Owners:
 
 FORMED_WITHIN_US: Final = 20 * SECOND
 SETTLED_WITHIN_US: Final = 25 * SECOND
-LOOK_US: Final = 100 * MS
+POLL_INTERVAL_US: Final = 100 * MS
 """Interval between checks for convergence, in microseconds."""
-AT_ONCE: Final = 16
+CONCURRENT_READS: Final = 16
 """Number of concurrent reads in the final check. The `primary` architecture serves them serially.
 """
 TRIES: Final = 4
@@ -157,14 +157,14 @@ class ComparedCluster:
 
     def found(self) -> None:
         """Start the initial nodes and wait until they are ready. Raises NotFormedError on timeout."""
-        self.faults.found(list(FOUNDERS))
+        self.faults.start_initial_nodes(list(FOUNDERS))
         if not self.world.until(self.agreed, FORMED_WITHIN_US):
             kind = self.architecture.kind
             raise NotFormedError(
                 f"seed {self.world.seed}: the five {kind} nodes failed to form a cluster"
             )
         self.plan = with_master(self.plan, self.master)
-        self.faults.intend(self.plan.episodes)
+        self.faults.set_episodes(self.plan.episodes)
 
     @property
     def master(self) -> NodeId:
@@ -193,7 +193,9 @@ class ComparedCluster:
             return self.agreed() and not self.cluster.differing(encoded_keys)
 
         try:
-            return self.cluster.wait(settled, SETTLED_WITHIN_US, "all replicas are equal", LOOK_US)
+            return self.cluster.wait(
+                settled, SETTLED_WITHIN_US, "all replicas are equal", POLL_INTERVAL_US
+            )
         except NotReachedError:
             return None
 
@@ -210,7 +212,7 @@ class ComparedCluster:
                 for index, key in enumerate(missing)
             ]
             try:
-                responses = self.cluster.ask_all(requests, AT_ONCE)
+                responses = self.cluster.ask_all(requests, CONCURRENT_READS)
             except NotReachedError:
                 continue
             for key, response in zip(missing, responses, strict=True):
@@ -219,9 +221,9 @@ class ComparedCluster:
         return final
 
 
-SIBLINGS: frozenset[ArchitectureName] = frozenset({"single", "primary", "masterless"})
+SIBLING_ARCHITECTURES: frozenset[ArchitectureName] = frozenset({"single", "primary", "masterless"})
 """Architectures that keep concurrent writes as siblings. In the others, the last write wins."""
-USUAL = Load()
+DEFAULT_LOAD = Load()
 
 
 class ComparisonOrder(Struct, frozen=True):
@@ -232,7 +234,7 @@ class ComparisonOrder(Struct, frozen=True):
     architecture: ArchitectureName
     lasting_us: int = 0
     """Duration of the workload in microseconds, or 0 for the schedule's default."""
-    load: Load = USUAL
+    load: Load = DEFAULT_LOAD
 
 
 class ComparedRun(Struct, frozen=True):
@@ -250,7 +252,7 @@ class ComparedRun(Struct, frozen=True):
 
 def play(order: ComparisonOrder) -> ArchitectureResult:
     """Run one simulation and return its evaluated result."""
-    return judge(order.architecture, run(order))
+    return evaluate_run(order.architecture, run(order))
 
 
 def run(order: ComparisonOrder) -> ComparedRun:
@@ -262,7 +264,7 @@ def run(order: ComparisonOrder) -> ComparedRun:
     )
     world = compared.world
     masters = master_history(compared.architecture)
-    world.watchers.append(masters.hear)
+    world.watchers.append(masters.apply_fact)
     compared.found()
     schedule_plan, master, delivered_before = compared.plan, compared.master, world.delivered
 
@@ -276,8 +278,8 @@ def run(order: ComparisonOrder) -> ComparedRun:
     world.watchers.append(moves.hear)
     began = world.now
     clients.start()
-    compared.faults.play()
-    world.run(began + schedule_plan.lasting_us + PATIENCE_US)
+    compared.faults.schedule_episodes()
+    world.run(began + schedule_plan.lasting_us + CLIENT_TIMEOUT_US)
     messages = world.delivered - delivered_before
     until = world.now
     compared.faults.heal()
@@ -307,13 +309,13 @@ def run_history(
         final=final,
         owners_before=moves.first,
         owners_after=moves.last,
-        siblings=order.architecture in SIBLINGS,
+        siblings=order.architecture in SIBLING_ARCHITECTURES,
         began=1,
         until=what.lasting_us,
     )
 
 
-def judge(architecture: ArchitectureName, run: ComparedRun) -> ArchitectureResult:
+def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> ArchitectureResult:
     """Compute the availability, data loss and consistency results of one run."""
     evidence, fault_span = run.evidence, run.plan.hurt_us
     measures = measure(evidence, BUCKET_US)
@@ -328,7 +330,7 @@ def judge(architecture: ArchitectureName, run: ComparedRun) -> ArchitectureResul
         for node in sorted({op.node for op in during if op.node})
         if (node_operations := [op for op in during if op.node == node])
     )
-    terms = masters_of_terms(run.commits) if architecture not in SIBLINGS else {}
+    terms = masters_of_terms(run.commits) if architecture not in SIBLING_ARCHITECTURES else {}
     row = ArchitectureResult(
         architecture=architecture,
         master=run.master,
@@ -340,7 +342,7 @@ def judge(architecture: ArchitectureName, run: ComparedRun) -> ArchitectureResul
         discards=run.discards,
         commit_terms=len(terms),
         split_terms=tuple(sorted(term for term, masters in terms.items() if len(masters) > 1)),
-        single=one_register(evidence),
+        single=check_hot_keys(evidence),
         settled_us=run.settled_us,
         verdict="",
         messages=run.messages,
@@ -359,7 +361,7 @@ def masters_of_terms(commits: Iterable[Commit]) -> dict[int, set[str]]:
     return masters
 
 
-def one_register(evidence: RunHistory) -> RegisterVerdict:
+def check_hot_keys(evidence: RunHistory) -> RegisterVerdict:
     """Check the operations on the hot keys for linearizability, including the final reads."""
     hot = [op for op in evidence.operations if op.key.startswith("h")]
     final = {key: values for key, values in evidence.final.items() if key.startswith("h")}
@@ -421,7 +423,7 @@ def _describe_losses(row: ArchitectureResult) -> list[str]:
 def _describe_loss_cause(row: ArchitectureResult) -> str:
     """Describe the cause of lost writes, based on the masters' own reports."""
     parts: list[str] = []
-    if row.measures.dual_master_us >= SHORT_US:
+    if row.measures.dual_master_us >= HANDOVER_OVERLAP_US:
         parts.append(f"two masters for {seconds(row.measures.dual_master_us)}")
     for node, master in sorted(
         {(discard.node, discard.master) for discard in row.discards if discard.count}
@@ -505,7 +507,7 @@ def compare(
     for name in architectures:
         on_progress(len(rows), len(architectures), f"{schedule}: {name}")
         rows.append(play(ComparisonOrder(schedule, seed, name, lasting_us)))
-    return gathered(schedule, seed, lasting_us, rows)
+    return build_comparison(schedule, seed, lasting_us, rows)
 
 
 def compare_all(
@@ -537,15 +539,15 @@ def compare_all(
                     break
                 yielded += 1
                 results = [rows[o] for o in schedule_orders]
-                yield gathered(schedule_orders[0].schedule, seed, lasting_us, results)
+                yield build_comparison(schedule_orders[0].schedule, seed, lasting_us, results)
 
 
-def gathered(
+def build_comparison(
     schedule: ScheduleName,
     seed: int,
     lasting_us: int,
     rows: Sequence[ArchitectureResult],
-    load: Load = USUAL,
+    load: Load = DEFAULT_LOAD,
 ) -> Comparison:
     """Combine the results for one schedule and seed into a `Comparison` that also describes the
     schedule.
@@ -557,7 +559,7 @@ def gathered(
     operations = sum(1 if planned.reads_only else 2 for planned in requests)
     return Comparison(
         schedule=schedule,
-        about=ABOUT[schedule],
+        about=SCHEDULE_DESCRIPTIONS[schedule],
         seed=seed,
         lasting_us=schedule_plan.lasting_us,
         rate_per_s=round(operations * SECOND / schedule_plan.lasting_us, 1),
@@ -619,7 +621,7 @@ def _check_loses_writes(row: ArchitectureResult) -> list[str]:
 
 
 def _check_one_master_per_term(row: ArchitectureResult) -> list[str]:
-    problems = broken_by(row)
+    problems = result_violations(row)
     if row.commit_terms < 2:
         problems.append(
             f"acknowledged writes in {row.commit_terms} terms: the master never changed"
@@ -629,7 +631,7 @@ def _check_one_master_per_term(row: ArchitectureResult) -> list[str]:
 
 def _check_writes_on_all_nodes(row: ArchitectureResult) -> list[str]:
     nodes_without_writes = [counts.node for counts in row.asked if not counts.written]
-    problems = broken_by(row)
+    problems = result_violations(row)
     if len(row.asked) < 5 or nodes_without_writes:
         problems.append(
             f"acknowledged no write during the split at {' '.join(nodes_without_writes) or 'some'}"
@@ -682,8 +684,8 @@ EXPECTATIONS: Final = (
 )
 
 KEPT_PROMISES: Final = tuple(
-    Expectation(schedule, architecture, "keeps what it promises", 1.0, broken_by)
-    for architecture in sorted(PROMISING)
+    Expectation(schedule, architecture, "keeps what it promises", 1.0, result_violations)
+    for architecture in sorted(SAFE_ARCHITECTURES)
     for schedule in SCHEDULES
     if schedule != "split-2-3"
 )

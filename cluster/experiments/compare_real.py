@@ -23,9 +23,9 @@ from cluster.experiments.compare import (
     ComparedRun,
     ComparisonOrder,
     OwnerMoves,
+    build_comparison,
     discards_since,
-    gathered,
-    judge,
+    evaluate_run,
     master_history,
     run_history,
 )
@@ -36,8 +36,8 @@ from cluster.experiments.compare_record import (
     ScheduleName,
 )
 from cluster.experiments.compare_schedules import (
+    CLIENT_TIMEOUT_US,
     FOUNDERS,
-    PATIENCE_US,
     ScheduledClients,
     SchedulePlan,
     plan,
@@ -64,8 +64,15 @@ from cluster.sim.clients import values_of
 from cluster.sim.faults import Episode
 from cluster.sim.world import RandomStreams
 
-KEPT: Final = (ProcessObserved, TermBegan, TermEnded, RingChanged, SnapshotTaken, WritesDiscarded)
-AGAIN_S: Final = 0.05
+COLLECTED_FACT_TYPES: Final = (
+    ProcessObserved,
+    TermBegan,
+    TermEnded,
+    RingChanged,
+    SnapshotTaken,
+    WritesDiscarded,
+)
+RECONNECT_DELAY_S: Final = 0.05
 FACTS_MAX: Final = 20_000
 """Maximum number of facts to keep, which is far more than one schedule produces. Later facts are
 dropped.
@@ -91,7 +98,7 @@ class FactSubscriptions:
         """
         if isinstance(fact.payload, PulseReported):
             self.messages += sum(fact.payload.sent.values())
-        elif isinstance(fact.payload, KEPT) and len(self._facts) < FACTS_MAX:
+        elif isinstance(fact.payload, COLLECTED_FACT_TYPES) and len(self._facts) < FACTS_MAX:
             self._facts.append(fact)
 
     def facts(self) -> list[Fact]:
@@ -115,7 +122,7 @@ class FactSubscriptions:
                             self.hear(fact)
             except HttpApiError:
                 pass  # The node is down or still starting.
-            await asyncio.sleep(AGAIN_S)
+            await asyncio.sleep(RECONNECT_DELAY_S)
 
     async def close(self) -> None:
         for task in self._tasks.values():
@@ -135,7 +142,7 @@ class ProcessNodes:
     """
 
     def __init__(self, cluster: str) -> None:
-        self._connections = NodeConnections(cluster, PATIENCE_US / SECOND + SLACK_S)
+        self._connections = NodeConnections(cluster, CLIENT_TIMEOUT_US / SECOND + SLACK_S)
         self._timers: set[asyncio.TimerHandle] = set()
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -207,13 +214,13 @@ class RealNodes(ProcessNodes):
 
 
 SETTLED_WITHIN_US: Final = 30 * SECOND
-LOOK_S: Final = 0.1
-AT_ONCE: Final = 8
+POLL_INTERVAL_S: Final = 0.1
+CONCURRENT_READS: Final = 8
 """Number of concurrent reads in the final check."""
 TRIES: Final = 4
 """Number of attempts to read each key in the final check. Each attempt uses a different node."""
 
-Tell = Callable[[int], None]
+ElapsedCallback = Callable[[int], None]
 """Progress callback that receives the number of seconds of the schedule that have elapsed."""
 
 
@@ -233,23 +240,23 @@ class RealComparison:
         """Measured start and end of each fault episode, in microseconds since the clients started.
         """
 
-    async def play(self, tell: Tell) -> ArchitectureResult:
+    async def play(self, tell: ElapsedCallback) -> ArchitectureResult:
         """Start the cluster, run the schedule and return the evaluated result. Raises LabError on
         failure.
         """
         try:
-            return judge(self._order.architecture, await self._run(tell))
+            return evaluate_run(self._order.architecture, await self._run(tell))
         finally:
             await self._nodes.close()
             await self._subscriptions.close()
             await self._lab.stop()
 
-    async def _run(self, on_progress: Tell) -> ComparedRun:
+    async def _run(self, on_progress: ElapsedCallback) -> ComparedRun:
         order, nodes = self._order, self._nodes
         await self._lab.start()
         for name in FOUNDERS:
             self._subscriptions.follow(self._lab, NodeId(name))
-        if not await self._lab.serving() or await self._settle() is None:
+        if not await self._lab.wait_until_serving() or await self._settle() is None:
             raise LabError(f"The five {order.architecture} nodes did not become ready. Try again.")
         master = (await self._node_snapshot("n1")).rule.master
         schedule_plan = self._plan = with_master(self._plan, master)
@@ -266,9 +273,9 @@ class RealComparison:
         clients.start()
         fault_task = asyncio.ensure_future(self._run_episodes(began))
         try:
-            while (elapsed_us := nodes.now - began) < schedule_plan.lasting_us + PATIENCE_US:
+            while (elapsed_us := nodes.now - began) < schedule_plan.lasting_us + CLIENT_TIMEOUT_US:
                 on_progress(min(elapsed_us, schedule_plan.lasting_us) // SECOND)
-                await asyncio.sleep(LOOK_S)
+                await asyncio.sleep(POLL_INTERVAL_S)
                 if fault_task.done():
                     fault_task.result()  # Abort the run immediately if a fault could not be injected.
             await fault_task
@@ -280,7 +287,7 @@ class RealComparison:
 
         masters = master_history(self._lab.architecture)
         for fact in self._subscriptions.facts():
-            masters.hear(fact)
+            masters.apply_fact(fact)
             if fact.at > began:
                 moves.hear(fact)
         spans = spans_within(masters.spans, began, until)
@@ -365,11 +372,11 @@ class RealComparison:
         while self._nodes.now - began < SETTLED_WITHIN_US:
             if await self._has_converged():
                 return self._nodes.now - began
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
         return None
 
     async def _has_converged(self) -> bool:
-        http_addresses = list(self._lab.windows().values())
+        http_addresses = list(self._lab.http_addresses_by_node().values())
         try:
             snapshots = await asyncio.gather(*map(_fetch_snapshot, http_addresses))
         except HttpApiError:
@@ -380,7 +387,7 @@ class RealComparison:
         transfers_done = not any(snapshot.filling for snapshot in snapshots)
         if len(masters) > 1 or len(rings) > 1 or has_hints or not transfers_done:
             return False
-        return len(http_addresses) == len(self._names) and await self._lab.serving()
+        return len(http_addresses) == len(self._names) and await self._lab.wait_until_serving()
 
     async def _read_keys(self, keys: list[str]) -> dict[str, tuple[str, ...]]:
         """Read every key, retrying on other nodes. Keys that no node returns are omitted from the
@@ -398,7 +405,7 @@ class RealComparison:
                         final[key] = values_of(response.versions)
                         break
 
-        await asyncio.gather(*(reader() for _ in range(AT_ONCE)))
+        await asyncio.gather(*(reader() for _ in range(CONCURRENT_READS)))
         return final
 
 
@@ -439,4 +446,4 @@ async def compare_real(
             order = ComparisonOrder(schedule_plan.name, seed, name, lasting_us)
             rows.append(await RealComparison(order).play(tell))
             completed_s += schedule_plan.lasting_us // SECOND
-        yield replace(gathered(schedule_plan.name, seed, lasting_us, rows), real=True)
+        yield replace(build_comparison(schedule_plan.name, seed, lasting_us, rows), real=True)

@@ -149,24 +149,24 @@ class Comparison(Struct, frozen=True):
     """Whether the comparison ran on real processes instead of in a simulation."""
 
 
-PROMISING: Final[frozenset[ArchitectureName]] = frozenset({"majority", "masterless"})
+SAFE_ARCHITECTURES: Final[frozenset[ArchitectureName]] = frozenset({"majority", "masterless"})
 """Architectures that guarantee not to lose acknowledged writes under any schedule.
 
 Losses in the other architectures are expected. Rejecting a request never violates the guarantee.
 """
 
 
-def broken(comparison: Comparison) -> list[str]:
+def comparison_violations(comparison: Comparison) -> list[str]:
     """Return one message for each guarantee that an architecture violated in a comparison."""
     return [
         f"{comparison.schedule}, seed {comparison.seed}: {row.architecture} {violation}"
         for row in comparison.rows
-        if row.architecture in PROMISING
-        for violation in broken_by(row)
+        if row.architecture in SAFE_ARCHITECTURES
+        for violation in result_violations(row)
     ]
 
 
-def broken_by(row: ArchitectureResult) -> list[str]:
+def result_violations(row: ArchitectureResult) -> list[str]:
     """Return one message for each safety guarantee that a single architecture's result violates."""
     measures = row.measures
     violations: list[str] = []
@@ -190,7 +190,7 @@ def broken_by(row: ArchitectureResult) -> list[str]:
     return violations
 
 
-SHORT_US: Final = 50 * MS
+HANDOVER_OVERLAP_US: Final = 50 * MS
 """Overlap between two masters, in microseconds, below which it counts as a normal handover."""
 
 
@@ -204,4 +204,4 @@ def percent(share: float) -> str:
 
 def seconds(us: int) -> str:
     """Format a duration in seconds, or in milliseconds if it would otherwise round to zero."""
-    return f"{us / MS:.0f} ms" if MS <= us < SHORT_US else f"{us / SECOND:.1f} s"
+    return f"{us / MS:.0f} ms" if MS <= us < HANDOVER_OVERLAP_US else f"{us / SECOND:.1f} s"

@@ -48,8 +48,8 @@ LASTING_US: Final = 18 * SECOND
 LASTING_LEAST_US: Final = 14 * SECOND
 CHURN_LASTING_US: Final = 32 * SECOND
 """Default duration of the `churn` schedule, which has six consecutive episodes, in microseconds."""
-FOR_GOOD_US: Final = 3_600 * SECOND
-ABOUT: Final[dict[ScheduleName, str]] = {
+PERMANENT_US: Final = 3_600 * SECOND
+SCHEDULE_DESCRIPTIONS: Final[dict[ScheduleName, str]] = {
     "kill-one": "a node that is not the master dies, and is started again",
     "kill-master": "the first master dies, and is started again later",
     "pause-master": "the first master stands still for some seconds, and goes on",
@@ -131,7 +131,7 @@ def _episodes(name: ScheduleName, rng: Random, begins: int, ends: int) -> tuple[
         case "split-2-3":
             return single_episode("partition", MASTER, ends - begins, "n2")
         case "grow-5-to-6":
-            return single_episode("join", NEWCOMER, FOR_GOOD_US)
+            return single_episode("join", NEWCOMER, PERMANENT_US)
         case "churn":
             return _churn_episodes(rng, begins, ends)
 
@@ -157,7 +157,7 @@ def _churn_episodes(rng: Random, begins: int, ends: int) -> tuple[Episode, ...]:
     for index, (kind, subject) in enumerate(faults):
         duration_us = slot_us * rng.randint(55, 75) // 100
         if kind == "join":
-            duration_us = FOR_GOOD_US
+            duration_us = PERMANENT_US
         episodes.append(Episode(index + 1, kind, begins + index * slot_us, duration_us, subject))
     return tuple(episodes)
 
@@ -195,11 +195,11 @@ def _episode_labels(episode: Episode) -> tuple[str, str]:
             return f"{' '.join(side)} | {rest}", "one network again"
 
 
-PATIENCE_US: Final = 2_500 * MS
+CLIENT_TIMEOUT_US: Final = 2_500 * MS
 """Client timeout in microseconds. It exceeds a node's own deadline, so it expires only if the node
 doesn't respond.
 """
-SPARED_US: Final = SECOND
+AVOID_NODE_US: Final = SECOND
 """Microseconds for which clients avoid a node after a timeout, if other nodes are available."""
 
 
@@ -263,7 +263,7 @@ class ScheduledClients(KeyClients):
     def __init__(
         self, nodes: Nodes, names: list[str], plan: tuple[PlannedRequest, ...], load: Load
     ) -> None:
-        super().__init__(nodes, names, PATIENCE_US)
+        super().__init__(nodes, names, CLIENT_TIMEOUT_US)
         self.listeners.append(self)
         self._plan = plan
         self._load = load
@@ -334,7 +334,7 @@ class ScheduledClients(KeyClients):
         return candidates[rng.randrange(len(candidates))] if candidates else ""
 
     def silent(self, name: str) -> None:
-        self._avoid_until[name] = self.nodes.now + SPARED_US
+        self._avoid_until[name] = self.nodes.now + AVOID_NODE_US
 
     def give_up(self, operation: KeyOperation) -> None:
         """End an operation without a result. A read always fails, but a write's outcome may be

@@ -191,7 +191,7 @@ class OverlayWorld:
         }
         return sorted(pairs)
 
-    def one_sided(self) -> int:
+    def count_one_sided_links(self) -> int:
         """Return the number of active view entries whose peer is dead or doesn't have the reverse
         link.
         """
@@ -201,7 +201,7 @@ class OverlayWorld:
             for other in peer.view.active
         )
 
-    def pieces(self) -> int:
+    def count_components(self) -> int:
         """Return the number of connected components among the live peers."""
         unvisited = dict.fromkeys(self.peers)
         count = 0
@@ -418,18 +418,18 @@ class BroadcastTrace(Struct, frozen=True):
         """Microseconds until the last copy arrived, including duplicates."""
         return max(self.lasts_us, self.again[-1] if self.again else 0)
 
-    def had_by(self, at_us: int) -> int:
+    def reached_by(self, at_us: int) -> int:
         """Return the number of peers that have received the broadcast by time `at_us`."""
         return sum(0 <= at <= at_us for at in self.reached)
 
-    def copies_by(self, at_us: int) -> int:
+    def duplicates_by(self, at_us: int) -> int:
         """Return the number of duplicate copies that have arrived by time `at_us`."""
         return bisect_right(self.again, at_us)
 
     @property
     def deliveries(self) -> int:
         """Number of peers that received the broadcast, excluding the source."""
-        return self.had_by(self.lasts_us) - 1
+        return self.reached_by(self.lasts_us) - 1
 
     def hops(self) -> tuple[int, ...]:
         """Return the number of hops that the broadcast took to each peer, or `NEVER` if it didn't
@@ -530,15 +530,15 @@ SETTLE_US: Final = 30 * SECOND
 """Microseconds to run after all peers have joined, which allows three shuffles per peer."""
 BROADCAST_US: Final = 2_500 * MS
 """Microseconds to run after each broadcast, so that it and its announcements can spread."""
-WARM: Final = 4
+WARM_UP_BROADCASTS: Final = 4
 """Number of warm-up broadcasts that form the tree before measurements start. One comes from the
 measured source.
 """
-JUDGED: Final = 8
+MEASURED_BROADCASTS: Final = 8
 KILLED: Final = 0.3
 REPAIR_US: Final = 15 * SECOND
 """Microseconds allowed for repair, which covers one shuffle and three promotion checks per peer."""
-LOOK_US: Final = 100 * MS
+POLL_INTERVAL_US: Final = 100 * MS
 
 
 class FullMeshBroadcast(Struct, frozen=True):
@@ -575,7 +575,7 @@ class OverlayRun(Struct, frozen=True):
     by_cause: ReadingOrder
 
 
-def play_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
+def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
     """Measure a full mesh, flooding, tree broadcast, recovery from failures and causal ordering."""
     note = run.note
     mesh = _measure_full_mesh(peers)
@@ -599,15 +599,19 @@ def play_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
     world.run(BROADCAST_US)
     flood = recorder.finish("Flooding: over every link")
 
-    for author in (source, *rng.sample(list(world.peers), WARM - 1)):
+    for author in (source, *rng.sample(list(world.peers), WARM_UP_BROADCASTS - 1)):
         world.publish(author)
         world.run(BROADCAST_US)
     measured = [_trace_broadcast(world, recorder, source, "Along the tree")]
     measured += [
         _trace_broadcast(world, recorder, author, "Along the tree")
-        for author in rng.sample(list(world.peers), JUDGED - 1)
+        for author in rng.sample(list(world.peers), MEASURED_BROADCASTS - 1)
     ]
-    note("right", world.now, f"{WARM} broadcasts have formed a tree, {JUDGED} more were judged")
+    note(
+        "right",
+        world.now,
+        f"{WARM_UP_BROADCASTS} broadcasts have formed a tree, {MEASURED_BROADCASTS} more were judged",
+    )
 
     # Keep the source alive, so that the same peer can broadcast before and after the failures.
     victims = rng.sample([n for n in world.peers if n != source], round(KILLED * peers))
@@ -618,16 +622,16 @@ def play_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
     world.publish(source)
     repair_us = 0
     while world.now < killed_at + REPAIR_US:
-        world.run(LOOK_US)
-        if not repair_us and not world.one_sided() and world.pieces() == 1:
+        world.run(POLL_INTERVAL_US)
+        if not repair_us and not world.count_one_sided_links() and world.count_components() == 1:
             repair_us = world.now - killed_at
             note("right", world.now, "all links are between living peers again, in one piece")
     disaster = recorder.finish(f"{len(victims)} peers die as it begins", like=measured[0])
 
-    authors = [source, *rng.sample(list(world.peers), JUDGED - 1)]
+    authors = [source, *rng.sample(list(world.peers), MEASURED_BROADCASTS - 1)]
     repaired = [_trace_broadcast(world, recorder, author, "After the repair") for author in authors]
     after_repair = _trace_broadcast(world, recorder, source, "After the repair")
-    note("right", world.now, f"{JUDGED} broadcasts more, from anywhere")
+    note("right", world.now, f"{MEASURED_BROADCASTS} broadcasts more, from anywhere")
 
     world.air = REORDERING
     by_arrival = QuestionRound(world, ordered=False).play()
@@ -655,7 +659,7 @@ def broadcast_traces(seed: int, peers: int = PEERS) -> tuple[BroadcastTrace, ...
     """Return the traces of four broadcasts: flooding, a normal tree, mass failure and the repaired
     tree.
     """
-    result = play_overlay(PairRun(seed), peers)
+    result = run_overlay(PairRun(seed), peers)
     return result.flood, result.calm, result.disaster, result.after
 
 

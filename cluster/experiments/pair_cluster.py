@@ -21,7 +21,7 @@ from cluster.membership.members import MemberState, NodeId
 from cluster.messages import PutRequest, Refusal, RoomRequest, RoomResponse
 from cluster.rooms.behaviour import Keep
 from cluster.rooms.runner import RoomProcess
-from cluster.sim.cluster import AT_ONCE, NotReachedError, SimulatedCluster, TimedAnswer
+from cluster.sim.cluster import CONCURRENT_REQUESTS, NotReachedError, SimulatedCluster, TimedAnswer
 from cluster.sim.room_clients import room_call
 from cluster.sim.world import FactWatcher, World
 from cluster.store.ring import partition_of
@@ -33,7 +33,7 @@ NEVER_US: Final = 24 * 3_600 * SECOND
 NO_TREES: Final = replace(QUIET.repair, exchange_period_us=NEVER_US, rebuild_period_us=NEVER_US)
 """Repair configuration that disables anti-entropy, so that only hinted handoff repairs replicas."""
 AGREED_WITHIN_US: Final = 30 * SECOND
-TOLD_EVERY: Final = 500
+PROGRESS_EVERY: Final = 500
 """Number of responses between two progress reports."""
 
 
@@ -57,7 +57,7 @@ class PairCluster(SimulatedCluster):
         self.way: Way = way
         self._pair_run = pair_run
         self._began = self.world.now
-        self.found(size)
+        self.start_initial_nodes(size)
         self.settle()
         self.note(f"{size} nodes, all agree")
 
@@ -72,19 +72,24 @@ class PairCluster(SimulatedCluster):
         )
 
     def load(
-        self, asks: Iterable[tuple[str, Request]], what: str = "", at_once: int = AT_ONCE
+        self,
+        asks: Iterable[tuple[str, Request]],
+        what: str = "",
+        at_once: int = CONCURRENT_REQUESTS,
     ) -> list[TimedAnswer]:
         """Send requests with `ask_all`, and report progress with the label `what`, such as "keys
         written".
         """
 
         def report_progress(count: int) -> None:
-            if what and count % TOLD_EVERY == 0:
+            if what and count % PROGRESS_EVERY == 0:
                 self._pair_run.tell(self.way, f"{count:,} {what}")
 
         return self.ask_all(asks, at_once, report_progress)
 
-    def write(self, puts: Iterable[tuple[str, PutRequest]], at_once: int = AT_ONCE) -> None:
+    def write(
+        self, puts: Iterable[tuple[str, PutRequest]], at_once: int = CONCURRENT_REQUESTS
+    ) -> None:
         """Send write requests. Raises NotReachedError unless every write is acknowledged."""
         answers = self.load(puts, "keys written", at_once)
         written = sum(answer.written for answer in answers)
@@ -212,7 +217,7 @@ class QuizRooms:
             if room in node.rooms.running
         ]
 
-    def serves_once(self, room: str) -> bool:
+    def has_single_instance(self, room: str) -> bool:
         """Return whether exactly one instance of a room is serving, on the node that all nodes
         expect.
         """

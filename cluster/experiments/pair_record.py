@@ -101,7 +101,7 @@ class PairRecord(Struct, frozen=True):
     quoted: tuple[Quoted, ...] = ()
 
     @property
-    def fine(self) -> bool:
+    def passed(self) -> bool:
         """Whether the record has at least one claim and all of its claims hold."""
         return bool(self.claims) and all(claim.held for claim in self.claims)
 

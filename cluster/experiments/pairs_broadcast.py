@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ObserveConfig
 from cluster.effects import DeliverToListeners
-from cluster.experiments.overlay_world import PEERS, BroadcastTrace, OverlayRun, play_overlay
+from cluster.experiments.overlay_world import PEERS, BroadcastTrace, OverlayRun, run_overlay
 from cluster.experiments.pair_cluster import QUIET, PairCluster
 from cluster.experiments.pair_record import (
     Figure,
@@ -37,7 +37,7 @@ from cluster.sim.world import Host
 # member. Those messages are not counted.
 
 NODES: Final = 5
-EACH: Final = 60
+SUBSCRIBERS_PER_NODE: Final = 60
 """Number of subscribers on each node."""
 TOPIC: Final = "show"
 PAYLOAD: Final = b"question 7: " + b"x" * 500
@@ -57,7 +57,7 @@ class BroadcastCost(Struct):
     """Number of deliveries to individual subscribers."""
 
 
-def play_per_subscriber(run: PairRun, each: int = EACH) -> PairOutcome:
+def run_per_subscriber(run: PairRun, each: int = SUBSCRIBERS_PER_NODE) -> PairOutcome:
     """Compare sending a broadcast once per subscriber with sending it once per node."""
     per_subscriber = _measure_broadcast(run, "wrong", each)
     per_node = _measure_broadcast(run, "right", each)
@@ -141,7 +141,7 @@ PER_SUBSCRIBER: Final = Pair(
     6,
     "Don't send a message to every subscriber.",
     "Do send one to every node, and hand it out there.",
-    play_per_subscriber,
+    run_per_subscriber,
 )
 
 
@@ -166,15 +166,15 @@ DUPLICATES_MOST: Final = 0.3
 DUPLICATES_FLOODED: Final = 2
 
 
-def play_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
+def run_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
     """Compare a full mesh and flooding with a partial view, a broadcast tree and causal order."""
-    result = play_overlay(run, peers)
+    result = run_overlay(run, peers)
     flood_duplicates, tree_duplicates = (
         _duplicates_per_delivery((result.flood,)),
         _duplicates_per_delivery(result.judged),
     )
     survivors = result.after.living
-    missed = sum(trace.living - trace.had_by(trace.lasts_us) for trace in result.repaired)
+    missed = sum(trace.living - trace.reached_by(trace.lasts_us) for trace in result.repaired)
     arrival, cause = result.by_arrival, result.by_cause
     return PairOutcome(
         wrong=_mesh_figures(result, flood_duplicates),
@@ -285,7 +285,7 @@ def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure
         ),
         Figure(
             "reached by the broadcast that began as they died",
-            disaster.had_by(disaster.lasts_us),
+            disaster.reached_by(disaster.lasts_us),
             f"of {disaster.living} who live",
             code="reached-during-failure",
         ),
@@ -325,5 +325,5 @@ FULL_MESH: Final = Pair(
     15,
     "Don't link everybody with everybody for ever.",
     "Do know few and reach all: a partial view, a broadcast tree, causal order.",
-    play_full_mesh,
+    run_full_mesh,
 )

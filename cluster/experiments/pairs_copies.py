@@ -73,7 +73,7 @@ class DiskLossResult(Struct):
     slowest_us: int
 
 
-def play_write_one(run: PairRun, keys: int = KEYS) -> PairOutcome:
+def run_write_one(run: PairRun, keys: int = KEYS) -> PairOutcome:
     """Compare the writes that are lost with a disk when W=1 and when W=2."""
     w1 = _lose_disk(run, "wrong", 1, keys)
     w2 = _lose_disk(run, "right", 2, keys)
@@ -185,7 +185,7 @@ WRITE_ONE: Final = Pair(
     9,
     "Don't acknowledge what only one disk has.",
     "Do wait for W disks, and read so many that R + W > N.",
-    play_write_one,
+    run_write_one,
 )
 
 
@@ -202,9 +202,9 @@ DOWN_US: Final = 5 * SECOND
 """Microseconds from the kill to the restart. This exceeds the detection time and the write
 deadline.
 """
-HOME_WITHIN_US: Final = 5 * SECOND
+HANDOFF_TIMEOUT_US: Final = 5 * SECOND
 """Microseconds after the restart within which all hints must be delivered."""
-INSIST: Final = QUIET.ring.replicas
+ALL_PRIMARIES: Final = QUIET.ring.replicas
 
 
 class OwnerDownResult(Struct):
@@ -225,9 +225,9 @@ class OwnerDownResult(Struct):
     """Number of keys that the owner stores with the correct value at the end."""
 
 
-def play_one_down(run: PairRun) -> PairOutcome:
+def run_one_down(run: PairRun) -> PairOutcome:
     """Compare a strict quorum of all owners with a sloppy quorum while one owner is down."""
-    strict = _write_without_owner(run, "wrong", INSIST)
+    strict = _write_without_owner(run, "wrong", ALL_PRIMARIES)
     sloppy = _write_without_owner(run, "right", 0)
     writes = (KEYS, "writes")
     return PairOutcome(
@@ -321,7 +321,7 @@ def _write_without_owner(run: PairRun, way: Way, pw: int) -> OwnerDownResult:
     cluster.start(owner)
     cluster.note(f"{owner} is started again; {hints} hints wait for it")
     began = world.now
-    world.until(lambda: pending_hints() == 0, HOME_WITHIN_US)
+    world.until(lambda: pending_hints() == 0, HANDOFF_TIMEOUT_US)
     handoff_us, remaining = world.now - began, pending_hints()
     cluster.settle()
     cluster.run(SECOND)
@@ -350,7 +350,7 @@ ONE_DOWN: Final = Pair(
     10,
     "Don't refuse writes while one replica is down.",
     "Do let another stand in for it, and keep a hint.",
-    play_one_down,
+    run_one_down,
 )
 
 
@@ -367,7 +367,7 @@ ONE_DOWN: Final = Pair(
 
 REPAIR_KEYS: Final = 1_000
 CHANGED: Final = 10
-LOOKED_FOR_US: Final = 20 * SECOND
+REPAIR_WINDOW_US: Final = 20 * SECOND
 """Microseconds allowed for repair after the restart, which is ten anti-entropy periods of the demo.
 """
 
@@ -390,7 +390,7 @@ class RepairResult(Struct):
     """Microseconds from the restart until no replica was stale, or 0 if that never happened."""
 
 
-def play_hints_alone(run: PairRun) -> PairOutcome:
+def run_hints_alone(run: PairRun) -> PairOutcome:
     """Compare the repair of ten stale replicas with hints only and with anti-entropy."""
     hints = _OldBackupRun(run, "wrong", NO_TREES).result
     trees = _OldBackupRun(run, "right", QUIET.repair).result
@@ -488,9 +488,11 @@ class _OldBackupRun:
         cluster.note(
             f"{replica} is back: {self._count_stale()} of {CHANGED} are old, {pending_hints} hints wait for it"
         )
-        if world.until(lambda: not self._count_stale(), restarted_at + LOOKED_FOR_US - world.now):
+        if world.until(
+            lambda: not self._count_stale(), restarted_at + REPAIR_WINDOW_US - world.now
+        ):
             result.mended_us = world.now - restarted_at
-        world.run(restarted_at + LOOKED_FOR_US)
+        world.run(restarted_at + REPAIR_WINDOW_US)
         self._measure_result()
 
     def _write(self, keys: list[bytes], value: bytes) -> None:
@@ -547,11 +549,11 @@ class _OldBackupRun:
         leaves = cluster.world.config.repair.tree_leaves
         leaf_sizes = Counter(
             (partition, leaf_of(position(key), leaves))
-            for partition, key in cluster.world.host(self._replica).disk.places()
+            for partition, key in cluster.world.host(self._replica).disk.record_keys()
         )
         result.fullest = max(leaf_sizes.values())
         cluster.note(
-            f"{LOOKED_FOR_US // SECOND} s after that {result.old} of {CHANGED} are old; "
+            f"{REPAIR_WINDOW_US // SECOND} s after that {result.old} of {CHANGED} are old; "
             f"{result.roots_differ} of {result.roots} trees differ"
         )
 
@@ -561,7 +563,7 @@ HINTS_ALONE: Final = Pair(
     11,
     "Don't trust hints alone.",
     "Do compare trees of hashes: they find what nobody knows to be missing.",
-    play_hints_alone,
+    run_hints_alone,
 )
 
 
@@ -578,7 +580,7 @@ HINTS_ALONE: Final = Pair(
 # No message is lost and no node is down. An addition counts once it is acknowledged, and survives
 # if every node returns it at the end.
 
-EACH: Final = 40
+ADDITIONS_PER_CLIENT: Final = 40
 """Number of elements that each client adds, one at a time."""
 FAST: Final = NodeId("n4")
 AHEAD_US: Final = 5 * SECOND
@@ -594,7 +596,7 @@ class AdditionsResult(Struct):
     """Number of surviving additions that were made on the node with the fast clock."""
 
 
-def play_wall_clock(run: PairRun) -> PairOutcome:
+def run_wall_clock(run: PairRun) -> PairOutcome:
     """Compare last-write-wins, with and without clock skew, with an add-wins set."""
     clock = _add_all(run, "wrong", ahead_us=AHEAD_US)
     agreeing = _add_all(run, "wrong", ahead_us=0)
@@ -605,7 +607,7 @@ def play_wall_clock(run: PairRun) -> PairOutcome:
             Figure(
                 "of them, added where the clock is fast",
                 clock.survived_fast,
-                f"of {EACH}",
+                f"of {ADDITIONS_PER_CLIENT}",
                 code="fast-clock-survivors",
             ),
             Figure(
@@ -629,7 +631,7 @@ def play_wall_clock(run: PairRun) -> PairOutcome:
             ),
             check(
                 "by dots: every acknowledged addition is there, at every node",
-                (dots.survived, "==", NODES * EACH, "survive"),
+                (dots.survived, "==", NODES * ADDITIONS_PER_CLIENT, "survive"),
                 of=(dots.acknowledged, "acknowledged"),
             ),
         ),
@@ -653,7 +655,7 @@ class _Client:
         self._node = node
         self._key = key
         self._reads_first = reads
-        self._remaining = [f"{node}.{number:02d}" for number in range(EACH, 0, -1)]
+        self._remaining = [f"{node}.{number:02d}" for number in range(ADDITIONS_PER_CLIENT, 0, -1)]
         self.acknowledged: list[str] = []
         self.waits = False
 
@@ -700,7 +702,7 @@ def _add_all(run: PairRun, way: Way, *, ahead_us: int) -> AdditionsResult:
     if ahead_us:
         _set_clock_ahead(cluster, ahead_us)
     by_clock = way == "wrong"
-    cluster.note(f"{NODES} clients add {EACH} elements each, all at once")
+    cluster.note(f"{NODES} clients add {ADDITIONS_PER_CLIENT} elements each, all at once")
     key = _key_on_fast_node(cluster)
     clients = [_Client(cluster, node, key, reads=by_clock) for node in cluster.expected]
     for client in clients:
@@ -753,5 +755,5 @@ WALL_CLOCK: Final = Pair(
     12,
     "Don't merge by the clock on the wall.",
     "Do say what is changed, and merge by causes (CRDTs).",
-    play_wall_clock,
+    run_wall_clock,
 )

@@ -73,7 +73,7 @@ class PauseResult(Struct):
     """Total number of replicas before the pause."""
 
 
-def play_missed_heartbeat(run: PairRun) -> PairOutcome:
+def run_missed_heartbeat(run: PairRun) -> PairOutcome:
     """Compare a plain timeout with a suspicion period when a node pauses for two seconds."""
     timeout = _measure_pause(PairCluster(run, "wrong", NODES, HEARTBEAT), run.seed)
     suspicion = _measure_pause(PairCluster(run, "right", NODES), run.seed)
@@ -149,7 +149,9 @@ def _measure_pause(cluster: PairCluster, seed: int) -> PauseResult:
     cluster.write((f"n{i % NODES + 1}", PutRequest(key, b"v")) for i, key in enumerate(keys))
     probe_period_us = world.config.membership.probe_period_us
     cluster.run(SECOND + Random(f"{seed}/pause").randrange(probe_period_us))
-    disks = {host.name: {key for _, key in host.disk.places()} for host in world.hosts.values()}
+    disks = {
+        host.name: {key for _, key in host.disk.record_keys()} for host in world.hosts.values()
+    }
     copies, moved = sum(map(len, disks.values())), 0
     cluster.note(f"{KEYS:,} keys are written, {copies:,} copies are on disks")
 
@@ -194,7 +196,7 @@ MISSED_HEARTBEAT: Final = Pair(
     1,
     "Don't call one missed heartbeat a death.",
     "Do suspect, and let the accused refute.",
-    play_missed_heartbeat,
+    run_missed_heartbeat,
 )
 
 
@@ -234,7 +236,7 @@ class BrokenLinkResult(Struct):
     """Total increase in the incarnation numbers of the two ends."""
 
 
-def play_own_link(run: PairRun) -> PairOutcome:
+def run_own_link(run: PairRun) -> PairOutcome:
     """Compare direct probes, with and without a suspicion period, with indirect probes on a broken
     link.
     """
@@ -358,7 +360,7 @@ def _incarnations(cluster: PairCluster) -> int:
 
 
 OWN_LINK: Final = Pair(
-    "own-link", 2, "Don't trust your own link alone.", "Do ask others to try.", play_own_link
+    "own-link", 2, "Don't trust your own link alone.", "Do ask others to try.", run_own_link
 )
 
 
@@ -385,18 +387,18 @@ SILENCES: Final[dict[str, str]] = {
 }
 SILENCE_CODES: Final = dict(zip(SILENCES, ("kill", "pause", "cut", "power-loss"), strict=True))
 """The stable code for each label in `SILENCES`."""
-TESTIMONY_US: Final = 3 * SECOND // 2
+CRASH_DETECTION_US: Final = 3 * SECOND // 2
 """Deadline in microseconds for all nodes to detect a killed process.
 
 It covers one probe period (0.3 s), the suspicion after a refused connection (up to 0.6 s), one
 gossip round, and one more probe as a margin.
 """
-SILENCE_US: Final = 5 * SECOND
+UNRESPONSIVE_DETECTION_US: Final = 5 * SECOND
 """Deadline in microseconds for all nodes to detect an unresponsive process. It covers one round of
 probes and a confirmed suspicion.
 """
 KNOWN_WITHIN_US: Final = 30 * SECOND
-ONE_PATIENCE: Final = replace(
+UNIFORM_TIMEOUT: Final = replace(
     QUIET,
     membership=replace(
         QUIET.membership,
@@ -418,9 +420,9 @@ class DetectionTime(Struct):
     last_us: int
 
 
-def play_death_alike(run: PairRun) -> PairOutcome:
+def run_death_alike(run: PairRun) -> PairOutcome:
     """Compare one timeout for all failures with faster crash detection, for four kinds of failure."""
-    uniform = _detect_all(run, "wrong", ONE_PATIENCE)
+    uniform = _detect_all(run, "wrong", UNIFORM_TIMEOUT)
     adaptive = _detect_all(run, "right", QUIET)
     silent = [time for kind, time in adaptive.items() if kind != KILL]
     suspicion_s = in_seconds(QUIET.membership.suspicion_min_us)
@@ -440,7 +442,7 @@ def play_death_alike(run: PairRun) -> PairOutcome:
                 (
                     in_seconds(adaptive[KILL].last_us),
                     "<=",
-                    in_seconds(TESTIMONY_US),
+                    in_seconds(CRASH_DETECTION_US),
                     "s until all know",
                 ),
                 of=survivors,
@@ -470,7 +472,7 @@ def play_death_alike(run: PairRun) -> PairOutcome:
                 (
                     in_seconds(max(time.last_us for time in silent)),
                     "<=",
-                    in_seconds(SILENCE_US),
+                    in_seconds(UNRESPONSIVE_DETECTION_US),
                     "s until all know",
                 ),
                 of=verdicts,
@@ -542,7 +544,7 @@ DEATH_ALIKE: Final = Pair(
     3,
     "Don't assume that every death looks alike.",
     "Do believe a kernel that refuses, and give silence its time.",
-    play_death_alike,
+    run_death_alike,
 )
 
 
@@ -568,7 +570,7 @@ takes.
 """
 PERIOD_US: Final = QUIET.membership.probe_period_us
 NEVER_US: Final = 100_000 * SECOND
-UNASKED: Final = replace(
+NO_PROBES: Final = replace(
     QUIET, membership=replace(QUIET.membership, probe_period_us=NEVER_US, health_max=0)
 )
 """Configuration that disables the nodes' own probes, because the all-to-all pings replace them."""
@@ -590,7 +592,7 @@ class ProbeLoad(Struct):
         return self.messages * SECOND / COUNTED_US / self.nodes
 
 
-def play_asking_all(run: PairRun) -> PairOutcome:
+def run_asking_all(run: PairRun) -> PairOutcome:
     """Compare all-to-all pings with SWIM's single probe, in clusters of 8 and 16 nodes."""
     mesh = [_measure_load(run, "wrong", nodes)[1] for nodes in (FEW, MANY)]
     few = _measure_load(run, "right", FEW)[1]
@@ -649,7 +651,7 @@ def _load_figures(few: ProbeLoad, many: ProbeLoad) -> tuple[Figure, ...]:
 
 
 def _measure_load(run: PairRun, way: Way, nodes: int) -> tuple[PairCluster, ProbeLoad]:
-    cluster = PairCluster(run, way, nodes, UNASKED if way == "wrong" else QUIET)
+    cluster = PairCluster(run, way, nodes, NO_PROBES if way == "wrong" else QUIET)
     load = ProbeLoad(nodes)
     targets = "one at random"
     if way == "wrong":
@@ -708,5 +710,5 @@ ASKING_ALL: Final = Pair(
     17,
     "Don't let everybody ping everybody.",
     "Do ping one at random, and let the news ride along.",
-    play_asking_all,
+    run_asking_all,
 )

@@ -96,7 +96,7 @@ def slope(points: list[tuple[int, int]]) -> float:
     return sum((x - mean_x) * (y - mean_y) for x, y in points) / spread if spread else 0.0
 
 
-def play_one_queue(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
+def run_one_queue(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
     """Compare an unbounded mailbox, a bounded mailbox and a masterless cluster under overload."""
     cluster, served_per_s = _start_primary(run, "wrong", 0)
     rate = served_per_s * OVERLOAD
@@ -251,7 +251,7 @@ ONE_QUEUE: Final = Pair(
     5,
     "Don't funnel everything through one process.",
     "Do shard the work, and bound every mailbox: refuse early what has no room.",
-    play_one_queue,
+    run_one_queue,
 )
 
 
@@ -271,7 +271,7 @@ ONE_QUEUE: Final = Pair(
 COST_US: Final = 5 * MS
 """Microseconds that the stage on n2 needs to process one item."""
 SERVED_PER_S: Final = SECOND // COST_US
-LET_IN_TIME_US: Final = QUEUE_MAX * COST_US + 100 * MS
+ACCEPTED_LATENCY_MAX_US: Final = QUEUE_MAX * COST_US + 100 * MS
 """Maximum latency of an accepted item in microseconds: a full queue, plus a margin for two node
 hops.
 """
@@ -378,7 +378,7 @@ def flood_series(seed: int, lasting_us: int = LASTING_US) -> tuple[FloodSeries, 
     )
 
 
-def play_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
+def run_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
     """Compare an unbounded, a load-shedding and a demand-driven pipeline under the same overload."""
     unbounded = _overload_pipeline(run, "unbounded", lasting_us)
     shed = _overload_pipeline(run, "shed", lasting_us)
@@ -433,7 +433,7 @@ def play_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome
             ),
             check(
                 "shedding: what is let in comes out in time (99th percentile)",
-                (in_seconds(shed.oldest_us, 3), "<=", LET_IN_TIME_US / SECOND, "s"),
+                (in_seconds(shed.oldest_us, 3), "<=", ACCEPTED_LATENCY_MAX_US / SECOND, "s"),
                 of=(len(shed.ages), "pulses"),
             ),
             check(
@@ -543,5 +543,5 @@ THREE_QUEUES: Final = Pair(
     5,
     "Don't send on whatever arrives, and let it wait where it is worked on.",
     "Do have each stage ask for what it has room for; or refuse early, and count it.",
-    play_three_queues,
+    run_three_queues,
 )

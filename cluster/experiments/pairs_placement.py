@@ -34,10 +34,10 @@ PARTITIONS: Final = 1_024
 HOLDERS: Final = 5
 """Number of nodes that store keys before the join. The master of a `primary` cluster stores none.
 """
-ABOUT: Final = 2.0
+TOLERANCE_POINTS: Final = 2.0
 """Tolerance in percentage points for the claim that about five keys in six move."""
 RING_BOUND: Final = 1.15 / (HOLDERS + 1)
-AT_ONCE: Final = 32
+CONCURRENT_WRITES: Final = 32
 """Number of concurrent writes. It must not exceed the queue limit of a `primary` master."""
 MOVED_WITHIN_US: Final = 60 * SECOND
 
@@ -58,7 +58,7 @@ class MovedCopies(Struct):
         return round(100 * self.moved / self.copies, 2) if self.copies else 0.0
 
 
-def play_modulo(run: PairRun, keys: int = KEYS) -> PairOutcome:
+def run_modulo(run: PairRun, keys: int = KEYS) -> PairOutcome:
     """Compare the data that moves when a node joins, with modulo hashing and with the ring."""
     config = replace(QUIET, ring=replace(DEMO.ring, partitions=PARTITIONS))
     founders = tuple(f"n{number}" for number in range(1, HOLDERS + 2))
@@ -79,7 +79,7 @@ def play_modulo(run: PairRun, keys: int = KEYS) -> PairOutcome:
         claims=(
             check(
                 "modulo moves about five keys in six (how far it is from 83.3 %)",
-                (round(abs(modulo.share - 500 / 6), 2), "<=", ABOUT, "points"),
+                (round(abs(modulo.share - 500 / 6), 2), "<=", TOLERANCE_POINTS, "points"),
                 of=(modulo.copies, "copies"),
             ),
             check(
@@ -119,7 +119,7 @@ def _measure_join(cluster: PairCluster, seed: int, keys: int) -> MovedCopies:
     names = [b"k%016x" % rng.getrandbits(64) for _ in range(keys)]
     size = len(cluster.expected)
     puts = ((f"n{i % size + 1}", PutRequest(key, b"v")) for i, key in enumerate(names))
-    cluster.write(puts, AT_ONCE)
+    cluster.write(puts, CONCURRENT_WRITES)
     cluster.run(SECOND)
     before = _key_locations(cluster)
     cluster.note(f"{keys:,} keys written, {sum(map(len, before.values())):,} copies on disks")
@@ -146,7 +146,7 @@ def _key_locations(cluster: PairCluster) -> dict[bytes, set[NodeId]]:
     """Return the set of nodes whose disks store each key."""
     locations: dict[bytes, set[NodeId]] = {}
     for host in cluster.world.hosts.values():
-        for _, key in host.disk.places():
+        for _, key in host.disk.record_keys():
             locations.setdefault(key, set()).add(host.name)
     return locations
 
@@ -179,7 +179,7 @@ MODULO: Final = Pair(
     7,
     "Don't place keys by hash modulo N.",
     "Do place them on a ring: who joins takes its share, and nothing else moves.",
-    play_modulo,
+    run_modulo,
 )
 
 
@@ -203,7 +203,7 @@ TYPICAL_BOUND: Final = 1.5
 OWN_BOUND: Final = 1.25
 
 
-def play_one_token(run: PairRun, keys: int = KEYS) -> PairOutcome:
+def run_one_token(run: PairRun, keys: int = KEYS) -> PairOutcome:
     """Compare how evenly random tokens and the cluster's ring distribute the same keys."""
     run.note("wrong", 0, f"one random token for each of {NODES} nodes, drawn {DRAWS} times")
     run.note("wrong", 0, f"{keys:,} random places on the circle counted for each draw")
@@ -302,5 +302,5 @@ ONE_TOKEN: Final = Pair(
     8,
     "Don't give each node one token on the circle.",
     "Do cut the circle into many parts and bound what one node may hold.",
-    play_one_token,
+    run_one_token,
 )

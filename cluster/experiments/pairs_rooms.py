@@ -83,7 +83,7 @@ class MergeResult(Struct):
         return self.acknowledged - self.shown
 
 
-def play_random_twin(run: PairRun) -> PairOutcome:
+def run_random_twin(run: PairRun) -> PairOutcome:
     """Compare discarding one side's room state with merging both sides after a partition."""
     with _register_coin_behaviour():
         discarding = _run_partition(run, "wrong", COIN)
@@ -167,7 +167,9 @@ def _run_partition(run: PairRun, way: Way, behaviour: str) -> MergeResult:
     network.heal()
     cluster.note("the split heals")
     took_us = cluster.wait(
-        lambda: quiz.serves_once(ROOM), SETTLED_WITHIN_US, "one instance serves on its home node"
+        lambda: quiz.has_single_instance(ROOM),
+        SETTLED_WITHIN_US,
+        "one instance serves on its home node",
     )
     cluster.settle()
     cluster.run(SECOND)
@@ -204,7 +206,7 @@ RANDOM_TWIN: Final = Pair(
     13,
     "Don't let a registry keep one twin and kill the other.",
     "Do merge what both have counted.",
-    play_random_twin,
+    run_random_twin,
 )
 
 
@@ -215,7 +217,7 @@ RANDOM_TWIN: Final = Pair(
 # the other half write checkpoints to the store. Checkpoints also survive a kill, so draining saves
 # the in-memory state and the time needed to detect the failure.
 
-EACH: Final = 20
+ROOMS_PER_MODE: Final = 20
 """Number of rooms for each persistence mode."""
 KEEPS: Final[tuple[Keep, ...]] = ("memory", "checkpoint")
 DOWN_US: Final = 2 * SECOND
@@ -237,7 +239,7 @@ class DeployResult(Struct):
     lost: dict[Keep, int] = field(default_factory=lambda: dict.fromkeys(KEEPS, 0))
 
 
-def play_kill_deploy(run: PairRun) -> PairOutcome:
+def run_kill_deploy(run: PairRun) -> PairOutcome:
     """Compare a rolling restart that kills each node with one that drains each node."""
     kill = _DeployRun(run, "wrong").result
     drain = _DeployRun(run, "right").result
@@ -304,11 +306,11 @@ class _DeployRun:
         self._cluster = cluster = PairCluster(run, way, NODES)
         cluster.world.watchers.append(self._on_fact)
         self._quiz = QuizRooms(cluster)
-        self._rooms = {f"{keep}-{n}": keep for n in range(1, EACH + 1) for keep in KEEPS}
+        self._rooms = {f"{keep}-{n}": keep for n in range(1, ROOMS_PER_MODE + 1) for keep in KEEPS}
         for room, keep in self._rooms.items():
             self._quiz.open(room, keep)
         self._submit_answers()
-        cluster.note(f"{2 * EACH} rooms are open, half of them in memory only, and score")
+        cluster.note(f"{2 * ROOMS_PER_MODE} rooms are open, half of them in memory only, and score")
         for name in list(cluster.expected):
             self._restart(name)
             self._submit_answers()
@@ -350,7 +352,7 @@ class _DeployRun:
         cluster.note(f"{name} is back, every room serves")
 
     def _all_rooms_serving(self) -> bool:
-        return all(map(self._quiz.serves_once, self._rooms))
+        return all(map(self._quiz.has_single_instance, self._rooms))
 
     def _count_losses(self) -> None:
         result, node = self.result, self._cluster.expected[0]
@@ -367,5 +369,5 @@ KILL_DEPLOY: Final = Pair(
     14,
     "Don't stop nodes by kill in a deploy.",
     "Do drain them: processes move alive, with their state.",
-    play_kill_deploy,
+    run_kill_deploy,
 )

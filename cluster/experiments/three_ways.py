@@ -80,7 +80,7 @@ TEAMS: Final = 3
 PLAYERS: Final = 6
 ANSWERS: Final = 8
 """Number of answers that each player submits."""
-LOOKS: Final = 20
+SPECTATOR_READS: Final = 20
 """Number of times that the spectator reads the scores."""
 POINTS_MAX: Final = 5
 
@@ -161,7 +161,7 @@ class PlainScoresRoom(RoomVariant):
         return ScoreReading(tuple(self.scores), self.total)
 
 
-def drawn_answers(seed: int) -> tuple[tuple[Answer, ...], ...]:
+def random_answers(seed: int) -> tuple[tuple[Answer, ...], ...]:
     """Generate each player's random answers from a seed."""
     rng = Random(f"{seed}/answers")
     return tuple(
@@ -488,15 +488,15 @@ class RoomHistory(Struct, frozen=True):
         return max(moment.blocked for moment in self.moments)
 
 
-def play_room(make: Callable[[], RoomVariant], seed: int) -> RoomHistory:
+def run_room(make: Callable[[], RoomVariant], seed: int) -> RoomHistory:
     """Run the workload against one room implementation, and return its history."""
-    room, answers = make(), drawn_answers(seed)
+    room, answers = make(), random_answers(seed)
     scheduler = StepScheduler(Random(f"{seed}/steps"))
     for task in room.serve():
         scheduler.spawn(task)
     for player_answers in answers:
         scheduler.spawn(_run_in_sequence(room.answer(answer) for answer in player_answers))
-    scheduler.spawn(_run_in_sequence(room.look() for _ in range(LOOKS)))
+    scheduler.spawn(_run_in_sequence(room.look() for _ in range(SPECTATOR_READS)))
     moments: list[RoomMoment] = []
 
     def record_moment() -> None:
@@ -516,10 +516,10 @@ def _run_in_sequence(tasks: Iterable[Task]) -> Task:
         yield from task
 
 
-def play(run: PairRun) -> PairOutcome:
+def run_three_ways(run: PairRun) -> PairOutcome:
     """Compare an unsynchronized room with the actor, channel and transaction implementations."""
-    unguarded = play_room(UnguardedRoom, run.seed)
-    actor, channels, transactional = right = [play_room(make, run.seed) for make in WAYS]
+    unguarded = run_room(UnguardedRoom, run.seed)
+    actor, channels, transactional = right = [run_room(make, run.seed) for make in WAYS]
 
     def note(way: Way, history: RoomHistory) -> None:
         summary = f"{history.title}: {history.last.board.total} of {history.given} points, {history.lost} lost"
@@ -610,5 +610,5 @@ THREE_WAYS: Final = Pair(
     16,
     "Don't let many write one score with nothing between them.",
     "Do give it one owner (actor, channels), or change it in transactions.",
-    play,
+    run_three_ways,
 )

@@ -42,7 +42,7 @@ from cluster.experiments.pair_record import (
 )
 from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, Refusal, WriteResponse
-from cluster.sim.cluster import ANSWERED_WITHIN_US
+from cluster.sim.cluster import RESPONSE_TIMEOUT_US
 
 NODES: Final = 5
 BEFORE_US: Final = SECOND
@@ -80,7 +80,7 @@ class SplitResult(Struct):
         return self.measures.lost_count + self.measures.unread
 
 
-def play(run: PairRun) -> PairOutcome:
+def run_two_masters(run: PairRun) -> PairOutcome:
     """Run the same partition and workload with timer-based failover and with majority elections."""
     timer = _SplitRun(run, "wrong", "failover").result
     majority = _SplitRun(run, "right", "majority").result
@@ -174,7 +174,7 @@ class _SplitRun:
         """Masters that committed writes in each term, according to the acknowledgements."""
         self._committed = 0
         self._writing = True
-        self._cluster = cluster = PairCluster(run, way, NODES, config, self._masters.hear)
+        self._cluster = cluster = PairCluster(run, way, NODES, config, self._masters.apply_fact)
         cluster.wait(cluster.one_master, AGREED_WITHIN_US, "all nodes follow one master")
         master = cluster.node("n1").policy.rule().master
         cluster.note(f"{master} is master, everybody follows it")
@@ -205,7 +205,7 @@ class _SplitRun:
         cluster.run(AFTER_US)
         self._writing = False
         all_ended = lambda: all(operation.ended for operation in self._operations.values())  # noqa: E731
-        cluster.wait(all_ended, ANSWERED_WITHIN_US, "every write has a response")
+        cluster.wait(all_ended, RESPONSE_TIMEOUT_US, "every write has a response")
         cluster.wait(cluster.one_master, AGREED_WITHIN_US, "all nodes follow one master again")
         cluster.settle()
         cluster.note("the split has healed, everybody follows one master again")
@@ -277,5 +277,5 @@ TWO_MASTERS: Final = Pair(
     4,
     "Don't fail over on a timer.",
     "Do ask a majority, and give each master a term.",
-    play,
+    run_two_masters,
 )

@@ -29,7 +29,7 @@ class Cleanup:
         """The pidfd of each registered PID, or -1 if pidfds are unavailable."""
         self.directories: list[str] = []
 
-    def take(self, line: str) -> None:
+    def handle_line(self, line: str) -> None:
         """Apply one command line from the lab. Invalid lines are ignored."""
         if line.startswith("d") and len(self.directories) < REGISTERED_MAX:
             self.directories.append(line[1:])
@@ -94,7 +94,7 @@ def _has_exited(pid: int, fd: int) -> bool:
 def main() -> None:
     cleanup = Cleanup()
     for line in sys.stdin.buffer:
-        cleanup.take(line.rstrip(b"\n").decode("utf-8", "surrogateescape"))
+        cleanup.handle_line(line.rstrip(b"\n").decode("utf-8", "surrogateescape"))
     cleanup.clean_up()
 
 

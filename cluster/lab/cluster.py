@@ -31,7 +31,7 @@ from cluster.config import (
 )
 from cluster.facts import FaultHealed, FaultInjected, ProcessObserved, SnapshotTaken
 from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
-from cluster.lab.directory import fresh_directory, tell_windows
+from cluster.lab.directory import fresh_directory, write_http_addresses
 from cluster.lab.fork_server import ForkServer
 from cluster.lab.lab_facts import LabError, LabFacts
 from cluster.lab.links import LabLinks
@@ -46,14 +46,14 @@ from cluster.lab.processes import (
     NodeProcess,
     NodeStart,
     Ready,
-    answer_of,
+    await_node_response,
     new_fork_server,
     start_node,
 )
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.membership.members import Address, MemberState, NodeId
-from cluster.runtime.datadir import in_use
-from cluster.store.ring import lay_out
+from cluster.runtime.datadir import describe_lock_conflict
+from cluster.store.ring import build_layout
 from cluster.undecodable import UNDECODABLE
 
 CLUSTER_FILE: Final = "architecture.json"
@@ -112,7 +112,7 @@ def _check_architecture(
 
 async def join(window: Address, seed: Address) -> None:
     """Make the node with the HTTP address `window` join a cluster through `seed`."""
-    await answer_of(window, LocalApiClient(window).join(seed))
+    await await_node_response(window, LocalApiClient(window).join(seed))
 
 
 async def is_serving(
@@ -131,7 +131,7 @@ async def is_serving(
     snapshot = await _snapshot(window)
     if snapshot is None or snapshot.filling:
         return False
-    expected_members = frozenset(lay_out(architecture, RingConfig(), tuple(names)).members)
+    expected_members = frozenset(build_layout(architecture, RingConfig(), tuple(names)).members)
     ring_members = frozenset(snapshot.ring.members)
     alive = {
         member.claim.name for member in snapshot.members if member.claim.state is MemberState.ALIVE
@@ -159,7 +159,7 @@ async def master_term(window: Address) -> int:
     return max(1, snapshot.rule.term) if snapshot is not None and snapshot.rule.leads else 0
 
 
-async def keeps_no_hints(window: Address) -> bool:
+async def has_no_hints(window: Address) -> bool:
     """Return whether a node responds and has delivered all its hints."""
     snapshot = await _snapshot(window)
     return snapshot is not None and not any(depth.count for depth in snapshot.hints)
@@ -183,7 +183,7 @@ FREE_WITHIN_NS = 1_000_000_000
 """Time to wait for data directories to be unlocked. The nodes of a killed lab exit shortly after
 it.
 """
-ASK_AGAIN_S = 0.05
+POLL_INTERVAL_S = 0.05
 
 _Action = Callable[[NodeId], Awaitable[str]]
 
@@ -192,7 +192,7 @@ ONE_COPY: Final = "one copy of each key"
 """Description of a single-node cluster's replication, which stays the same when nodes are added."""
 
 
-def copies_for(nodes: int) -> int:
+def replicas_for(nodes: int) -> int:
     """Return the replication factor for a new cluster of `nodes` nodes.
 
     The result is the default, unless there are too few nodes for a write quorum. Adding nodes later
@@ -275,14 +275,14 @@ class Lab:
             first, *others = nodes
             await self._run_all(join(node.window, first.gossip) for node in others)
             if not self.options.data:
-                tell_windows(self.root, (node.window for node in nodes))
+                write_http_addresses(self.root, (node.window for node in nodes))
         except BaseException:
             # Stop the nodes that have started, even on Ctrl-C.
             await self.stop()
             raise
         return tuple(node.process.ready for node in nodes if node.process is not None)
 
-    async def serving(self, *, others_away: bool = False) -> bool:
+    async def wait_until_serving(self, *, others_away: bool = False) -> bool:
         """Wait until every node serves clients and has the complete ring. Return False on timeout.
 
         If `others_away` is true, the ring may include members from an earlier run that were not
@@ -293,11 +293,11 @@ class Lab:
         while monotonic_ns() < deadline:
             checks = (
                 is_serving(w, names, self.architecture, others_away=others_away)
-                for w in self.windows().values()
+                for w in self.http_addresses_by_node().values()
             )
             if all(await asyncio.gather(*checks)):
                 return True
-            await asyncio.sleep(ASK_AGAIN_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
         return False
 
     async def master(self) -> NodeId | None:
@@ -310,14 +310,14 @@ class Lab:
         )
         return name if term else None
 
-    async def hints_home(self) -> bool:
+    async def wait_for_hint_delivery(self) -> bool:
         """Wait until the running nodes have delivered all their hints. Return False on timeout."""
         deadline = monotonic_ns() + HINTS_WITHIN_NS
         while monotonic_ns() < deadline:
             http_addresses = [node.window for node in self.nodes.running()]
-            if all(await asyncio.gather(*map(keeps_no_hints, http_addresses))):
+            if all(await asyncio.gather(*map(has_no_hints, http_addresses))):
                 return True
-            await asyncio.sleep(ASK_AGAIN_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
         return False
 
     async def stop(self) -> None:
@@ -339,7 +339,7 @@ class Lab:
         if self._cleanup is not None:
             await asyncio.to_thread(self._cleanup.close)
 
-    def windows(self) -> dict[NodeId, Address]:
+    def http_addresses_by_node(self) -> dict[NodeId, Address]:
         """Return the HTTP address of each node that is running or paused."""
         present = self.nodes.present()
         return {node.name: node.window for node in present if node.process is not None}
@@ -407,7 +407,7 @@ class Lab:
             # Remove the entry even on cancellation, or it would be displayed as a node.
             self.nodes.drop(node)
             raise
-        await self.links.retell()
+        await self.links.sync_faults()
         self._push_undo(f"send {node.name} away", node.name, self._leave, running=True)
         return f"{node.name} was started and joins."
 
@@ -474,7 +474,7 @@ class Lab:
         wiped, node.wiped = node.wiped, False
         if wiped:
             self._facts.emit(FaultHealed("wipe", name))
-        await self.links.retell()
+        await self.links.sync_faults()
         return f"{name} was started again on {'an empty' if wiped else 'its old'} disk."
 
     async def _pause(self, name: NodeId) -> str:
@@ -493,7 +493,7 @@ class Lab:
         process.resume()
         self._facts.emit(FaultHealed("pause", name))
         self._emit_process_state(name, process)
-        await self.links.retell()
+        await self.links.sync_faults()
         return f"{name} runs again (SIGCONT)."
 
     async def _leave(self, name: NodeId) -> str:
@@ -533,7 +533,7 @@ class Lab:
             allow_faults=self.options.allow_faults,
             seed=self.options.seed,
             architecture=self.architecture,
-            replicas=copies_for(self.options.nodes),
+            replicas=replicas_for(self.options.nodes),
             log=self.options.log,
             rooms=self.options.rooms,
         )
@@ -601,10 +601,10 @@ async def _wait_for_unlocked_directories(nodes: Iterable[LabNode]) -> None:
     """
     deadline = monotonic_ns() + FREE_WITHIN_NS
     for node in nodes:
-        while conflict := in_use(node.data):
+        while conflict := describe_lock_conflict(node.data):
             if monotonic_ns() > deadline:
                 raise LabError(conflict, kind="directory-in-use")
-            await asyncio.sleep(ASK_AGAIN_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
 
 def _make_directory(path: Path) -> None:

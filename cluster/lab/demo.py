@@ -32,11 +32,11 @@ from cluster.lab.fork_server import ForkServer
 from cluster.lab.lab_facts import LabError, LabFacts, OnFact
 from cluster.lab.options import DemoOptions
 from cluster.lab.processes import Ready
-from cluster.lab.quiz_load import Audit, PeerLines, Workload, WorkloadOptions
+from cluster.lab.quiz_load import Audit, PeerConnections, Workload, WorkloadOptions
 from cluster.lab.room_load import RoomPlayers, RoomsOptions
 from cluster.membership.members import Address, NodeId
 from cluster.rooms.behaviour import Keep
-from cluster.runtime.process import heeded
+from cluster.runtime.process import signals_to_handle
 
 AUDIT_MAX = 3_000
 """Maximum number of quiz answers to read back after a fault is healed, which keeps the audit short.
@@ -67,7 +67,7 @@ class Demo:
             self._facts,
             Random(options.seed),
             self.lab.addresses,
-            PeerLines(self.lab.cluster),
+            PeerConnections(self.lab.cluster),
         )
         supports_rooms = options.architecture in ("masterless", "single")
         self.players = RoomPlayers(
@@ -93,7 +93,7 @@ class Demo:
         self._workload_starter = asyncio.create_task(self._start_workload())
 
     async def _start_workload(self) -> None:
-        await self.lab.serving()
+        await self.lab.wait_until_serving()
         self.workload.start()
         self.players.start()
 
@@ -114,12 +114,12 @@ class Demo:
         """Return the names of all nodes that have not left, including dead ones, in natural order."""
         return self.lab.nodes.names()
 
-    def windows(self) -> dict[NodeId, Address]:
+    def http_addresses_by_node(self) -> dict[NodeId, Address]:
         """Return the HTTP address of each node that is running or paused.
 
         A `ProcessObserved` fact announces each change.
         """
-        return self.lab.windows()
+        return self.lab.http_addresses_by_node()
 
     def can_undo(self) -> str:
         """Return a description of the next undo step, such as "start n4 again", or "" if there is
@@ -245,8 +245,8 @@ class Demo:
 
     async def _audit_after_recovery(self) -> None:
         # A write that went to fallback nodes is readable everywhere only after hinted handoff.
-        await self.lab.serving()
-        await self.lab.hints_home()
+        await self.lab.wait_until_serving()
+        await self.lab.wait_for_hint_delivery()
         # Vary the sample size, so that consumers of the counts can distinguish successive audits.
         self._audits += 1
         await self.workload.audit(AUDIT_MAX + self._audits)
@@ -254,7 +254,7 @@ class Demo:
 
 # --- `masterless up`: a cluster without a dashboard ----------------------------------------------------
 
-STOPPING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 STANDARD_INPUT = 0
 
 
@@ -278,7 +278,7 @@ class Stopping(asyncio.Event):
     interrupted = False
     """Whether the stop was requested with Ctrl-C."""
 
-    def by(self, number: signal.Signals) -> None:
+    def on_signal(self, number: signal.Signals) -> None:
         self.interrupted = number is signal.SIGINT
         self.set()
 
@@ -290,9 +290,9 @@ def stop_requests(*, stdin_guard: bool = False) -> Generator[Stopping]:
     """
     loop = asyncio.get_running_loop()
     stopping = Stopping()
-    signals = heeded(STOPPING)
+    signals = signals_to_handle(STOP_SIGNALS)
     for number in signals:
-        loop.add_signal_handler(number, stopping.by, number)
+        loop.add_signal_handler(number, stopping.on_signal, number)
     if stdin_guard:
 
         def wait_for_end() -> None:
@@ -308,7 +308,7 @@ def stop_requests(*, stdin_guard: bool = False) -> Generator[Stopping]:
             loop.remove_signal_handler(number)
 
 
-PATIENCE_S: Final = 1.0
+PROGRESS_DELAY_S: Final = 1.0
 
 
 class UpCommand:
@@ -368,7 +368,7 @@ class UpCommand:
 
     async def _until_served(self, stopped: asyncio.Future[Literal[True]]) -> None:
         """Wait until the cluster accepts writes, so that a printed address is usable immediately."""
-        serving = asyncio.ensure_future(self._lab.serving(others_away=True))
+        serving = asyncio.ensure_future(self._lab.wait_until_serving(others_away=True))
         with self._progress_if_slow("the nodes run and find each other; still waiting"):
             await asyncio.wait((serving, stopped), return_when=asyncio.FIRST_COMPLETED)
         if not serving.done():
@@ -382,7 +382,7 @@ class UpCommand:
         if not sys.stderr.isatty():
             yield
             return
-        timer = asyncio.get_running_loop().call_later(PATIENCE_S, self._warn, message)
+        timer = asyncio.get_running_loop().call_later(PROGRESS_DELAY_S, self._warn, message)
         try:
             yield
         finally:
@@ -396,7 +396,7 @@ class UpCommand:
         if isinstance(payload, ProcessObserved) and payload.state == "gone":
             exit_reason = self._lab.nodes.get(payload.subject).last_words
             self._warn(f"{payload.subject} (process {payload.pid}) ended: {exit_reason}")
-            if not self._lab.windows():
+            if not self._lab.http_addresses_by_node():
                 self._warn("no node is left; starting the same command again brings them back.")
                 self._all_exited = True
                 stopping.set()

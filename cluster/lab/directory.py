@@ -10,7 +10,7 @@ from time import monotonic_ns
 from typing import Final
 
 PREFIX: Final = "masterless-"
-WINDOWS: Final = "windows"
+ADDRESSES_FILE: Final = "windows"
 """Name of the file that lists the HTTP addresses of the lab's initial nodes, one per line."""
 
 
@@ -19,14 +19,16 @@ def fresh_directory() -> Path:
     return Path(tempfile.gettempdir()) / f"{PREFIX}{os.getpid()}-{monotonic_ns():x}"
 
 
-def tell_windows(root: Path, windows: Iterable[str]) -> None:
-    (root / WINDOWS).write_text("".join(f"{address}\n" for address in windows), encoding="ascii")
+def write_http_addresses(root: Path, windows: Iterable[str]) -> None:
+    (root / ADDRESSES_FILE).write_text(
+        "".join(f"{address}\n" for address in windows), encoding="ascii"
+    )
 
 
-def running_windows() -> list[str]:
+def running_http_addresses() -> list[str]:
     """Return the HTTP addresses of the nodes in this user's running labs."""
     addresses: list[str] = []
-    for file in sorted(Path(tempfile.gettempdir()).glob(f"{PREFIX}*/{WINDOWS}")):
+    for file in sorted(Path(tempfile.gettempdir()).glob(f"{PREFIX}*/{ADDRESSES_FILE}")):
         try:
             addresses += file.read_text(encoding="ascii").split()
         except (OSError, ValueError):

@@ -28,7 +28,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, Final
 
-from cluster.runtime.process import import_lightly
+from cluster.runtime.process import prepare_fast_imports
 
 COMMAND_LINE_MAX: Final = 2_048
 """Bytes reserved for the command line that `ps` shows for a forked node."""
@@ -180,7 +180,7 @@ class ForkedProcess:
 
 def _import_node() -> None:
     """Import the modules that `cluster.__main__` loads lazily for a node without a secret."""
-    import_lightly()
+    prepare_fast_imports()
     import argparse  # noqa: F401
     import ctypes  # noqa: F401
 

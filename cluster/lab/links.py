@@ -22,7 +22,7 @@ from cluster.api.http_client import LocalApiClient
 from cluster.facts import FaultHealed, FaultInjected
 from cluster.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, FaultKind
 from cluster.lab.lab_facts import LabError, LabFacts
-from cluster.lab.processes import LabNode, LabNodes, answer_of
+from cluster.lab.processes import LabNode, LabNodes, await_node_response
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.membership.members import Address, NodeId, natural_order
 
@@ -53,7 +53,7 @@ async def heal_all(window: Address) -> None:
 
 
 async def _fault(window: Address, kind: FaultKind, **arguments: object) -> None:
-    await answer_of(window, LocalApiClient(window).fault(kind, **arguments))
+    await await_node_response(window, LocalApiClient(window).fault(kind, **arguments))
 
 
 # --- cuts -------------------------------------------------------------------------------------------
@@ -107,7 +107,7 @@ class LinkCuts:
         return isolation if isolation in self.acts else None
 
 
-NONE_LOST: Final = "No packet is lost on purpose; say how many: 20 % of them."
+NO_LOSS_MESSAGE: Final = "No packet is lost on purpose; say how many: 20 % of them."
 
 
 def loss_at_each_end(percent: int) -> float:
@@ -190,7 +190,7 @@ class LabLinks:
         before = self._loss_percent
         if percent == before:
             raise LabError(
-                f"{percent} % of all packets are lost already." if percent else NONE_LOST,
+                f"{percent} % of all packets are lost already." if percent else NO_LOSS_MESSAGE,
                 kind="loss-unchanged",
             )
         message = await self._lose(percent)
@@ -220,7 +220,7 @@ class LabLinks:
             self._undo_stack.push(undo_step)
         return message
 
-    async def retell(self, *, everybody: bool = False) -> None:
+    async def sync_faults(self, *, everybody: bool = False) -> None:
         """Send the current faults to every running node that is out of date.
 
         Raise `LabError` if all updates fail, or if any update fails and `everybody` is true.
@@ -257,7 +257,7 @@ class LabLinks:
             for name in names:
                 self._facts.emit(FaultInjected("loss", name, (), f"{percent} %"))
         try:
-            await self.retell()
+            await self.sync_faults()
         except LabError:
             self._loss_percent = before
             raise
@@ -273,7 +273,7 @@ class LabLinks:
             self._delays_ms[name] = late_ms
             self._facts.emit(FaultInjected("delay", name, (), f"{late_ms} ms"))
         try:
-            await self.retell()
+            await self.sync_faults()
         except LabError:
             self._delays_ms.pop(name, None)
             if before:
@@ -291,7 +291,7 @@ class LabLinks:
             raise LabError("That is cut already; heal it first.", kind="already-cut")
         self._facts.emit(FaultInjected(cut.kind, *self._ends(cut)))
         try:
-            await self.retell()
+            await self.sync_faults()
         except LabError:
             self._cuts.remove(cut)
             self._facts.emit(FaultHealed(cut.kind, *self._ends(cut)))
@@ -307,7 +307,7 @@ class LabLinks:
         for active_cut in cuts:
             self._cuts.remove(active_cut)
         try:
-            await self.retell(everybody=True)  # A link stays cut unless both ends are updated.
+            await self.sync_faults(everybody=True)  # A link stays cut unless both ends are updated.
         except LabError:
             for active_cut in cuts:
                 self._cuts.add(active_cut)  # Allow the heal to be retried.
@@ -320,7 +320,7 @@ class LabLinks:
         for active_cut in cuts:
             self._cuts.add(active_cut)
             self._facts.emit(FaultInjected(active_cut.kind, *self._ends(active_cut)))
-        await self.retell()
+        await self.sync_faults()
         return "The links were cut again."
 
     def _ends(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:

@@ -193,7 +193,10 @@ class LocalCluster:
 
     def wait_until_ready(self) -> None:
         """Wait until the nodes agree on the ring, and have transferred all partitions and hints."""
-        if not (self._call(self._lab.serving) and self._call(self._lab.hints_home)):
+        if not (
+            self._call(self._lab.wait_until_serving)
+            and self._call(self._lab.wait_for_hint_delivery)
+        ):
             raise ClusterError(
                 "the cluster did not become ready in time. "
                 "Check that no node is killed, paused or partitioned.",

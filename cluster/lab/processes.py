@@ -33,14 +33,14 @@ from cluster.runtime.process import (
     Child,
     NodeFailure,
     Ready,
-    end_child,
+    kill_child,
     send_signal,
 )
 from cluster.undecodable import UNDECODABLE
 
 T = TypeVar("T")
 GUARD_ENDS_WITHIN_S = 2.0
-IGNORED = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+BLOCKED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class CleanupProcess:
@@ -55,7 +55,7 @@ class CleanupProcess:
         self._directories: list[Path] = []
         program = Path(__file__).with_name("cleanup.py")
         # The child inherits the signal mask, so these signals cannot kill it even during startup.
-        previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, IGNORED)
+        previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, BLOCKED_SIGNALS)
         try:
             self._process = subprocess.Popen(
                 [sys.executable, "-I", "-S", str(program)],
@@ -283,7 +283,7 @@ async def start_node(
         errors.cancel()
         raise
     if ready is None:
-        await end_child(process)
+        await kill_child(process)
         lines = await errors
         if failure := _decode_failure(line):
             raise LabError(_start_failure_message(start, failure.detail), kind=failure.error)
@@ -317,7 +317,7 @@ SEEDS: Final = 3
 """Maximum number of seed addresses that a starting node receives."""
 
 
-async def answer_of(window: Address, request: Awaitable[T]) -> T:
+async def await_node_response(window: Address, request: Awaitable[T]) -> T:
     """Await an HTTP request to a node. Raise `LabError` if the node rejects it or doesn't respond."""
     try:
         return await request

@@ -138,7 +138,7 @@ class AnswerLedger:
         """Record that a write was definitely not applied."""
         self._settle(key, value)
 
-    def right(self, key: str) -> frozenset[bytes]:
+    def acceptable_values(self, key: str) -> frozenset[bytes]:
         """Return the acceptable values for a key. A correct read returns at least one of them."""
         value = self._acknowledged.get(key)
         possible = self._possible.get(key, frozenset())
@@ -186,7 +186,7 @@ class LoadHistory(OperationLog[ClientOperation]):
         if operation.changes:
             self.writing.add(operation, self.waiting_since(changes=True))
 
-    def judged(
+    def to_run_history(
         self, reigns: tuple[MasterSpan, ...] = (), *, siblings: bool, until: int
     ) -> RunHistory:
         """Return the history for the consistency checker.
@@ -489,13 +489,13 @@ class Workload:
 
         async def reader() -> None:
             for key in waiting:
-                before = self.ledger.right(key)
+                before = self.ledger.acceptable_values(key)
                 reading = await self._read_with_retries(key)
                 if reading is None:
                     unanswered.append(key)
                     continue
                 self.history.final[key] = tuple(map(text_of, reading.values))
-                if not set(reading.values) & (before | self.ledger.right(key)):
+                if not set(reading.values) & (before | self.ledger.acceptable_values(key)):
                     missing.append(key)
 
         await asyncio.gather(*(reader() for _ in range(self.options.audit_parallel)))
@@ -517,7 +517,7 @@ class Workload:
         return asyncio.get_running_loop().create_task(coroutine)
 
 
-PATIENCE_S: Final = 0.7
+CLIENT_TIMEOUT_S: Final = 0.7
 """Client timeout in seconds. It allows a coordinator to time out a replica and use a fallback node.
 """
 CONTENT_TYPE: Final = "text/plain"
@@ -547,11 +547,11 @@ class NodeConnections:
             await client.close()
 
 
-class PeerLines:
+class PeerConnections:
     """An implementation of `PlayerConnections` that uses the nodes' gossip ports."""
 
     def __init__(self, cluster: str) -> None:
-        self._connections = NodeConnections(cluster, PATIENCE_S)
+        self._connections = NodeConnections(cluster, CLIENT_TIMEOUT_S)
 
     async def put(self, node: NodeAddresses, key: str, value: bytes, context: Context) -> PutResult:
         response = await self._connections.to(node.name, node.gossip).put(

@@ -17,7 +17,7 @@ from cluster.messages import Refusal, RoomRequest, RoomResponse
 from cluster.rooms import quiz as short
 from cluster.rooms.behaviour import Keep
 
-ROOMS_PATIENCE_S: Final = 1.5
+ROOM_TIMEOUT_S: Final = 1.5
 """Seconds to wait for a response before trying another node. This is longer than a room handoff."""
 OPEN_AGAIN_S: Final = 0.2
 _encode: Final = msgspec.json.Encoder().encode
@@ -69,7 +69,7 @@ class RoomPlayers:
         self.answered = self.failed = 0
         self._random = random
         self._nodes = nodes
-        self._connections = NodeConnections(cluster, ROOMS_PATIENCE_S)
+        self._connections = NodeConnections(cluster, ROOM_TIMEOUT_S)
         self._questions: dict[str, int] = {}
         """The current question number of each open room."""
         self._waiting: list[tuple[str, str]] = []
@@ -148,11 +148,11 @@ class RoomPlayers:
         replies = [
             await self._request_with_retries(request) for request in short.short_quiz(room, keep)
         ]
-        return sum(map(short.counted, replies))
+        return sum(map(short.is_answer_counted, replies))
 
     async def count(self, room: str) -> int:
         """Return the number of answers in a room. Raise `LabError` if the room doesn't respond."""
-        return short.held(
+        return short.parse_answer_count(
             await self._request_with_retries(RoomRequest(room, "call", short.COUNT, again=True))
         )
 

@@ -116,7 +116,7 @@ class Election:
         return self._promise.to
 
     @property
-    def votes(self) -> bool:
+    def may_vote(self) -> bool:
         """Whether this node may vote."""
         return self._out.name in self.voters and not self._promise.lost
 
@@ -163,7 +163,7 @@ class Election:
         if 0 != self._promise.origin != origin != 0:
             self._save(replace(self._promise, origin=origin))
 
-    def lose(self) -> None:
+    def mark_damaged(self) -> None:
         """Record that the disk is corrupt, so that this node can't vote until it has copied a
         master.
         """
@@ -171,7 +171,7 @@ class Election:
         if not self._promise.lost:
             self._save(replace(self._promise, lost=True))
 
-    def copied(self, origin: int = 0) -> None:
+    def mark_intact(self, origin: int = 0) -> None:
         """Record that this disk holds all data of a master whose data has this origin."""
         self.current = True
         origin = origin or self._promise.origin
@@ -179,7 +179,7 @@ class Election:
         if promise != self._promise:
             self._save(promise)
 
-    def served(self, enrolled: int = 0) -> None:
+    def mark_served(self, enrolled: int = 0) -> None:
         """Record that a master has served, and add to the founders that are known to be enrolled."""
         promise = self._promise
         if not promise.served or enrolled & ~promise.enrolled:
@@ -217,30 +217,30 @@ class Election:
 
         self._out.persist((PutMeta(_STATE_KEY, msgspec.msgpack.encode(promise)),), on_stored)
 
-    def bind(self, term: int, to: NodeId, then: Callable[[], None] | None = None) -> None:
+    def record_vote(self, term: int, to: NodeId, then: Callable[[], None] | None = None) -> None:
         """Record a vote for `to` in a new term, and call `then` once the vote is on disk."""
         self._candidacy = (0, False)
         self._save(replace(self._promise, term=term, to=to), then)
 
     # --- requesting votes ---------------------------------------------------------------------
 
-    def rehearse(self) -> bool:
+    def start_pre_vote(self) -> bool:
         """Start a pre-vote. Return True if this node's own vote is enough to win it."""
         return self._request_votes(self.promised + 1, rehearsal=True)
 
-    def stand(self, then: Callable[[], None]) -> None:
+    def start_election(self, then: Callable[[], None]) -> None:
         """Start an election in a new term. Call `then` if this node's own vote is enough to win it."""
         term = self._voted_term = self.promised + 1
 
         def on_vote_stored() -> None:
             if (
                 self._promise.term == term
-                and self.votes
+                and self.may_vote
                 and self._request_votes(term, rehearsal=False)
             ):
                 then()
 
-        self.bind(term, self._out.name, on_vote_stored)
+        self.record_vote(term, self._out.name, on_vote_stored)
 
     def _request_votes(self, term: int, *, rehearsal: bool) -> bool:
         """Request votes from the other voters. Return whether this node's own vote is already
@@ -259,7 +259,9 @@ class Election:
                 self._out.send(name, self._members.address(name), "stream", request)
         return False
 
-    def counted(self, body: Vote, sender: NodeId) -> Literal["waiting", "could", "elected", "late"]:
+    def count_vote(
+        self, body: Vote, sender: NodeId
+    ) -> Literal["waiting", "could", "elected", "late"]:
         """Count a vote and return the state of the election.
 
         `could` means that the pre-vote is won. `late` means that a supporting vote arrived after
@@ -348,7 +350,7 @@ class Election:
         """Return the other voters that this node hasn't marked as dead."""
         return [name for name in self._members.others(MemberState.SUSPECT) if name in self.voters]
 
-    def counting(self) -> int:
+    def count_valid_votes(self) -> int:
         """Return the number of valid votes for this node, including its own."""
         return len(self.supporters()) + self.own_counts
 
@@ -381,7 +383,7 @@ class Election:
 
     # --- responding to vote requests ----------------------------------------------------------
 
-    def asked(
+    def on_vote_request(
         self, body: VoteRequest, sender: NodeId, *, content: bool, cleared: bool = True
     ) -> bool:
         """Respond to a vote request, and return whether the candidate received a new vote.
@@ -389,7 +391,7 @@ class Election:
         `content` means that this node recently received a master's heartbeat. `cleared` is false
         while peers might still report that this disk is an older copy.
         """
-        eligible = cleared and self.votes and sender in self.voters
+        eligible = cleared and self.may_vote and sender in self.voters
         if body.rehearsal:
             self._send_vote(
                 body, sender, granted=eligible and body.term > self.promised and not content
@@ -397,7 +399,7 @@ class Election:
             return False
         if eligible and body.term > self.promised:
             self._voted_term = body.term
-            self.bind(body.term, sender, lambda: self._send_vote(body, sender, granted=True))
+            self.record_vote(body.term, sender, lambda: self._send_vote(body, sender, granted=True))
             return True
         is_repeat = eligible and (body.term, sender) == (self.promised, self.to)
         self._send_vote(body, sender, granted=is_repeat and not self.unsaved_vote())

@@ -175,13 +175,13 @@ class Failover:
 
     def damaged(self) -> None:
         """Copy the master's data again after disk corruption. A master can't recover its own data."""
-        self._copy.again()
+        self._copy.copy_again()
 
     # --- operations ---------------------------------------------------------------------------
 
     def takes(self, op: Operation) -> bool:
         if not self._is_master:
-            self._relays.pass_on(op, self._master)
+            self._relays.forward_to_master(op, self._master)
             return False
         match op.request:
             case GetRequest(key):
@@ -194,14 +194,14 @@ class Failover:
         self._relays.expired(op, "the disk did not respond in time")
 
     def peer_lost(self, name: NodeId) -> None:
-        self._relays.lost(name)
+        self._relays.on_peer_lost(name)
 
     # --- messages from peers ------------------------------------------------------------------
 
     def heard(self, body: PolicyMessage, sender: NodeId) -> None:
         match body:
             case Relayed():
-                self._relays.answered(body, sender)
+                self._relays.on_master_response(body, sender)
             case Heartbeat():
                 self._on_heartbeat(body, sender)
             case Accept():

@@ -49,21 +49,21 @@ class SingleMaster:
 
     def takes(self, op: Operation) -> bool:
         if not self._is_master:
-            self._relays.pass_on(op, self._master)
+            self._relays.forward_to_master(op, self._master)
         return self._is_master
 
     def expired(self, op: Operation) -> None:
         self._relays.expired(op)
 
     def peer_lost(self, name: NodeId) -> None:
-        self._relays.lost(name)
+        self._relays.on_peer_lost(name)
 
     def timer(self, words: TimerKey) -> None:
         """Do nothing, because this policy sets no timers."""
 
     def heard(self, body: PolicyMessage, sender: NodeId) -> None:
         if isinstance(body, Relayed):
-            self._relays.answered(body, sender)
+            self._relays.on_master_response(body, sender)
 
     def damaged(self) -> None:
         """Do nothing, because there is no other replica to recover from."""
@@ -107,7 +107,7 @@ class Primary(SingleMaster):
     def takes(self, op: Operation) -> bool:
         """Queue, forward or reject the operation. Return False, because it never runs immediately."""
         if not self._is_master:
-            self._relays.pass_on(op, self._master)
+            self._relays.forward_to_master(op, self._master)
         elif self._config.queue_max and len(self._queue) >= self._config.queue_max:
             reason = f"{len(self._queue)} requests are already queued at {self._out.name}"
             self._relays.refuse(op, "overload", reason)
@@ -158,12 +158,12 @@ class Primary(SingleMaster):
         if not self._is_master:
             self._relays.expired(op)
         elif op is self._serving:
-            self._relays.doubt(op, "the worker has not responded yet")
+            self._relays.finish_unknown(op, "the worker has not responded yet")
         elif self._config.queue_max:
             self._queue.remove(op)
             self._reject_expired(op)
         else:
-            self._relays.doubt(op, f"the request is still queued at {self._out.name}")
+            self._relays.finish_unknown(op, f"the request is still queued at {self._out.name}")
 
     def _reject_expired(self, op: Operation) -> None:
         self._relays.refuse(

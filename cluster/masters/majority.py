@@ -79,7 +79,7 @@ from cluster.masters.replication import (
     PartitionCopy,
     WriteStamp,
     copy_page,
-    restamped,
+    restamp_record,
     stamp_of,
 )
 from cluster.membership.members import NOBODY, MemberState, NodeId
@@ -126,7 +126,7 @@ class ReadIndex:
         _, last = self._acknowledged.get(voter, (0, 0))
         self._acknowledged[voter] = (now, max(last, number))
 
-    def listening(self, since: int) -> int:
+    def count_responding(self, since: int) -> int:
         """Return the number of voters that acknowledged a heartbeat since `since`, including this
         node.
         """
@@ -199,7 +199,7 @@ class Recovery:
         self._own: list[PartitionCopy] = []
         self.began = out.now
 
-    def ask(self, voter: NodeId) -> None:
+    def read_voter(self, voter: NodeId) -> None:
         """Start reading a voter's copy of the data."""
         copy = self._copies.setdefault(voter, {})
 
@@ -208,12 +208,12 @@ class Recovery:
 
         reader = CopyReader(self._out, self._members, voter, self._term, self._term, on_partition)
         self._readers[voter] = reader
-        reader.ask()
+        reader.request_page()
 
-    def look(self) -> None:
+    def retry_timed_out(self) -> None:
         """Request again any page that has timed out."""
         for reader in self._readers.values():
-            reader.look()
+            reader.retry_timed_out()
 
     def page(self, page: CopyPage, sender: NodeId) -> None:
         reader = self._readers.get(sender)
@@ -221,7 +221,7 @@ class Recovery:
             reader.page(page)
 
     @property
-    def enough(self) -> bool:
+    def is_complete(self) -> bool:
         done = sum(reader.done for reader in self._readers.values())
         if done + self._own_counts < self._needed:
             return False
@@ -258,7 +258,7 @@ class Recovery:
                 if agreed < self._needed:
                     seq += 1
                     stamp = WriteStamp(self._term, seq, self._out.name)
-                    writes.append(PutRecord(partition, key, Record(restamped(stamp, latest))))
+                    writes.append(PutRecord(partition, key, Record(restamp_record(stamp, latest))))
                 elif candidates[0] is not latest:
                     writes.append(PutRecord(partition, key, Record(latest)))
         return tuple(writes), seq
@@ -392,19 +392,19 @@ class Majority:
             self._postpone_candidacy()
         elif self._election.wins_by_timeout():
             self._on_elected()
-        elif now >= self._election_due and self._election.votes:
+        elif now >= self._election_due and self._election.may_vote:
             if self._master:
                 self._set_master(NOBODY, f"{self._master} stopped sending heartbeats")
             self._postpone_candidacy()
-            if self._election.rehearse():
-                self._election.stand(self._on_elected)
+            if self._election.start_pre_vote():
+                self._election.start_election(self._on_elected)
         self._schedule_tick()
 
     def _note_complete_copy(self) -> None:
         """Mark this disk as intact once it has all the data of a master that isn't stale."""
         copy, election = self._copy, self._election
         if copy.durable and (self._master_confirmed or election.may_acknowledge(copy.master)):
-            election.copied(self._origin)
+            election.mark_intact(self._origin)
 
     def _is_cleared(self, peer: NodeId, *, to_vote: bool) -> bool:
         """Return whether peers have had the chance to report that this disk is an older copy.
@@ -440,12 +440,12 @@ class Majority:
         """Send a heartbeat, or step down if a majority no longer acknowledges heartbeats."""
         now = self._out.now
         if self._recovery is not None:
-            self._recovery.look()
+            self._recovery.retry_timed_out()
             if now - self._recovery.began > _RECOVERY_TIMEOUTS_MAX * self._config.survey_timeout_us:
                 self._resign("a majority did not send its data in time")
             self._recover()
             return
-        responding = self._read_index.listening(now - self._config.election_after_us)
+        responding = self._read_index.count_responding(now - self._config.election_after_us)
         if responding < self._election.needed:
             self._resign(f"only {responding} of {len(self._election.voters)} voters are responding")
         else:
@@ -477,12 +477,12 @@ class Majority:
         )
         self._recovery = recovery
         for voter in self._election.supporters():
-            recovery.ask(voter)
+            recovery.read_voter(voter)
         self._recover()
 
     def _recover(self) -> None:
         recovery = self._recovery
-        if recovery is not None and recovery.enough and not self._merging:
+        if recovery is not None and recovery.is_complete and not self._merging:
             recovery.read_own()
             self._merging = True
             self._out.set_timer(("policy", "read"), self._out.now)
@@ -505,7 +505,7 @@ class Majority:
             if error:
                 self._resign(f"cannot write the recovered data to disk: {error}")
                 return
-            self._election.copied(self._origin)
+            self._election.mark_intact(self._origin)
             self._synced_voters.add(self._out.name)
             self._writes.heartbeat()
             self._maybe_serve()
@@ -524,7 +524,7 @@ class Majority:
         recorded = election.intact_on_disk and election.first_founders <= self._synced_voters
         if recorded or election.has_served:
             self._serves = self._writes.serves = True
-            election.served(election.mask_of(self._synced_voters))
+            election.mark_served(election.mask_of(self._synced_voters))
             self._members.founders.save()
             self._out.emit(TermBegan(self._writes.term))
 
@@ -541,7 +541,7 @@ class Majority:
             self._relays.refuse(op, "no master", reason)
         for op in list(self._operations.open.values()):
             if not op.carried and not op.relayed_to:
-                self._relays.doubt(op, reason)
+                self._relays.finish_unknown(op, reason)
 
     def _on_write_failed(self, reason: str) -> None:
         if self._elected:
@@ -551,17 +551,17 @@ class Majority:
         """Advance to a later term that another node reported, and step down if this node is master."""
         if self._elected:
             self._resign(f"term {term} has started")
-        self._election.bind(term, master)
+        self._election.record_vote(term, master)
 
     def damaged(self) -> None:
         """Recover from disk corruption by stepping down as master or copying the master's data
         again.
         """
-        self._election.lose()
+        self._election.mark_damaged()
         self._pages.clear()
         if self._elected:
             self._resign("its disk is damaged")
-        self._copy.again()
+        self._copy.copy_again()
 
     # --- operations ---------------------------------------------------------------------------
 
@@ -572,7 +572,7 @@ class Majority:
             )
             self._relays.refuse(op, "no master", reason)
         elif not self._serves:
-            self._relays.pass_on(op, self._master)
+            self._relays.forward_to_master(op, self._master)
         elif self._writes.has(op.partition, op.request.key):
             self._execute(op)
         else:
@@ -625,7 +625,7 @@ class Majority:
         self._relays.expired(op, "a majority did not confirm it in time")
 
     def peer_lost(self, name: NodeId) -> None:
-        self._relays.lost(name)
+        self._relays.on_peer_lost(name)
 
     # --- messages from peers ------------------------------------------------------------------
 
@@ -640,7 +640,7 @@ class Majority:
             case Accept():
                 self._on_accept(body, sender)
             case Relayed():
-                self._relays.answered(body, sender)
+                self._relays.on_master_response(body, sender)
             case VoteRequest():
                 self._on_vote_request(body, sender)
             case Vote():
@@ -666,7 +666,7 @@ class Majority:
         if not body.rehearsal and body.term > election.promised and self._elected:
             self._resign(f"{sender} is a candidate for term {body.term}")
         cleared = self._is_cleared(sender, to_vote=True)
-        if election.asked(body, sender, content=master_is_recent, cleared=cleared):
+        if election.on_vote_request(body, sender, content=master_is_recent, cleared=cleared):
             self._postpone_candidacy()
 
     def _on_heartbeat(self, body: Heartbeat, sender: NodeId) -> None:
@@ -683,10 +683,10 @@ class Majority:
             # A master of an earlier release doesn't report confirmed rounds.
             self._master_confirmed = not body.voters or body.confirmed >= self._first_round
             if body.founding and not body.serves and election.voted_for(sender):
-                election.copied(body.origin)  # A new cluster has no data to copy.
+                election.mark_intact(body.origin)  # A new cluster has no data to copy.
             self._note_complete_copy()
         if body.serves:
-            election.served(body.enrolled)
+            election.mark_served(body.enrolled)
             if body.voters:
                 self._members.founders.save()
         copy.heartbeat(body.seq)
@@ -729,7 +729,7 @@ class Majority:
             return  # Only a heartbeat shows the master's founders and origin. The copy will include this write.
         self._last_contact_at = self._out.now
         self._postpone_candidacy()
-        election.served()
+        election.mark_served()
         address, counts = self._members.address(sender), election.may_acknowledge(sender)
 
         def on_stored(error: str) -> None:
@@ -775,16 +775,16 @@ class Majority:
         match body:
             case HeartbeatAck():
                 self._read_index.acknowledged(sender, body.round, self._out.now)
-                self._writes.has_all(sender, body.seq)
+                self._writes.on_persisted_through(sender, body.seq)
                 if body.seq and self._recovery is None and sender not in self._synced_voters:
                     self._synced_voters.add(sender)
                     if self._serves:
-                        self._election.served(self._election.mask_of(self._synced_voters))
+                        self._election.mark_served(self._election.mask_of(self._synced_voters))
                     self._maybe_serve()
                 self._finish_confirmed_reads()
             case Accepted():
                 if not body.refused:
-                    self._writes.stored(body.number, sender)
+                    self._writes.on_persisted(body.number, sender)
 
     def _on_vote(self, body: Vote, sender: NodeId) -> None:
         if not self._members.founders.accept_checksum(body.voters, sender):
@@ -796,13 +796,13 @@ class Majority:
         if body.promised > self._election.promised:
             self._enter_term(body.promised, NOBODY)
             return
-        match self._election.counted(body, sender):
+        match self._election.count_vote(body, sender):
             case "could":
-                self._election.stand(self._on_elected)
+                self._election.start_election(self._on_elected)
             case "elected":
                 self._on_elected()
             case "late" if self._recovery is not None:
-                self._recovery.ask(sender)
+                self._recovery.read_voter(sender)
             case _:
                 pass
 
@@ -816,6 +816,6 @@ class Majority:
                 self._postpone_candidacy()
             seq = self._writes.seq if is_master else 0
             page = copy_page(self._out.config, self._records, body, seq)
-            if page is not None and (is_master or self._election.votes):
+            if page is not None and (is_master or self._election.may_vote):
                 self._pages.append((sender, page))
                 self._out.set_timer(("policy", "read"), self._out.now)

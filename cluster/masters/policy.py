@@ -160,7 +160,7 @@ class ForwardedRequests:
         self._members = members
         self._operations = operations
 
-    def pass_on(self, op: Operation, master: NodeId) -> None:
+    def forward_to_master(self, op: Operation, master: NodeId) -> None:
         """Forward an operation to the master, or reject it if no live master is known."""
         if op.reply_to.relayed:
             reason = f"{self._out.name} is not the master"
@@ -184,7 +184,7 @@ class ForwardedRequests:
         outcome: Outcome = "failed" if is_read else "not written"
         self._operations.finish(op, Refusal(503, error, f"{prefix}: {why}"), outcome)
 
-    def doubt(self, op: Operation, why: str) -> None:
+    def finish_unknown(self, op: Operation, why: str) -> None:
         """Finish an operation whose outcome is unknown."""
         if isinstance(op.request, GetRequest):
             self._operations.finish(op, Refusal(503, "no answer", f"not read: {why}"), "failed")
@@ -193,7 +193,7 @@ class ForwardedRequests:
         response = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, why)
         self._operations.finish(op, response, "maybe written")
 
-    def answered(self, body: Relayed, sender: NodeId) -> None:
+    def on_master_response(self, body: Relayed, sender: NodeId) -> None:
         op = self._operations.open.get(body.number)
         if op is None or op.relayed_to != sender:
             return
@@ -210,11 +210,11 @@ class ForwardedRequests:
                 is_read = isinstance(op.request, GetRequest)
                 self._operations.finish(op, response, "failed" if is_read else "not written")
 
-    def lost(self, name: NodeId) -> None:
+    def on_peer_lost(self, name: NodeId) -> None:
         """Finish the operations that were forwarded to a node whose connection broke."""
         for op in list(self._operations.open.values()):
             if op.relayed_to == name:
-                self.doubt(
+                self.finish_unknown(
                     op, f"the connection to the master, {name}, was lost before it responded"
                 )
 
@@ -223,6 +223,6 @@ class ForwardedRequests:
         master.
         """
         if here and not op.relayed_to:
-            self.doubt(op, op.trouble or here)
+            self.finish_unknown(op, op.trouble or here)
             return
-        self.doubt(op, f"the master, {op.relayed_to}, did not respond in time")
+        self.finish_unknown(op, f"the master, {op.relayed_to}, did not respond in time")

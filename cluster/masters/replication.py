@@ -37,7 +37,7 @@ from cluster.messages import (
 )
 from cluster.outbox import OnDisk, Outbox
 from cluster.store.conditions import check_precondition
-from cluster.store.crdt import Misfit, updated
+from cluster.store.crdt import UpdateRejection, update_versions
 from cluster.store.operations import Operation, Operations, WriteRequest
 from cluster.store.ring import partition_of
 from cluster.store.versions import EMPTY, Record, Sibling, Versions
@@ -89,17 +89,19 @@ def is_stamped(versions: Versions) -> bool:
     return versions.context == {sibling.actor: sibling.counter}
 
 
-def stamped(stamp: WriteStamp, value: bytes | None, content_type: str, at: int) -> Versions:
+def make_stamped_record(
+    stamp: WriteStamp, value: bytes | None, content_type: str, at: int
+) -> Versions:
     """Return a record that contains `value` as the write with this stamp."""
     actor = actor_of(stamp.master, stamp.term)
     sibling = Sibling(actor, stamp.seq, value, content_type, at)
     return Versions({actor: stamp.seq}, (sibling,))
 
 
-def restamped(stamp: WriteStamp, versions: Versions) -> Versions:
+def restamp_record(stamp: WriteStamp, versions: Versions) -> Versions:
     """Return a copy of a record with a new stamp."""
     old = versions.siblings[0]
-    return stamped(stamp, old.value, old.content_type, old.written_at)
+    return make_stamped_record(stamp, old.value, old.content_type, old.written_at)
 
 
 def apply_write(
@@ -110,16 +112,16 @@ def apply_write(
         return refusal
     match request:
         case PutRequest(_, value, content_type):
-            return stamped(stamp, value, content_type, now)
+            return make_stamped_record(stamp, value, content_type, now)
         case DeleteRequest():
-            return stamped(stamp, None, "", now)
+            return make_stamped_record(stamp, None, "", now)
         case request:
             actor = actor_of(stamp.master, stamp.term)
-            result = updated(held, actor, request.update, now, limits)
-            if isinstance(result, Misfit):
+            result = update_versions(held, actor, request.update, now, limits)
+            if isinstance(result, UpdateRejection):
                 return Refusal(409, "does not fit", f"not written: {result.why}")
             newest = result.siblings[-1]
-            return stamped(stamp, newest.value, newest.content_type, now)
+            return make_stamped_record(stamp, newest.value, newest.content_type, now)
 
 
 PartitionCopy = dict[bytes, Versions]
@@ -174,16 +176,16 @@ class CopyReader:
     def done(self) -> bool:
         return self.partition >= self._out.config.ring.partitions
 
-    def ask(self) -> None:
+    def request_page(self) -> None:
         self._requested_at = self._out.now
         if self.holder in self._members.claims:
             body = CopyRequest(self.number, self._term, self.partition, self._after)
             self._out.send(self.holder, self._members.address(self.holder), "stream", body)
 
-    def look(self) -> None:
+    def retry_timed_out(self) -> None:
         """Request the current page again if it has timed out."""
         if not self.done and self._out.now - self._requested_at >= self._config.survey_timeout_us:
-            self.ask()
+            self.request_page()
 
     def page(self, page: CopyPage) -> None:
         if page.number != self.number or page.partition != self.partition or self.done:
@@ -195,13 +197,13 @@ class CopyReader:
         )
         if not page.last and page.records:
             self._after = page.records[-1][0]
-            self.ask()
+            self.request_page()
             return
         copy, self._copy, self._after = self._copy, {}, b""
         self.partition += 1
         self._on_partition(page.partition, copy, page.seq)
         if not self.done:
-            self.ask()
+            self.request_page()
 
 
 class MasterCopy:
@@ -241,7 +243,7 @@ class MasterCopy:
         """Stop following the master."""
         self.master, self._reader, self._received_seq, self.durable = NOBODY, None, -1, 0
 
-    def again(self) -> None:
+    def copy_again(self) -> None:
         """Copy all data from the master again, because the local copy may be incomplete."""
         if self.master:
             self._copy_all()
@@ -258,14 +260,14 @@ class MasterCopy:
             number,
             lambda partition, copy, seq: self._replace_partition(number, partition, copy, seq),
         )
-        self._reader.ask()
+        self._reader.request_page()
 
     def heartbeat(self, seq: int) -> None:
         """Handle a heartbeat with the master's write count, and start a full copy if writes are
         missing.
         """
         if self._reader is not None:
-            self._reader.look()
+            self._reader.retry_timed_out()
         elif self._received_seq < seq:
             self._copy_all()
 
@@ -478,11 +480,11 @@ class MasterWrites:
                 self._discard_write(op.number)
                 self.on_refused(error)
             else:
-                self.stored(op.number, own_name)
+                self.on_persisted(op.number, own_name)
 
         self._out.persist((PutRecord(partition, key, Record(result)),), on_stored)
 
-    def stored(self, number: int, holder: NodeId) -> None:
+    def on_persisted(self, number: int, holder: NodeId) -> None:
         """Record that a node has persisted a write, and finish the operation if the write is now
         committed.
         """
@@ -503,11 +505,11 @@ class MasterWrites:
             response = WriteResponse("ok", tuple(op.done), op.primaries, context, has_value)
             self._operations.finish(op, response, "ok")
 
-    def has_all(self, holder: NodeId, seq: int) -> None:
+    def on_persisted_through(self, holder: NodeId, seq: int) -> None:
         """Record that a node has persisted all writes up to `seq`."""
         for number, write in list(self._writes.items()):
             if write.seq <= seq and holder not in write.holders:
-                self.stored(number, holder)
+                self.on_persisted(number, holder)
 
     def _discard_write(self, number: int) -> None:
         """Discard a pending write that failed on this node's disk."""

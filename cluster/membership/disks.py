@@ -42,7 +42,7 @@ class ReplacedDisks:
     def names(self) -> tuple[NodeId, ...]:
         return tuple(sorted(self._previous_disks))
 
-    def learned(self, claim: Claim, old: Claim) -> None:
+    def on_claim_replaced(self, claim: Claim, old: Claim) -> None:
         """Update the tracked members after `claim` has replaced the member's record `old`."""
         name = claim.name
         if claim.forgotten:
@@ -53,7 +53,7 @@ class ReplacedDisks:
             self._previous_disks.setdefault(name, old.disk)
             self._recovered.discard(name)
 
-    def told_whole(self, name: NodeId) -> bool:
+    def mark_recovered(self, name: NodeId) -> bool:
         """Record that a member has recovered all of its data.
 
         If every tracked member has now recovered, stop tracking them and return True.
@@ -67,7 +67,7 @@ class ReplacedDisks:
         self._recovered.clear()
         return True
 
-    def remembered(self, claim: Claim) -> Claim:
+    def claim_to_persist(self, claim: Claim) -> Claim:
         """Return the claim to persist, which refers to the member's old disk while that disk is
         tracked.
         """
@@ -115,7 +115,7 @@ class DiskCommits:
             return 0
         return reported.earlier if reported.epoch == claim.epoch else reported.highest
 
-    def told(self, claim: Claim, commits: int) -> None:
+    def record_commits(self, claim: Claim, commits: int) -> None:
         """Record a commit count that a member reported."""
         reported = self._reported.get(claim.name)
         if reported is None or reported.disk != claim.disk:

@@ -52,7 +52,7 @@ def _decode_identity(blob: bytes | None) -> SavedIdentity | None:
         return None
 
 
-def in_words(cluster: str, identity: str) -> str:
+def format_cluster_name(cluster: str, identity: str) -> str:
     """Format a cluster's name and identity for use in a message."""
     if not identity:
         return f"{cluster} (an earlier release without a cluster ID)"
@@ -84,7 +84,7 @@ class ClusterIdentity:
             self._save()
         self._started_to_join = bool(event.seeds or event.joins)
         if self._started_to_join:
-            self.go_as_newcomer()
+            self.become_newcomer()
 
     def _save(self) -> None:
         saved = SavedIdentity(self._out.identity, self.before)
@@ -99,7 +99,7 @@ class ClusterIdentity:
         """Whether this node knows no other members, and so may still join any cluster."""
         return len(self._members.claims) == 1
 
-    def go_as_newcomer(self) -> None:
+    def become_newcomer(self) -> None:
         """Prepare to adopt the identity of the next cluster that responds, if this node has no
         peers.
         """
@@ -161,11 +161,11 @@ class ClusterIdentity:
         # The sender knows this node at this address, so this node is a member that lost its disk.
         return self.alone and claim_about_self.gossip == own.gossip
 
-    def refusal(self, packet: Packet) -> str:
+    def describe_rejection(self, packet: Packet) -> str:
         """Return a message that explains why a packet was rejected."""
         view, partitions = packet.body, self._out.config.ring.partitions
         if isinstance(view, PushPull) and view.partitions not in (0, partitions):
             return f"{packet.sender} has {view.partitions} partitions, but this cluster has {partitions}"
-        peer_cluster = in_words(packet.cluster, packet.identity)
-        own_cluster = in_words(self._out.config.cluster, self._out.identity)
+        peer_cluster = format_cluster_name(packet.cluster, packet.identity)
+        own_cluster = format_cluster_name(self._out.config.cluster, self._out.identity)
         return f"{packet.sender} belongs to cluster {peer_cluster}, but {self._out.name} belongs to {own_cluster}"

@@ -29,7 +29,7 @@ from cluster.membership.membership import Membership
 from cluster.messages import NOWHERE, Gossip, Packet, PushPull
 from cluster.outbox import Outbox
 
-QUIET_US = 200_000
+NOTICE_INTERVAL_US = 200_000
 """Minimum interval between corrective messages to the same peer, in microseconds."""
 
 
@@ -52,7 +52,7 @@ class ViewExchange:
         """
         self._reached_seeds: set[Address] = set()
         """Seeds that responded as a member that is known under another address."""
-        self._refused_at = -QUIET_US
+        self._refused_at = -NOTICE_INTERVAL_US
         self._partitions = out.config.ring.partitions
         self._notified_at: dict[NodeId, int] = {}
         self._refuted_at: dict[NodeId, int] = {}
@@ -81,7 +81,7 @@ class ViewExchange:
         for seed in self._unreached_seeds():
             self._push(NOBODY, seed)
 
-    def greet_all(self) -> None:
+    def announce_restart(self) -> None:
         """Announce a restart to the previously known members, up to `greetings_max` of them."""
         names = self._members.others(MemberState.REMOVED)
         if len(names) > self._config.greetings_max:
@@ -93,7 +93,7 @@ class ViewExchange:
         """Return whether this node was told to join a cluster that hasn't responded yet."""
         return any(map(self._is_unreached, self._join_targets))
 
-    def follow(self, seeds: tuple[Address, ...], *, sent: bool) -> None:
+    def update_seeds(self, seeds: tuple[Address, ...], *, sent: bool) -> None:
         """Join the configured seeds at their current addresses.
 
         Their previous addresses are discarded, because unrelated nodes may now be using them.
@@ -118,7 +118,7 @@ class ViewExchange:
 
     def _make_view(self, *, answer: bool, joins: bool, at: Address) -> PushPull:
         return PushPull(
-            self._members.whole_view(),
+            self._members.all_claims(),
             answer,
             joins,
             at,
@@ -164,9 +164,9 @@ class ViewExchange:
         if not self._members.leaving:
             self._reconnector.tick(self._unreached_seeds())
 
-    def met(self, name: NodeId) -> None:
+    def on_member_alive(self, name: NodeId) -> None:
         """Reset the reconnection backoff of a member that is alive."""
-        self._reconnector.sign_of_life(self._members.address(name))
+        self._reconnector.reset_backoff(self._members.address(name))
 
     def on_push_pull(self, body: PushPull, sender: NodeId, source: Address) -> None:
         """Merge a peer's member list. For a request, first respond with this node's unmerged list."""
@@ -183,7 +183,7 @@ class ViewExchange:
                 sender, source if sender_claim is None else sender_claim.gossip, "stream", view
             )
         elif self._shows_older_copy(body):
-            self._members.restored(sender)
+            self._members.halt_as_older_copy(sender)
             return
         else:
             if body.at in self._seeds:
@@ -192,10 +192,10 @@ class ViewExchange:
                 self._disks.checked_by.add(sender)
         self._members.founders.accept_view(body, sender)
         if sender_claim is not None:
-            self._disks.told(sender_claim, body.commits)
+            self._disks.record_commits(sender_claim, body.commits)
         for claim in body.claims:
             self._members.learn(claim, "gossip" if claim.name == sender else "pushpull", sender)
-        if body.whole and self._members.replaced.told_whole(sender):
+        if body.whole and self._members.replaced.mark_recovered(sender):
             self.on_all_whole()
 
     def _shows_older_copy(self, answer: PushPull) -> bool:
@@ -224,17 +224,17 @@ class ViewExchange:
     def refuse(self, packet: Packet, source: Address) -> None:
         """Respond to a push/pull from another cluster with this cluster's identity and no members."""
         is_request = isinstance(packet.body, PushPull) and not packet.body.answer
-        if is_request and self._out.now - self._refused_at >= QUIET_US:
+        if is_request and self._out.now - self._refused_at >= NOTICE_INTERVAL_US:
             self._refused_at = self._out.now
             answer = PushPull((), answer=True, partitions=self._partitions)
             self._out.send(packet.sender, source, "datagram", answer)
 
-    def tell_earlier_life(self, later: Claim, source: Address) -> None:
+    def notify_superseded(self, later: Claim, source: Address) -> None:
         """Notify a process that a newer process has taken its name, so that it halts."""
         if self._pass_rate_limit(self._notified_at, later.name):
             self._out.send(later.name, source, "datagram", Gossip(), claims=(later,))
 
-    def tell_forgotten(self, packet: Packet, known: Claim, source: Address) -> None:
+    def notify_forgotten(self, packet: Packet, known: Claim, source: Address) -> None:
         """Notify a node that an operator has declared it permanently lost, so that it halts.
 
         A joining node that hasn't adopted this cluster's identity accepts only push/pull responses.
@@ -245,9 +245,9 @@ class ViewExchange:
             answer = PushPull((known,), True, body.joins, partitions=self._partitions)
             self._out.send(packet.sender, address, "stream", answer)
         else:
-            self.tell_earlier_life(known, source)
+            self.notify_superseded(known, source)
 
-    def undead(self, sender: NodeId, epoch: int) -> None:
+    def notify_suspected(self, sender: NodeId, epoch: int) -> None:
         """Notify a sender that it is marked as suspect, dead or removed, so that it can refute
         that.
 
@@ -258,7 +258,7 @@ class ViewExchange:
             return
         if claim.state not in (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED):
             return
-        self._reconnector.sign_of_life(claim.gossip)
+        self._reconnector.reset_backoff(claim.gossip)
         if self._pass_rate_limit(self._notified_at, sender):
             self._out.send(sender, claim.gossip, "datagram", Gossip(), claims=(claim,))
 
@@ -273,7 +273,7 @@ class ViewExchange:
         """Return whether `QUIET_US` has passed since the last message to a peer. If so, record the
         time.
         """
-        if self._out.now - last_sent.get(name, -QUIET_US) < QUIET_US:
+        if self._out.now - last_sent.get(name, -NOTICE_INTERVAL_US) < NOTICE_INTERVAL_US:
             return False
         last_sent[name] = self._out.now
         return True
@@ -313,7 +313,7 @@ class Reconnector:
     def tick(self, unmet: list[Address]) -> None:
         """Retry the addresses that are due, including the seeds in `unmet`."""
         now = self._out.now
-        targets = {self._roster.claims[name].gossip: name for name in self._roster.gone()}
+        targets = {self._roster.claims[name].gossip: name for name in self._roster.dead_members()}
         for seed in unmet:
             targets.setdefault(seed, NOBODY)
         old = self._backoffs
@@ -331,7 +331,7 @@ class Reconnector:
             backoff.tries += 1
             self._push(targets[address], address)
 
-    def sign_of_life(self, address: Address) -> None:
+    def reset_backoff(self, address: Address) -> None:
         """Reset the backoff for an address at which a node responded."""
         if self._backoffs:
             self._backoffs.pop(address, None)

@@ -226,7 +226,7 @@ class MemberTable:
         """Return the sorted names of the other members whose state is `worst` or healthier."""
         return self._up_to[worst].all()
 
-    def gone(self) -> tuple[NodeId, ...]:
+    def dead_members(self) -> tuple[NodeId, ...]:
         """Return the sorted names of the dead and removed members, excluding members that left."""
         known, present = self.others(MemberState.REMOVED), self.others(MemberState.SUSPECT)
         if len(known) == len(present):
@@ -244,7 +244,7 @@ class MemberTable:
         """Return the name of the member with this gossip address, or None if there is none."""
         return self._name_by_address.get(address)
 
-    def whole(self) -> tuple[Claim, ...]:
+    def all_claims(self) -> tuple[Claim, ...]:
         """Return all claims, sorted by member name."""
         if self._view is None:
             self._view = tuple(claim for _, claim in sorted(self.claims.items()))

@@ -44,7 +44,7 @@ MEMBERS_MAX = 4_096
 """Maximum number of members that a node tracks, including dead and departed ones. At the limit, a
 new member replaces one that left after draining.
 """
-LEFT_FOR_US = 60 * SECOND
+LEFT_RETENTION_US = 60 * SECOND
 """Minimum time that a drained member is remembered after it leaves, in microseconds. It gives the
 departure time to reach every node.
 """
@@ -149,17 +149,17 @@ class Membership:
         """Return a short hash of all claims. Nodes with the same view have the same digest."""
         return self.roster.digest()
 
-    def fates(self) -> tuple[KnownMember, ...]:
+    def known_members(self) -> tuple[KnownMember, ...]:
         """Return the state of every known member, for a snapshot."""
         return tuple(
             KnownMember(c, self.since.get(c.name, 0), self.last_heard.get(c.name, 0))
-            for c in self.roster.whole()
+            for c in self.roster.all_claims()
         )
 
-    def whole_view(self) -> tuple[Claim, ...]:
-        return self.roster.whole()
+    def all_claims(self) -> tuple[Claim, ...]:
+        return self.roster.all_claims()
 
-    def answered(self, name: NodeId, took_us: int) -> None:
+    def record_round_trip(self, name: NodeId, took_us: int) -> None:
         """Record the round-trip time of a direct ping to a member."""
         self._round_trips[name] = took_us
 
@@ -170,20 +170,20 @@ class Membership:
 
     # --- incoming claims ----------------------------------------------------------------------
 
-    def hear(self, name: NodeId, epoch: int) -> None:
+    def record_contact(self, name: NodeId, epoch: int) -> None:
         """Record that a packet arrived directly from this boot of a member."""
         self._current_sender = name, epoch
         claim = self.claims.get(name)
         if claim is not None and claim.epoch == epoch:
             self.last_heard[name] = self._out.now
             if self.suspicions.refused_at:
-                self.suspicions.heard(name)
+                self.suspicions.clear_refusal(name)
 
     def note_commits(self, name: NodeId, commits: int) -> None:
         """Record the commit count that the sender of the current packet reports."""
         claim = self.claims.get(name)
         if commits and claim is not None and claim.epoch == self._current_sender[1]:
-            self.disks.told(claim, commits)
+            self.disks.record_commits(claim, commits)
 
     def learn(self, claim: Claim, via: Via, teller: NodeId) -> None:
         """Apply a claim from a peer if it is newer than the stored claim and is plausible."""
@@ -228,7 +228,7 @@ class Membership:
             if claim.state is MemberState.LEFT and claim.draining and not claim.forgotten
         ]
         since, name = min(left, default=(self._out.now, self.me))
-        if name == self.me or self._out.now - since < LEFT_FOR_US:
+        if name == self.me or self._out.now - since < LEFT_RETENTION_US:
             return False
         self._drop(name)
         return True
@@ -326,7 +326,7 @@ class Membership:
             kind="forgotten" if claim.forgotten else "newer-disk",
         )
 
-    def restored(self, teller: NodeId) -> None:
+    def halt_as_older_copy(self, teller: NodeId) -> None:
         """Halt this node because a peer has shown that its data directory is an older copy."""
         self._out.halt(
             f"{self.me}'s data directory is an older copy than the one that {teller} has "
@@ -341,12 +341,12 @@ class Membership:
     def _apply(self, claim: Claim, via: Via, source: NodeId) -> None:
         old = self.claims.get(claim.name)
         if old is not None:
-            self.replaced.learned(claim, old)
+            self.replaced.on_claim_replaced(claim, old)
         self._set(claim)
         self._out.emit(MemberChanged(claim, old.state if old else None, via, source))
         self.rumours.add(claim)
         if old is None or claim.epoch > old.epoch:
-            self.suspicions.heard(claim.name)
+            self.suspicions.clear_refusal(claim.name)
         if claim.state is MemberState.SUSPECT:
             self.suspicions.open(claim)
         else:
@@ -363,7 +363,7 @@ class Membership:
             self.on_forgotten()
         if claim.state is MemberState.ALIVE:
             if old is not None and MemberState.ALIVE < old.state < MemberState.LEFT:
-                self._flaps.returned(claim.name)
+                self._flaps.record_recovery(claim.name)
             self.on_alive(claim.name)
 
     def _trim_forgotten(self) -> None:
@@ -409,7 +409,7 @@ class Membership:
             self.suspicions.extend(name, 2 * self._config.probe_period_us)
             return
         dead = replace(claim, state=MemberState.DEAD, accuser=self.me)
-        self._out.because(self.suspicions.cause(name))
+        self._out.set_causes(self.suspicions.cause(name))
         self._apply(dead, "timer", self.me)
 
     # --- departure ----------------------------------------------------------------------------
@@ -445,7 +445,7 @@ class Membership:
             return "self"
         return "alive" if claim.state <= MemberState.SUSPECT else None
 
-    def unforgettable(self, name: NodeId) -> str:
+    def describe_forget_obstacle(self, name: NodeId) -> str:
         """Return the message for `find_forget_obstacle`, or an empty string if there is none."""
         match self.find_forget_obstacle(name):
             case "unknown":
@@ -504,7 +504,7 @@ class Membership:
         self._out.emit(MemberChanged(left, MemberState.ALIVE, "operator", self.me))
         self.rumours.add(left)
 
-    def began(self, disk: int) -> None:
+    def set_disk_epoch(self, disk: int) -> None:
         """Set the boot epoch in which this node's disk was first used, as reported to peers."""
         self._set(replace(self.own, disk=disk))
 
@@ -529,7 +529,7 @@ class Membership:
 
 CLAIM_BYTES_MIN: Final = 64
 """Lower bound for the size of a claim, in bytes. A packet with less free space is full."""
-MISFITS_MAX: Final = 8
+SKIPPED_CLAIMS_MAX: Final = 8
 """Number of consecutive claims that don't fit after which a packet is considered full."""
 
 
@@ -589,7 +589,7 @@ class Rumours:
         skipped = 0
         for bucket in self._by_send_count:
             for claim in bucket.values():
-                if free_bytes < CLAIM_BYTES_MIN or skipped >= MISFITS_MAX:
+                if free_bytes < CLAIM_BYTES_MIN or skipped >= SKIPPED_CLAIMS_MAX:
                     return claims
                 size = claim_size(claim)
                 if size > free_bytes:

@@ -26,7 +26,7 @@ from cluster.membership.membership import Membership
 from cluster.messages import Ack, Gossip, Nack, Ping, PingReq
 from cluster.outbox import Outbox
 
-PACKET_ROOM = 1_020
+PIGGYBACK_BYTES_MAX = 1_020
 """Bytes available for piggybacked claims in a 1,400-byte packet, after the envelope and the largest
 probe.
 """
@@ -102,7 +102,7 @@ class Prober:
         self._in_round.discard(first)
         return first
 
-    def newcomer(self, name: NodeId) -> None:
+    def add_to_round(self, name: NodeId) -> None:
         """Insert a new member into the current probe round at a random position."""
         if name not in self._in_round:
             self._in_round.add(name)
@@ -126,11 +126,11 @@ class Prober:
 
         After a refused connection, the time isn't scaled by this node's health score.
         """
-        if self._members.suspicions.testified(target):
+        if self._members.suspicions.recently_refused(target):
             return self._config.probe_period_us
         return self._health.probe_period_us
 
-    def refused(self, target: NodeId) -> None:
+    def on_connection_refused(self, target: NodeId) -> None:
         """Shorten a pending probe to the unscaled interval, because its target refused a
         connection.
         """
@@ -145,7 +145,9 @@ class Prober:
         is_suspected = claim is not None and claim.state is not MemberState.ALIVE
         claims = (claim,) if claim is not None and is_suspected and self._config.buddy else ()
         ping = Ping(number, target, self._members.disks.commits)
-        return self._out.send(target, address, "datagram", ping, claims=claims, room=PACKET_ROOM)
+        return self._out.send(
+            target, address, "datagram", ping, claims=claims, room=PIGGYBACK_BYTES_MAX
+        )
 
     # --- incoming messages and timeouts -------------------------------------------------------
 
@@ -154,7 +156,7 @@ class Prober:
         if ping.target == self._members.me:
             self._members.note_commits(sender, ping.commits)
             ack = Ack(ping.number, ping.target, self._members.disks.commits)
-            self._out.send(sender, source, "datagram", ack, room=PACKET_ROOM)
+            self._out.send(sender, source, "datagram", ack, room=PIGGYBACK_BYTES_MAX)
 
     def on_ping_req(self, request: PingReq, sender: NodeId) -> None:
         """Ping a member on behalf of a node that can't reach it."""
@@ -202,9 +204,9 @@ class Prober:
         self._out.cancel_timer(("probed", str(ack.number)))
         self._health.change(-1, "answered")
         if sender == ack.target:
-            self._members.answered(ack.target, self._out.now - probe.started)
+            self._members.record_round_trip(ack.target, self._out.now - probe.started)
         else:
-            self._members.hear(ack.target, probe.epoch)
+            self._members.record_contact(ack.target, probe.epoch)
 
     def _remove_probe(self, probe: Probe) -> None:
         del self._probes[probe.number]
@@ -236,7 +238,7 @@ class Prober:
         waited_us = self._out.now - probe.started
         missed = self._out.emit(ProbeMissed(probe.target, waited_us, selected), probe.cause)
         probe.cause = (missed.id,)
-        self._out.because(probe.cause)
+        self._out.set_causes(probe.cause)
         for helper in selected:
             self._out.send(
                 helper,
@@ -244,7 +246,7 @@ class Prober:
                 "datagram",
                 PingReq(number, probe.target, claim.gossip, self._config.nacks),
                 about=probe.target,
-                room=PACKET_ROOM,
+                room=PIGGYBACK_BYTES_MAX,
             )
 
     def probe_ended(self, number: int, late_us: int) -> None:
@@ -261,7 +263,7 @@ class Prober:
         if late_us > self._config.stall_us:
             self.probe(probe.target)
             return
-        self._out.because(probe.cause)
+        self._out.set_causes(probe.cause)
         self._update_local_health(probe)
         self._members.suspect(probe.target)
 
@@ -286,9 +288,9 @@ class Prober:
         for target in self._rng.sample(targets, fanout):
             if len(self._members.rumours) == 0:
                 return
-            self.tell(target)
+            self.send_gossip(target)
 
-    def tell(self, target: NodeId) -> None:
+    def send_gossip(self, target: NodeId) -> None:
         """Send a gossip packet with pending membership updates to one member."""
         address = self._members.address(target)
-        self._out.send(target, address, "datagram", Gossip(), room=PACKET_ROOM)
+        self._out.send(target, address, "datagram", Gossip(), room=PIGGYBACK_BYTES_MAX)

@@ -34,7 +34,7 @@ from cluster.facts import (
 from cluster.membership.members import Claim, MemberState, MemberTable, NodeId
 from cluster.outbox import Outbox
 
-REFUSED_FRESH_US = 3 * SECOND
+REFUSAL_VALID_US = 3 * SECOND
 """Time for which a refused connection counts as evidence of a crash, in microseconds."""
 
 
@@ -89,7 +89,7 @@ class Suspicions:
         """Start a suspicion of the member and incarnation in `claim`, and set its timer."""
         now = self._out.now
         accusers = {claim.accuser} if claim.accuser else set[NodeId]()
-        evidence: SuspicionEvidence = "refused" if self.testified(claim.name) else "silent"
+        evidence: SuspicionEvidence = "refused" if self.recently_refused(claim.name) else "silent"
         suspicion = _Suspicion(now, accusers, evidence, 0)
         suspicion.deadline = now + self._timeout_us(suspicion)
         self._active[claim.name] = suspicion
@@ -161,7 +161,7 @@ class Suspicions:
 
     # --- refused connections ------------------------------------------------------------------
 
-    def refused(self, name: NodeId) -> None:
+    def on_connection_refused(self, name: NodeId) -> None:
         """Record that a member refused a connection, and shorten any active suspicion of it."""
         self.refused_at[name] = self._out.now
         suspicion = self._active.get(name)
@@ -169,12 +169,12 @@ class Suspicions:
             suspicion.evidence = "refused"
             self._shorten_deadline(name, suspicion)
 
-    def testified(self, name: NodeId) -> bool:
+    def recently_refused(self, name: NodeId) -> bool:
         """Return whether a member recently refused a connection and has sent nothing since."""
         at = self.refused_at.get(name)
-        return at is not None and self._out.now - at <= REFUSED_FRESH_US
+        return at is not None and self._out.now - at <= REFUSAL_VALID_US
 
-    def heard(self, name: NodeId) -> None:
+    def clear_refusal(self, name: NodeId) -> None:
         """Clear a member's refused connection, because the member has sent a packet or restarted."""
         if self.refused_at:
             self.refused_at.pop(name, None)
@@ -204,7 +204,7 @@ class LocalHealth:
         if self.score != old:
             self._out.emit(HealthChanged(old, self.score, why))
 
-    def measured(self, lag_us: int) -> None:
+    def record_timer_lag(self, lag_us: int) -> None:
         """Raise the score if the driver's longest recent timer delay exceeds `health_lag_us`."""
         if lag_us > self._config.health_lag_us:
             self.change(+1, "late")
@@ -236,7 +236,7 @@ class FlapCounter:
         self._window_us = config.flap_window_us
         self._recoveries: dict[NodeId, deque[int]] = {}
 
-    def returned(self, name: NodeId) -> None:
+    def record_recovery(self, name: NodeId) -> None:
         """Record that a suspect, dead or removed member is alive again, and report it if it is
         flapping.
         """

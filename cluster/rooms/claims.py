@@ -62,7 +62,7 @@ from cluster.rooms.runner import (
     QueuedMessage,
     RoomProcess,
     RoomRunner,
-    expired,
+    pop_expired,
 )
 from cluster.rooms.user_rooms import UserRooms, refusal_for
 from cluster.snapshot import RoomRow
@@ -313,7 +313,7 @@ class RoomClaims:
         if process is not None and highest <= process.token:
             return False
         handed_off = any(g.give.token == highest for g in claim.givers)
-        if handed_off or not self._runner.homes.lives(highest):
+        if handed_off or not self._runner.homes.might_be_running(highest):
             return False
         # If the holder is unreachable, claim the room anyway after `bring_us`. The fencing token
         # makes a second process harmless, and an unavailable room is worse.
@@ -327,7 +327,7 @@ class RoomClaims:
         body = RoomRecall(claim.name, highest)
         self._out.send(holder, self._members.address(holder), "stream", body)
 
-    def gone(self, name: str, token: Token) -> None:
+    def on_room_gone(self, name: str, token: Token) -> None:
         """Handle a response that the holder of `token` doesn't run the room."""
         claim = self.open.get(name)
         if claim is not None and claim.step == "bringing":
@@ -335,7 +335,7 @@ class RoomClaims:
             claim.number += 1
             self._read_record(claim)
 
-    def given(self, given: ReceivedRoom) -> None:
+    def on_handoff(self, given: ReceivedRoom) -> None:
         """Handle a room handoff from another node, whether or not this node requested it."""
         name = given.give.room
         claim = self.open.get(name)
@@ -597,7 +597,7 @@ class RoomClaims:
         if isinstance(claimed.behaviour, JsonBehaviour):
             process.pending = PendingCallbacks(claimed.behaviour)
         process.taken = max([g.give.token for g in claimed.givers], default=NO_TOKEN)
-        self._runner.learn(process, response)
+        self._runner.update_context(process, response)
         del self.open[claim.name]
         self._active.discard(claim.name)
         self._runner.running[claim.name] = process
@@ -634,10 +634,10 @@ class RoomClaims:
         highest = max((c.token for c in rivals), default=NO_TOKEN)
         for rival in rivals:
             if is_built_in and rival.state is not None:
-                process.absorb(rival.state)
+                process.merge_state(rival.state)
         for received in claim.givers:
             if is_built_in:
-                process.absorb(received.give.state)
+                process.merge_state(received.give.state)
             process.context = join_contexts(process.context, received.give.context)
         process.reread, process.beyond = False, {}
         # If this process was handed off, the receiver might still acknowledge it. A new token
@@ -667,7 +667,7 @@ class RoomClaims:
         # Reject messages before their senders time out, so that the outcome is known.
         cutoff = now - self._config.call_timeout_us + 5 * self._config.tick_us
         for claim in list(self.open.values()):
-            for message in expired(claim.queue, cutoff):
+            for message in pop_expired(claim.queue, cutoff):
                 reason = claim.trouble or "its process has not started yet"
                 refusal = Refusal(503, "not started", f"not applied: {claim.name}: {reason}"[:256])
                 self._runner.answer(message.caller, refusal)

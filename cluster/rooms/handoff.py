@@ -46,7 +46,7 @@ class Handoffs:
         again.
         """
 
-    def want(self, process: RoomProcess) -> None:
+    def enqueue(self, process: RoomProcess) -> None:
         """Queue a room to be handed off."""
         if process.name not in self._moving:
             self._queued.setdefault(process.name)
@@ -62,7 +62,7 @@ class Handoffs:
                     self._redirect(process, home)
             elif home not in (own_name, None):
                 self._queued[process.name] = None
-        self.pump()
+        self.start_queued()
 
     def _redirect(self, process: RoomProcess, home: NodeId | None) -> None:
         """Redirect a handoff whose receiver is no longer the room's home, or cancel it if there is
@@ -81,7 +81,7 @@ class Handoffs:
             process.to = home
             self._send_state(process)
 
-    def pump(self) -> bool:
+    def start_queued(self) -> bool:
         """Start as many handoffs as the limits allow. Return whether any handoff is in progress or
         queued.
         """
@@ -110,7 +110,7 @@ class Handoffs:
         if not process.writing:
             self._send_state(process)
 
-    def written(self, process: RoomProcess) -> None:
+    def on_checkpoint_written(self, process: RoomProcess) -> None:
         """Send the state of a moving room now that its checkpoint has finished."""
         if process.status == "moving" and not process.given_at:
             self._send_state(process)
@@ -140,7 +140,7 @@ class Handoffs:
 
     # --- acknowledgements -----------------------------------------------------------------------
 
-    def taken(self, body: RoomHandoffAck, sender: NodeId) -> None:
+    def on_ack(self, body: RoomHandoffAck, sender: NodeId) -> None:
         """Handle the receiver's acknowledgement or rejection of a handoff."""
         process = self._moving.get(body.room)
         if process is None or process.to != sender or process.token != body.token:
@@ -152,7 +152,7 @@ class Handoffs:
         if body.by == NO_TOKEN:
             self._runner.remove(process, "closed", f"after it moved to {sender}")
             self._redirect_queued(process, sender)
-            self.pump()
+            self.start_queued()
             return
         out, waiters = self._out, process.waiting
         # The receiver has persisted the state on W replicas, so the pending replies are safe to
@@ -171,7 +171,7 @@ class Handoffs:
         )
         self._runner.remove(process, "lost" if body.twin else "moved", f"to {sender}")
         self._redirect_queued(process, sender)
-        self.pump()
+        self.start_queued()
 
     def _redirect_queued(self, process: RoomProcess, to: NodeId) -> None:
         """Redirect the requests that arrived during the move to the room's new node."""
@@ -202,4 +202,4 @@ class Handoffs:
                 self._redirect(process, self._runner.homes.home(process.name))
             elif process.given_at and now - process.given_at >= self._config.move_timeout_us:
                 self._send_state(process)
-        return self.pump()
+        return self.start_queued()

@@ -31,7 +31,7 @@ from cluster.rooms.behaviour import (
 )
 from cluster.undecodable import UNDECODABLE
 
-REMEMBERED: Final = 2
+REMEMBERED_QUESTIONS: Final = 2
 """Number of recent questions for which the room stores who answered, to detect duplicates. The
 current and the previous question are enough, because clients retry within the duration of one
 question. Each question costs about 4 bytes per player.
@@ -187,7 +187,7 @@ def _keep_latest(given: dict[int, dict[str, bool]]) -> dict[int, dict[str, bool]
     """Return the entries with the highest question numbers. Choosing by number keeps merges
     commutative.
     """
-    return {number: given[number] for number in sorted(given)[-REMEMBERED:]}
+    return {number: given[number] for number in sorted(given)[-REMEMBERED_QUESTIONS:]}
 
 
 class _PackedLedger(Struct, frozen=True, array_like=True):
@@ -597,7 +597,7 @@ def answer(player: int) -> bytes:
     return b'{"answer": {"player": "player %d", "question": %d, "choice": 0}}' % (player, NUMBER)
 
 
-def counted(reply: bytes) -> bool:
+def is_answer_counted(reply: bytes) -> bool:
     """Return whether a quiz room's reply confirms that an answer was counted."""
     try:
         _answer_reply_decoder.decode(reply)
@@ -606,7 +606,7 @@ def counted(reply: bytes) -> bool:
     return True
 
 
-def held(reply: bytes) -> int:
+def parse_answer_count(reply: bytes) -> int:
     """Return the number of answers in a quiz room's reply to `COUNT`, or -1 if the reply is
     invalid.
     """

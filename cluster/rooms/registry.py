@@ -74,7 +74,9 @@ class RoomHomes:
         for name in owners:
             if name == self._members.me or self.reachable(name):
                 return name
-        fallbacks = self._placement.ring.ranking(partition) if self._placement.spares else ()
+        fallbacks = (
+            self._placement.ring.ranking(partition) if self._placement.uses_fallbacks else ()
+        )
         for name in fallbacks:
             if name == self._members.me or self.reachable(name):
                 return name
@@ -85,7 +87,7 @@ class RoomHomes:
         state = self._members.state(name)
         return state is not None and state <= SUSPECT
 
-    def lives(self, token: Token) -> bool:
+    def might_be_running(self, token: Token) -> bool:
         """Return whether the process that claimed `token` might still be running, because its node
         is reachable and hasn't restarted.
         """
@@ -117,7 +119,7 @@ class RoomRegistry:
         from it.
         """
 
-    def changed(self, partition: int, key: bytes, record: Record | None) -> str | None:
+    def on_record_changed(self, partition: int, key: bytes, record: Record | None) -> str | None:
         """Update the index after a record has changed, or has been removed if `record` is None.
         Return the room's name, or None if the key isn't a room key.
         """
@@ -141,7 +143,7 @@ class RoomRegistry:
         known = self.known.get(room)
         return known.token if known is not None else NO_TOKEN
 
-    def read_on(self) -> bool:
+    def scan_next_page(self) -> bool:
         """Scan the next page of records on disk. Return False if the scan is complete."""
         partition, after = self._scan_position
         while partition < self._partitions and not self._records.keys(partition):
@@ -152,7 +154,7 @@ class RoomRegistry:
         for key, record in page:
             room = room_of(key)
             if room is not None and room not in self.known:
-                self.changed(partition, key, record)
+                self.on_record_changed(partition, key, record)
         self._scan_position = (partition, page[-1][0]) if page else (partition + 1, b"")
         return True
 

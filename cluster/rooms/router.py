@@ -78,7 +78,7 @@ HOPS_MAX = 8
 """Number of redirects after which a call pauses before it is sent again, because the nodes' views
 evidently differ.
 """
-SAME_EVERYWHERE = (400, 413)
+INVALID_CALL_STATUSES = (400, 413)
 """Status codes for an invalid call, which every node would reject in the same way."""
 FENCES_MAX = 20_000
 SURVEYS_MAX = 64
@@ -142,7 +142,7 @@ class RoomRouter:
 
     # --- calls ----------------------------------------------------------------------------------
 
-    def ask(self, request_id: RequestId, request: RoomRequest) -> None:
+    def submit_call(self, request_id: RequestId, request: RoomRequest) -> None:
         refusal = self._check_request(request)
         if refusal is not None:
             self._out.reply(request_id, refusal)
@@ -182,7 +182,7 @@ class RoomRouter:
         body = RoomAsk(number, call.request, fence, min(call.hops, HOPS_MAX))
         self._out.send(home, self._members.address(home), "stream", body)
 
-    def answered(self, number: int, response: RoomResponse | Refusal) -> None:
+    def on_call_response(self, number: int, response: RoomResponse | Refusal) -> None:
         """Handle the response to a call, which comes from the room or from a node that doesn't run
         it.
         """
@@ -196,7 +196,7 @@ class RoomRouter:
         if (
             call.doubted
             and isinstance(response, Refusal)
-            and response.status not in SAME_EVERYWHERE
+            and response.status not in INVALID_CALL_STATUSES
         ):
             # This attempt wasn't applied, but an earlier one might have been.
             detail = f"the outcome is unknown, and a retry failed: {response.detail}"
@@ -267,7 +267,7 @@ class RoomRouter:
 
     # --- listing rooms --------------------------------------------------------------------------
 
-    def survey(self, request_id: RequestId) -> None:
+    def list_cluster_rooms(self, request_id: RequestId) -> None:
         if len(self._surveys) >= SURVEYS_MAX:
             detail = "too many requests for the room list are pending. Try again later"
             self._out.reply(request_id, Refusal(503, "overload", detail))
@@ -285,7 +285,7 @@ class RoomRouter:
         if not others:
             self._finish_survey(survey)
 
-    def told(self, number: int, rows: tuple[RoomRow, ...], sender: NodeId) -> None:
+    def on_room_list(self, number: int, rows: tuple[RoomRow, ...], sender: NodeId) -> None:
         survey = self._surveys.get(number)
         if survey is None or sender not in survey.silent:
             return
@@ -321,7 +321,7 @@ RoomMessage = (
     | RoomWatch
 )
 TICK = ("rooms", "tick")
-LOOK = ("rooms", "look")
+REVIEW_TIMER = ("rooms", "look")
 SCAN = ("rooms", "scan")
 
 
@@ -366,9 +366,9 @@ class RoomService:
             message.caller, message.request, NO_TOKEN
         )
         runner.on_rival = self._resolve_conflict
-        runner.on_written = self.handoffs.written
+        runner.on_written = self.handoffs.on_checkpoint_written
         runner.on_publish = lambda room, payload: topics.announce(room_topic(room), payload)
-        runner.on_local = self.router.answered
+        runner.on_local = self.router.on_call_response
         self.handoffs.on_lost = lambda process: self.claims.start(process.name, "merged")
         self._topics = topics
         self._watch_due = 0
@@ -405,9 +405,9 @@ class RoomService:
                 self._jobs.on_timer()
                 self._schedule_tick()
             case ["scan"]:
-                if self.registry.read_on():
+                if self.registry.scan_next_page():
                     self._out.set_timer(SCAN, self._out.now)
-                self.look()
+                self.schedule_review()
             case _:
                 pass
 
@@ -424,7 +424,7 @@ class RoomService:
         if any(busy):
             self._schedule_tick()
 
-    def listened(self) -> None:
+    def on_subscribers_changed(self) -> None:
         """Handle a change in the subscribers of a topic on this node."""
         self._watch_due = 0
         self._send_watches()
@@ -454,11 +454,11 @@ class RoomService:
             self._ticking = True
             self._out.set_timer(TICK, self._out.now + self._config.tick_us)
 
-    def look(self) -> None:
+    def schedule_review(self) -> None:
         """Schedule a review of which rooms should run on this node, to run after the current input."""
         if not self._review_scheduled and (self.registry.known or self.running):
             self._review_scheduled = True
-            self._out.set_timer(LOOK, self._out.now)
+            self._out.set_timer(REVIEW_TIMER, self._out.now)
 
     def _review_placement(self) -> None:
         own_name = self._out.name
@@ -480,12 +480,12 @@ class RoomService:
         """Handle a change to a record on this node's disk. `record` is None if the record was
         removed.
         """
-        name = self.registry.changed(partition, key, record)
+        name = self.registry.on_record_changed(partition, key, record)
         if name is None or record is None:
             return
         process = self.running.get(name)
         if process is None:
-            self.look()
+            self.schedule_review()
             return
         context = process.context
         unseen = [s for s in record.versions.siblings if context.get(s.actor, 0) < s.counter]
@@ -493,7 +493,7 @@ class RoomService:
             (c := decode_checkpoint(s)) is not None and c.token != process.token for s in unseen
         ):
             self._conflicts.setdefault(name)
-            self.look()
+            self.schedule_review()
 
     # --- requests -------------------------------------------------------------------------------
 
@@ -506,10 +506,10 @@ class RoomService:
             )
             self._out.reply(request_id, Refusal(409, "no rooms", detail))
         elif isinstance(request, RoomsQuery):
-            self.router.survey(request_id)
+            self.router.list_cluster_rooms(request_id)
             self._schedule_tick()
         else:
-            self.router.ask(request_id, request)
+            self.router.submit_call(request_id, request)
             self._schedule_tick()
 
     def on_worker_report(self, request_id: RequestId, report: WorkerReport) -> None:
@@ -557,20 +557,20 @@ class RoomService:
 
     # --- messages from other nodes --------------------------------------------------------------
 
-    def heard(self, body: RoomMessage, sender: NodeId) -> None:
+    def on_message(self, body: RoomMessage, sender: NodeId) -> None:
         match body:
             case RoomAsk(number, request, fence, _):
                 self._on_remote_call(Caller(number, sender), request, fence)
             case RoomAnswer(number, response):
-                self.router.answered(number, response)
+                self.router.on_call_response(number, response)
             case RoomHandoff():
                 self._on_handoff(body, sender)
             case RoomHandoffAck():
-                self.handoffs.taken(body, sender)
+                self.handoffs.on_ack(body, sender)
             case RoomRecall(room, token):
                 self._on_recall(room, token, sender)
             case RoomNotHere(room, token):
-                self.claims.gone(room, token)
+                self.claims.on_room_gone(room, token)
             case RoomWatch(room):
                 self._on_watch(room)
                 return
@@ -578,7 +578,7 @@ class RoomService:
                 survey = RoomListAnswer(number, tuple(self.rows()))
                 self._out.send(sender, self._members.address(sender), "stream", survey)
             case RoomListAnswer(number, rows):
-                self.router.told(number, rows, sender)
+                self.router.on_room_list(number, rows, sender)
         self._schedule_tick()
 
     def _on_remote_call(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
@@ -603,7 +603,7 @@ class RoomService:
             ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
             self._out.send(sender, self._members.address(sender), "stream", ack)
             return
-        self.claims.given(ReceivedRoom(handoff, sender))
+        self.claims.on_handoff(ReceivedRoom(handoff, sender))
 
     def _on_recall(self, room: str, token: Token, sender: NodeId) -> None:
         process = self.running.get(room)
@@ -613,8 +613,8 @@ class RoomService:
                 not_here = RoomNotHere(room, token)
                 self._out.send(sender, self._members.address(sender), "stream", not_here)
         elif self.homes.home(room) == sender:
-            self.handoffs.want(process)
-            self.handoffs.pump()
+            self.handoffs.enqueue(process)
+            self.handoffs.start_queued()
         # Otherwise, the nodes' views differ. That lasts until one view changes or the room is
         # claimed with a higher token.
 
@@ -629,7 +629,7 @@ class RoomService:
         if self.homes.home(process.name) in (self._out.name, None):
             self.claims.start(process.name, "merged")
         else:
-            self.handoffs.want(process)
+            self.handoffs.enqueue(process)
         self._schedule_tick()
 
     def _fence_and_resolve(self, process: RoomProcess, by: Token) -> None:
@@ -650,7 +650,7 @@ class RoomService:
         name, queue = process.name, tuple(process.queue)
         process.queue.clear()
         if process.keep == "heir":
-            self._heirs.left(name, process.token, process.state)
+            self._heirs.store_state(name, process.token, process.state)
         self.runner.remove(process, "crashed", crash_message)
         self.handoffs.forget(process)
         if process.pending is not None:
@@ -674,7 +674,7 @@ class RoomService:
         start_reason: Literal["crashed", "escalated"],
         queue: tuple[QueuedMessage, ...],
     ) -> None:
-        inherited = self._heirs.handed(process.name)
+        inherited = self._heirs.take_state(process.name)
         heir = inherited.state if inherited is not None else None
         self.claims.start(process.name, start_reason, messages=queue, heir=heir)
 
@@ -691,7 +691,7 @@ class RoomService:
         )
         for process in children:
             if process.keep == "heir":
-                self._heirs.left(process.name, process.token, process.state)
+                self._heirs.store_state(process.name, process.token, process.state)
             waiting = tuple(process.queue)
             process.queue.clear()
             self.runner.remove(process, "escalated", f"{crashed.name} crashed too often")
@@ -780,7 +780,7 @@ class RoomService:
     def tally(self) -> RoomCounts:
         return self.runner.tally(len(self.claims.rows()))
 
-    def left(self) -> str:
+    def describe_pending_handoff(self) -> str:
         """Describe the room handoff that a leaving node is waiting for. Return an empty string if
         no rooms run here.
         """

@@ -186,7 +186,7 @@ class StateHeirs(Generic[S]):
     def __len__(self) -> int:
         return len(self._states)
 
-    def left(self, room: str, token: Token, state: S) -> bool:
+    def store_state(self, room: str, token: Token, state: S) -> bool:
         """Store the state of a crashed process. Return False if the store is full or has a state
         with a higher token.
         """
@@ -198,7 +198,7 @@ class StateHeirs(Generic[S]):
         self._states[room] = InheritedState(token, state)
         return True
 
-    def handed(self, room: str) -> InheritedState[S] | None:
+    def take_state(self, room: str) -> InheritedState[S] | None:
         """Remove and return the stored state of a room, or return None if there is none."""
         return self._states.pop(room, None)
 
@@ -330,7 +330,7 @@ class RoomProcess(Struct):
     def load(self) -> int:
         return len(self.queue) + len(self.waiting) + len(self.under_way)
 
-    def moment(self, now: int) -> CallbackContext:
+    def callback_context(self, now: int) -> CallbackContext:
         return CallbackContext(now, self.name, self.token.actor)
 
     def step(self, message: QueuedMessage, now: int) -> CallbackResult[Any]:
@@ -342,7 +342,7 @@ class RoomProcess(Struct):
             if message.request.act == "cast"
             else self.behaviour.handle_call
         )
-        return run(self.state, message.request.message, self.moment(now))
+        return run(self.state, message.request.message, self.callback_context(now))
 
     def blob(self) -> bytes:
         return self.behaviour.checkpoint(self.state)
@@ -352,7 +352,7 @@ class RoomProcess(Struct):
         name = self.behaviour.name
         return Checkpoint(name, self.keep, self.token, self.argument, state, failed, reason)
 
-    def absorb(self, blob: bytes) -> None:
+    def merge_state(self, blob: bytes) -> None:
         """Merge the serialized state of another process of the same room into this process's state."""
         try:
             other = self.behaviour.restored(blob)
@@ -377,7 +377,7 @@ class RoomProcess(Struct):
         )
 
 
-def expired(messages: deque[QueuedMessage], before: int) -> list[QueuedMessage]:
+def pop_expired(messages: deque[QueuedMessage], before: int) -> list[QueuedMessage]:
     """Remove and return the queued messages that arrived before the time `before`."""
     removed: list[QueuedMessage] = []
     while messages and messages[0].at < before:
@@ -472,7 +472,7 @@ class RoomRunner:
             response = RoomResponse(waiter.reply, self._out.name, process.token)
             self.answer(waiter.caller, response)
 
-    def has_room(self, process: RoomProcess) -> bool:
+    def has_mailbox_space(self, process: RoomProcess) -> bool:
         return process.load < self.config.mailbox_max
 
     def refuse_full(self, caller: Caller, room: str) -> None:
@@ -489,7 +489,7 @@ class RoomRunner:
         """Handle a message, or queue it until the room is serving. Reject it if the mailbox is
         full.
         """
-        if not self.has_room(process):
+        if not self.has_mailbox_space(process):
             self.refuse_full(message.caller, process.name)
         elif process.pending is not None:
             process.queue.append(message)
@@ -534,11 +534,11 @@ class RoomRunner:
             process.pending.awake = True
             return
         try:
-            result = process.behaviour.awake(process.state, process.moment(self._out.now))
+            result = process.behaviour.awake(process.state, process.callback_context(self._out.now))
         except Exception as error:  # A bug in a behaviour crashes only its room.
             self.on_crash(process, _crash_message(error))
             return
-        self.take(process, result)
+        self.apply_result(process, result)
 
     def _acknowledge_handoffs(self, process: RoomProcess) -> None:
         """Acknowledge the handoffs that were merged into the process, now that its state is
@@ -572,7 +572,7 @@ class RoomRunner:
             self.answer(message.caller, Refusal(500, "crashed", f"not applied: {detail}"))
             self.on_crash(process, detail)
             return
-        self.take(process, result)
+        self.apply_result(process, result)
         self.acknowledge(process, message, result.reply)
 
     def acknowledge(self, process: RoomProcess, message: QueuedMessage, reply: bytes) -> None:
@@ -586,7 +586,7 @@ class RoomRunner:
         else:
             self._reply(process, [waiter])
 
-    def take(self, process: RoomProcess, step: CallbackResult[object]) -> None:
+    def apply_result(self, process: RoomProcess, step: CallbackResult[object]) -> None:
         process.state = step.state
         for timer in step.wakes:
             key = ("room", process.name, timer.word)
@@ -621,12 +621,12 @@ class RoomRunner:
             return
         try:
             result = process.behaviour.handle_info(
-                process.state, word, process.moment(self._out.now)
+                process.state, word, process.callback_context(self._out.now)
             )
         except Exception as error:  # A bug in a behaviour crashes only its room.
             self.on_crash(process, _crash_message(error))
             return
-        self.take(process, result)
+        self.apply_result(process, result)
         self.flush(process)
 
     # --- checkpoints ----------------------------------------------------------------------------
@@ -701,7 +701,7 @@ class RoomRunner:
         else:
             self._checkpoints += 1
             process.safe, process.size = state, size
-            self.learn(process, response)
+            self.update_context(process, response)
             process.tries = process.retry_at = 0
             if not stored and process.token == token:
                 process.stored = True
@@ -727,7 +727,7 @@ class RoomRunner:
         # These replies keep waiting, because the next checkpoint also covers them.
         process.waiting[:0] = waiters
         if isinstance(response, WriteResponse):
-            self.learn(process, response)
+            self.update_context(process, response)
         if isinstance(response, Refusal) and response.status == 409:
             process.floor = max(process.floor, read_fence(response.fence, response.detail))
             process.reread = True
@@ -739,7 +739,7 @@ class RoomRunner:
         if process.closer is not None:
             self._close(process)
 
-    def learn(self, process: RoomProcess, response: WriteResponse) -> None:
+    def update_context(self, process: RoomProcess, response: WriteResponse) -> None:
         """Update the process's causal context from the response to a write.
 
         If the record has siblings or the outcome is unknown, the response's context can cover
@@ -834,7 +834,7 @@ class RoomRunner:
             if idle and not (process.load or process.dirty or process.events):
                 continue
             busy = True
-            for message in expired(process.queue, cutoff):
+            for message in pop_expired(process.queue, cutoff):
                 self.answer(message.caller, UNKNOWN_OUTCOME)
             timed_out = [w for w in process.waiting if w.at < cutoff]
             if timed_out:

@@ -132,7 +132,7 @@ class UserRooms:
             pending.message = process.queue[0]
             request = pending.message.request
             callback, argument = "cast" if request.act == "cast" else "call", request.message
-        context, limit = process.moment(self._out.now), self._state_limit(process.keep)
+        context, limit = process.callback_context(self._out.now), self._state_limit(process.keep)
         return RoomJob(pending.behaviour.name, callback, context, (process.state,), limit, argument)
 
     def _on_job_result(
@@ -168,7 +168,7 @@ class UserRooms:
                 pending.reminders.pop(name, None)
             state = process.state if result.state is None else result.state
             timers = tuple(RoomTimer(name, after_us) for name, after_us in result.reminders)
-            self._runner.take(process, CallbackResult(state, b"", timers, result.events))
+            self._runner.apply_result(process, CallbackResult(state, b"", timers, result.events))
             if job.callback != "awake":
                 self.failures.record_success(process.name, self._out.now)
             if message is not None:

@@ -102,7 +102,7 @@ def lock_directory(path: Path) -> int:
     return descriptor
 
 
-def may_grow(path: Path, size: int) -> bool:
+def can_file_grow(path: Path, size: int) -> bool:
     """Return whether the file could grow by `size` bytes.
 
     The check writes that many bytes to a temporary file, at the offset where `path` ends.
@@ -122,7 +122,7 @@ def may_grow(path: Path, size: int) -> bool:
     return True
 
 
-def in_use(path: Path) -> str:
+def describe_lock_conflict(path: Path) -> str:
     """Return an error message if another process has locked the directory, or "" otherwise.
 
     This check creates no files and keeps no lock, so it is safe to run before a node starts.
@@ -175,7 +175,7 @@ def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
     return identity
 
 
-def begin_after(path: Path, held: Identity, epoch: int) -> None:
+def raise_epoch(path: Path, held: Identity, epoch: int) -> None:
     """Persist `epoch` so that the next boot uses a higher one.
 
     A write error is ignored, because the node's peers will report the epoch again.

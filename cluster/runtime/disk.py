@@ -39,12 +39,12 @@ from cluster.runtime import clock
 from cluster.runtime.datadir import (
     Identity,
     StoreError,
-    begin_after,
+    can_file_grow,
     claim_directory,
     classify_os_error,
     lock_directory,
     mark_older_copy,
-    may_grow,
+    raise_epoch,
 )
 from cluster.store.versions import EMPTY, POSITION_BYTES, Record, leaf_range, position
 from cluster.undecodable import UNDECODABLE
@@ -128,9 +128,9 @@ class StoredHint(Struct, frozen=True, array_like=True):
     at: int
 
 
-KEPT_MAX: Final = 16_384
+CACHE_RECORDS_MAX: Final = 16_384
 """Maximum number of records in the cache. The cache is cleared when it is full."""
-KEPT_BYTES_MAX: Final = 1_024
+CACHE_VALUE_BYTES_MAX: Final = 1_024
 """Maximum size of a cached value, in bytes."""
 
 NOT_QUEUED: Final = StoredRecord(b"", Record(EMPTY))
@@ -211,17 +211,17 @@ MAP_BYTES: Final = 1 << 30
 FULL_BYTES: Final = 1 << 20
 """Threshold of free space in bytes, below which a failed commit is attributed to a full disk."""
 MAP_BYTES_MAX: Final = 1 << 40
-QUIET_US: Final = 180_000_000
+WRITE_ERROR_EXPIRY_US: Final = 180_000_000
 """Time after a rejected write until a smaller successful write may clear the error. Anti-entropy
 retries the rejected write sooner than this.
 """
 
-LOOK_US: Final = 1_000_000
+FILE_CHECK_INTERVAL_US: Final = 1_000_000
 """Interval between checks that the data file still exists, even if there are no writes."""
 PROBE_US: Final = 10_000_000
 """Interval between probes that test whether the disk would now accept a rejected write."""
 
-ROTTEN_MAX: Final = 65_536
+CORRUPT_KEYS_MAX: Final = 65_536
 """Maximum number of corrupt database keys to track. Further corrupt keys are not reported."""
 OnDamage = Callable[[CorruptionKind, int, int], None]
 """Callback that receives the kind of corrupt data, its partition (-1 if unknown) and a count."""
@@ -230,15 +230,15 @@ Wake = Callable[[Callable[[], None]], object]
 Later = Callable[[float, Callable[[], None]], object]
 """Schedules a function after a delay in seconds, like `loop.call_later`."""
 
-CROWD: Final = 4
+COMMIT_DELAY_WRITES_MIN: Final = 4
 """Minimum number of writes in a commit that delays the next one, like PostgreSQL's
 `commit_siblings`.
 """
-GATHERING: Final = 5
+COMMIT_DELAY_FACTOR: Final = 5
 """Commit delay as a multiple of the previous commit's CPU time. Waiting pays off because a commit
 of twenty records writes few more pages than a commit of ten.
 """
-GATHERING_MAX_S: Final = 0.005
+COMMIT_DELAY_MAX_S: Final = 0.005
 
 
 class Store:
@@ -331,11 +331,11 @@ class Store:
             self._commit_scheduled = True
             soon(self._commit)
 
-    def begin_after(self, epoch: int) -> None:
+    def raise_epoch(self, epoch: int) -> None:
         """Persist `epoch`, which an earlier boot used, so that the next boot uses a higher one."""
-        begin_after(self._path, self.identity, epoch)
+        raise_epoch(self._path, self.identity, epoch)
 
-    def retire(self) -> None:
+    def mark_stale(self) -> None:
         """Mark the data directory as a stale copy, so that the node refuses to start from it."""
         mark_older_copy(self._path)
 
@@ -420,10 +420,10 @@ class Store:
 
     def _cache_record(self, key: tuple[int, bytes], record: Record) -> None:
         cache, siblings = self._cache, record.versions.siblings
-        if len(siblings) != 1 or len(siblings[0].value or b"") > KEPT_BYTES_MAX:
+        if len(siblings) != 1 or len(siblings[0].value or b"") > CACHE_VALUE_BYTES_MAX:
             cache.pop(key, None)
             return
-        if len(cache) >= KEPT_MAX:
+        if len(cache) >= CACHE_RECORDS_MAX:
             cache.clear()
         cache[key] = record
 
@@ -450,12 +450,13 @@ class Store:
         self._committing = None
         self.bytes_written += batch.written
         if self._write_error and (
-            batch.written >= self._refused_bytes or clock.now() - self._refused_at > QUIET_US
+            batch.written >= self._refused_bytes
+            or clock.now() - self._refused_at > WRITE_ERROR_EXPIRY_US
         ):
             self._write_error, self._refused_bytes = "", 0
-        if self._later is not None and len(batch.tokens) >= CROWD:
+        if self._later is not None and len(batch.tokens) >= COMMIT_DELAY_WRITES_MIN:
             self._commit_scheduled = True
-            self._later(min(GATHERING * batch.took_s, GATHERING_MAX_S), self._commit)
+            self._later(min(COMMIT_DELAY_FACTOR * batch.took_s, COMMIT_DELAY_MAX_S), self._commit)
         else:
             self._commit()
         if batch.tokens:
@@ -549,7 +550,7 @@ class Store:
         An error is reported while the data file is missing, while the disk is full, and after a
         rejected write until an equally large write succeeds. Small writes may succeed meanwhile.
         """
-        if clock.now() - self._file_checked_at > LOOK_US:
+        if clock.now() - self._file_checked_at > FILE_CHECK_INTERVAL_US:
             self._check_data_file()
         if self._missing_file_error:
             return self._missing_file_error
@@ -577,7 +578,7 @@ class Store:
             if self._refused_at == refused_at:
                 self._write_error, self._refused_bytes = "", 0
 
-        if may_grow(self._path / "data.mdb", self._refused_bytes):
+        if can_file_grow(self._path / "data.mdb", self._refused_bytes):
             self._call_in_loop(clear_error)
 
     def _call_in_loop(self, callback: Callable[..., None], *args: object) -> None:
@@ -721,7 +722,7 @@ class Store:
     def _report_corruption(self, partition: int, db_keys: list[bytes]) -> None:
         self._cache.clear()  # Cached records would make a repair look unnecessary.
         new_keys = [db_key for db_key in db_keys if db_key not in self._corrupt_keys]
-        if new_keys and len(self._corrupt_keys) < ROTTEN_MAX:
+        if new_keys and len(self._corrupt_keys) < CORRUPT_KEYS_MAX:
             self._corrupt_keys.update(new_keys)
             self._on_corruption("record", partition, len(new_keys))
 

@@ -112,7 +112,7 @@ class Timers:
         self._wake_at = 0
 
     @property
-    def held(self) -> int:
+    def heap_size(self) -> int:
         """The number of entries in the heap, stale ones included."""
         return len(self._heap)
 
@@ -159,7 +159,7 @@ class Timers:
 
 PULSE: Final[TimerKey] = ("pulse",)
 CLIENTS_MAX: Final = 512
-COMPLAINTS_MAX: Final = 32
+WARNINGS_MAX: Final = 32
 
 _STOPPED: Final = Refusal(503, "stopped", "This node is ending; ask another.")
 
@@ -280,7 +280,7 @@ class Driver:
             self._links.http_address = event.window
         self.feed(event)
 
-    async def farewell(self, seconds: float) -> None:
+    async def drain_feeds(self, seconds: float) -> None:
         """Close all feeds, and wait `seconds` so that subscribers and peers can read the last
         messages.
         """
@@ -322,7 +322,7 @@ class Driver:
                     now = clock.now()
                     self._perform(machine.handle(inbox.popleft(), now))
         except Exception as error:
-            self.defect(error)
+            self.halt_on_error(error)
         finally:
             self._busy = False
 
@@ -352,14 +352,14 @@ class Driver:
             case CancelTimer(timer):
                 self._timers.cancel(timer)
             case DeliverToListeners(item, listener):
-                self._listeners.hand(item, listener)
+                self._listeners.deliver(item, listener)
             case Halt():
                 self._halt(effect)
 
     def _record_fact(self, fact: Fact) -> None:
         self.log.append(fact)
         self._incident_facts.append(fact)
-        self.totals.take(fact)
+        self.totals.apply_fact(fact)
         if type(fact.payload) is MessageDropped and fact.payload.reason == "foreign":
             self._warn_once(fact.payload.detail)
 
@@ -368,15 +368,15 @@ class Driver:
             return
         self.halted.set_result(halt)
         if halt.outlived_by:
-            self._store.begin_after(halt.outlived_by)
+            self._store.raise_epoch(halt.outlived_by)
         if halt.older_copy:
-            self._store.retire()
+            self._store.mark_stale()
         self._timers.clear()
         pending_requests, self._pending_requests = self._pending_requests, {}
         for request_id, (asker, request) in pending_requests.items():
             asker.answer(request_id, _interrupted_response(request))
 
-    def defect(self, error: BaseException) -> None:
+    def halt_on_error(self, error: BaseException) -> None:
         """Log an unexpected exception and halt the node, because its state may be inconsistent."""
         LOG.error("stops because of a defect:", exc_info=error)
         self._halt(Halt("a defect", failed=True))
@@ -429,11 +429,11 @@ class Driver:
             return
         self._datagrams.refresh(changed=changed)
         if changed and self._links is not None:
-            self._links.hang_up_revoked()
+            self._links.close_revoked()
 
     def _warn_once(self, message: str) -> None:
         """Log a warning about a problem that needs an operator. Each message is logged only once."""
-        if message not in self._logged_warnings and len(self._logged_warnings) < COMPLAINTS_MAX:
+        if message not in self._logged_warnings and len(self._logged_warnings) < WARNINGS_MAX:
             self._logged_warnings.add(message)
             LOG.warning(message)
 
@@ -452,7 +452,7 @@ class Driver:
 
     def datagram_from(self, name: NodeId, source: Address) -> None:
         if self._links is not None:
-            self._links.heard_beside(name, source)
+            self._links.on_peer_datagram(name, source)
 
     def rejected(self, reason: DropReason, peer: str, detail: str) -> None:
         if reason == "secret":

@@ -193,7 +193,7 @@ class TopicListener:
         """Event loop time at which the queue exceeded its limit, or 0 if it is within the limit."""
         self._reader: asyncio.Future[None] | None = None
 
-    def hand(self, item: BroadcastItem) -> int:
+    def deliver(self, item: BroadcastItem) -> int:
         """Queue a message, and return the number of older messages that were dropped to make space."""
         self._queue.append(item)
         self._bytes += len(item.payload)
@@ -274,13 +274,13 @@ class TopicListeners:
             del self._topics[listener.topic]
         self._on_listener_closed(listener.topic, len(listeners))
 
-    def hand(self, item: BroadcastItem, number: int) -> None:
+    def deliver(self, item: BroadcastItem, number: int) -> None:
         """Deliver a message to the listener `number` of its topic (from 1), or to all if `number`
         is 0.
         """
         listeners = self._topics.get(item.topic, [])
         for listener in listeners[number - 1 : number] if number else listeners:
-            self._missed += listener.hand(item)
+            self._missed += listener.deliver(item)
 
     def take_missed(self) -> int:
         """Return the number of messages that slow listeners have lost since the last call."""

@@ -269,7 +269,7 @@ class MemoryRecords:
 PORT: Final = ":1"
 """Placeholder port. An address requires a port, but Maelstrom identifies nodes only by name."""
 
-Then = Callable[[Response], None]
+ResponseCallback = Callable[[Response], None]
 
 
 def address_of(name: str) -> Address:
@@ -299,7 +299,7 @@ class MaelstromHost:
         self._inbox: deque[Input] = deque()
         self._timers: dict[TimerKey, int] = {}
         self._heap: list[tuple[int, TimerKey]] = []
-        self._callbacks: dict[RequestId, Then] = {}
+        self._callbacks: dict[RequestId, ResponseCallback] = {}
         self._last_request = 0
         self._busy = False
 
@@ -311,7 +311,7 @@ class MaelstromHost:
     def arrived(self, packet: Packet, source: str, size: int, now: int) -> None:
         self._feed(Received(packet, address_of(source), size), now)
 
-    def ask(self, request: Request, then: Then, now: int) -> None:
+    def ask(self, request: Request, then: ResponseCallback, now: int) -> None:
         """Submit a request. `then` is called once with the response, possibly before this method
         returns.
         """
@@ -373,7 +373,7 @@ class MaelstromHost:
 Workload = Literal["echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter"]
 Answer = dict[str, object]
 
-STORED: Final = frozenset({"g-set", "g-counter", "pn-counter"})
+STORAGE_WORKLOADS: Final = frozenset({"g-set", "g-counter", "pn-counter"})
 """Workloads that use the replicated store."""
 SEEDS: Final = 3
 """Number of seed nodes. More seeds cause more traffic at startup."""
@@ -434,7 +434,7 @@ class MaelstromAdapter:
         """The reason why the node halted, or "" while it is running."""
         return self._host.halted if self._host else ""
 
-    def take(self, data: bytes, now: int) -> list[bytes]:
+    def handle_line(self, data: bytes, now: int) -> list[bytes]:
         """Handle one input line at time `now` (microseconds), and return the lines to send."""
         self._now = now
         try:
@@ -513,7 +513,7 @@ class MaelstromAdapter:
         self._name = body.node_id
         self._epoch = self._now // EPOCH_US
         self._all_nodes = tuple(sorted(map(NodeId, body.node_ids)))
-        copies = len(body.node_ids) if self._workload in STORED else 1
+        copies = len(body.node_ids) if self._workload in STORAGE_WORKLOADS else 1
         config = config_for(copies, self._flush_ms)
         self._host = MaelstromHost(
             self._name, self._epoch, config, self._rng, self._send, lambda fact: self._on_fact(fact)
@@ -529,7 +529,9 @@ class MaelstromAdapter:
             return
         node = self._host.node
         has_all_members = node.placement.ring.members == self._all_nodes
-        ready = has_all_members and (self._workload not in STORED or not node.transfers.filling)
+        ready = has_all_members and (
+            self._workload not in STORAGE_WORKLOADS or not node.transfers.filling
+        )
         if ready or self._now >= self._init_due:
             line, self._init = self._init, None
             self._reply(line, {})
@@ -655,7 +657,7 @@ def _ignore(_response: Response) -> None:
 CHUNK_BYTES: Final = 1_048_576
 
 
-def complain(text: str) -> None:
+def log_error(text: str) -> None:
     print(text, file=sys.stderr, flush=True)  # noqa: T201
 
 
@@ -667,7 +669,7 @@ def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
         pid=os.getpid(),
         flush_ms=flush_ms,
         follow_topology=follow_topology,
-        complain=complain,
+        complain=log_error,
     )
     source, buffer = sys.stdin.fileno(), bytearray()
     while not adapter.halted:
@@ -683,15 +685,15 @@ def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
             *lines, rest = buffer.split(b"\n")
             buffer = bytearray(rest)
             if len(buffer) > LINE_BYTES_MAX:
-                complain(f"a line of more than {LINE_BYTES_MAX} bytes: this is not Maelstrom")
+                log_error(f"a line of more than {LINE_BYTES_MAX} bytes: this is not Maelstrom")
                 return 1
             for line in lines:
                 if line.strip():
-                    output += adapter.take(bytes(line), now())
+                    output += adapter.handle_line(bytes(line), now())
         output += adapter.tick(now())
         if output:
             _write(b"".join(output))
-    complain(f"the node ended: {adapter.halted}")
+    log_error(f"the node ended: {adapter.halted}")
     return 1
 
 

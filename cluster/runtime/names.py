@@ -28,11 +28,11 @@ from cluster.runtime.addresses import (
     split_name,
 )
 
-LOOK_UP_S: Final = 10.0
+RESOLVE_INTERVAL_S: Final = 10.0
 """Seconds between DNS lookups."""
 RETRY_S: Final = 1.0
 """Seconds between lookups of a name that has not resolved yet."""
-OWN_NAME_S: Final = 30.0
+OWN_NAME_TIMEOUT_S: Final = 30.0
 """Seconds to wait for the node's own name to resolve. DNS may list a node only after it starts."""
 SEEDS_MAX: Final = 64
 
@@ -54,7 +54,7 @@ class Names(Struct, frozen=True):
         """Whether all addresses are numeric, so that no DNS lookup is needed."""
         return all(parse_address(address) for address in (self.gossip, self.window, *self.seeds))
 
-    def look_up(self, known: NamesChanged | None = None) -> NamesChanged | None:
+    def resolve(self, known: NamesChanged | None = None) -> NamesChanged | None:
         """Resolve all names, or return None if the node's own name doesn't resolve. This call
         blocks.
         """
@@ -79,7 +79,7 @@ class Names(Struct, frozen=True):
 
         return Address(known) if known in resolved else min(resolved, key=rank, default=None)
 
-    def hidden(self, found: NamesChanged) -> str:
+    def describe_unreachable(self, found: NamesChanged) -> str:
         """Return an error message if the node's own name resolves to an address that peers cannot
         reach.
 
@@ -95,7 +95,7 @@ class Names(Struct, frozen=True):
         return f"{host} stands for {endpoint[0]} here, where no other computer finds it; {advice}."
 
 
-def told_names(
+def advertised_names(
     gossip: Address, window: Address, advertise: str, advertise_window: str, seeds: tuple[str, ...]
 ) -> Names:
     """Return the addresses to advertise for a node that is bound to `gossip` and `window` (HTTP).
@@ -143,7 +143,7 @@ async def _resolve_in_thread(
     def resolve() -> None:
         resolved, error = None, None
         try:
-            resolved = names.look_up(known)
+            resolved = names.resolve(known)
         except Exception as raised:
             error = raised
         with suppress(RuntimeError):  # The event loop is closed.
@@ -153,15 +153,15 @@ async def _resolve_in_thread(
     return await future
 
 
-async def own_addresses(names: Names, say: Callable[[str], None]) -> NamesChanged:
+async def resolve_own_addresses(names: Names, say: Callable[[str], None]) -> NamesChanged:
     """Wait until the node's own names resolve, and return all resolved addresses.
 
     Raise `BindError` after `OWN_NAME_S`, or if peers could not reach the resolved address.
     """
-    if names.numeric and (numeric_addresses := names.look_up()) is not None:
+    if names.numeric and (numeric_addresses := names.resolve()) is not None:
         return numeric_addresses
     loop = asyncio.get_running_loop()
-    deadline = loop.time() + OWN_NAME_S
+    deadline = loop.time() + OWN_NAME_TIMEOUT_S
     warned = False
     while (resolved := await _resolve_in_thread(names)) is None:
         if loop.time() > deadline:
@@ -172,7 +172,7 @@ async def own_addresses(names: Names, say: Callable[[str], None]) -> NamesChange
             say(f"nobody knows the name in {names.gossip} or {names.window} yet; waiting for it")
             warned = True
         await asyncio.sleep(RETRY_S)
-    if message := names.hidden(resolved):
+    if message := names.describe_unreachable(resolved):
         raise BindError(message, kind="local-address")
     return resolved
 
@@ -182,7 +182,7 @@ async def follow_names(
 ) -> None:
     """Resolve the names periodically until cancelled, and call `changed` when the result changes."""
     while True:
-        await asyncio.sleep(LOOK_UP_S if known.seeds or not names.seeds else RETRY_S)
+        await asyncio.sleep(RESOLVE_INTERVAL_S if known.seeds or not names.seeds else RETRY_S)
         resolved = await _resolve_in_thread(names, known)
         if resolved is None:
             continue  # Keep the previous addresses while DNS is unavailable.

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 LOG: Final = logging.getLogger("masterless")
 FILE_BYTES_MAX: Final = 10_000_000
-WAITING_MAX: Final = 1_000
+QUEUED_LINES_MAX: Final = 1_000
 """Maximum number of queued log lines. Further lines are dropped, so a slow disk never blocks the
 node.
 """
@@ -44,11 +44,11 @@ FACTS_MAX: Final = 512
 """Maximum number of facts to read in one batch."""
 STALL_US: Final = 1_000_000
 """Minimum duration of a process stall that is logged."""
-AGAIN_US: Final = 60_000_000
+REPEAT_INTERVAL_US: Final = 60_000_000
 """Minimum interval between repeated log entries, such as one for every write on a full disk."""
 
 
-NO_FILE_LEFT: Final = (errno.EMFILE, errno.ENFILE)
+TOO_MANY_FILES_ERRNOS: Final = (errno.EMFILE, errno.ENFILE)
 FILES_EVERY_S: Final = 1.0
 """Seconds between checks that the process can still open a file."""
 
@@ -93,7 +93,7 @@ class LineFile:
             while not self._append(data):
                 pass
         except OSError as error:
-            if error.errno in NO_FILE_LEFT:
+            if error.errno in TOO_MANY_FILES_ERRNOS:
                 with suppress(OSError):
                     os.write(self._last_descriptor, data)
 
@@ -164,7 +164,7 @@ def _log_to_file(name: str, file: LineFile) -> Generator[None]:
         def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (inherited name)
             """Drop the entry when the queue is full."""
 
-    queue: Queue[logging.LogRecord] = Queue(WAITING_MAX)
+    queue: Queue[logging.LogRecord] = Queue(QUEUED_LINES_MAX)
     writer = QueueListener(queue, _LineHandler(name, file))
     handler = Lines(queue)
     LOG.addHandler(handler)
@@ -176,7 +176,7 @@ def _log_to_file(name: str, file: LineFile) -> Generator[None]:
         writer.stop()
 
 
-async def keep_log(driver: Driver, *, facts: bool) -> None:
+async def run_operator_log(driver: Driver, *, facts: bool) -> None:
     """Log file descriptor exhaustion until cancelled. If `facts` is true, also log notable facts."""
     await asyncio.gather(log_open_files(), *([log_facts(driver)] if facts else []))
 
@@ -192,7 +192,7 @@ async def log_facts(driver: Driver) -> None:
                 continue
             kind = type(fact.payload)
             if kind in (PersistFailed, RecordCorrupted):
-                if fact.at < logged_at.get(kind, 0) + AGAIN_US:
+                if fact.at < logged_at.get(kind, 0) + REPEAT_INTERVAL_US:
                     continue
                 logged_at[kind] = fact.at
             LOG.info(message)
@@ -209,8 +209,8 @@ async def log_open_files() -> None:
         try:
             os.close(os.open(os.devnull, os.O_RDONLY))
         except OSError as error:
-            if error.errno in NO_FILE_LEFT and monotonic() >= next_warning_at:
-                next_warning_at = monotonic() + AGAIN_US / 1e6
+            if error.errno in TOO_MANY_FILES_ERRNOS and monotonic() >= next_warning_at:
+                next_warning_at = monotonic() + REPEAT_INTERVAL_US / 1e6
                 limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
                 LOG.warning(
                     "can open no more files (ulimit -n is %d), and answers no new connections: "

@@ -55,7 +55,7 @@ NO_CERTIFICATES: Final = {"SSL_CERT_FILE": os.devnull, "SSL_CERT_DIR": os.devnul
 """Environment variables that prevent OpenSSL from loading any CA certificates."""
 
 
-def import_lightly() -> None:
+def prepare_fast_imports() -> None:
     """Disable garbage collection and CA certificate loading to speed up a node's imports.
 
     This saves a measured fifth of the startup time and 2 MB. `ShutdownRequests` enables the
@@ -120,7 +120,7 @@ def run(
         signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
 
 
-def heeded(signals: tuple[signal.Signals, ...]) -> tuple[signal.Signals, ...]:
+def signals_to_handle(signals: tuple[signal.Signals, ...]) -> tuple[signal.Signals, ...]:
     """Return the signals to handle, omitting SIGHUP if it is ignored, as it is under `nohup`."""
     ignored = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
     return tuple(number for number in signals if number != signal.SIGHUP or not ignored)
@@ -135,10 +135,10 @@ class ShutdownRequests:
         self._requested = False
         self.reason: asyncio.Future[str] = self._loop.create_future()
         self._loop.set_exception_handler(self._on_uncaught_exception)
-        for number in heeded((signal.SIGTERM, signal.SIGINT, signal.SIGHUP)):
+        for number in signals_to_handle((signal.SIGTERM, signal.SIGINT, signal.SIGHUP)):
             self._loop.add_signal_handler(number, self._on_signal, number)
 
-    def settle(self, *, guarded: bool) -> None:
+    def finish_startup(self, *, guarded: bool) -> None:
         """Finish startup by freezing the existing objects and enabling garbage collection.
 
         If `guarded` is true, request a shutdown when standard input is closed.
@@ -216,7 +216,7 @@ def send_signal(process: Child, number: int) -> None:
             pass  # The process has just exited, and the watcher will report it.
 
 
-async def end_child(process: Child) -> None:
+async def kill_child(process: Child) -> None:
     """Kill a child process if it is still running, and wait for it to exit."""
     send_signal(process, signal.SIGKILL)
     await process.wait()

@@ -74,7 +74,7 @@ class RoomHost:
                 else:
                     return
         except Exception as error:
-            driver.defect(error)
+            driver.halt_on_error(error)
 
     async def _serve_job(self, driver: Driver, job: RoomJob) -> JobResult | None:
         """Run a job and return its result, or None if the result has already been reported."""

@@ -32,7 +32,7 @@ from weakref import WeakSet
 
 from msgspec.structs import replace
 
-from cluster.config import PACKET_BYTES_MAX, SECOND, STRANGER_FRAME_BYTES_MAX
+from cluster.config import CLIENT_FRAME_BYTES_MAX, PACKET_BYTES_MAX, SECOND
 from cluster.effects import Response
 from cluster.facts import DropReason
 from cluster.inputs import Received, Requested, RequestId
@@ -73,7 +73,7 @@ from cluster.wire import (
     encode,
     encode_compound,
     encode_frame,
-    sound_calls,
+    recover_valid_calls,
 )
 
 if TYPE_CHECKING:
@@ -153,10 +153,10 @@ class Datagrams(asyncio.DatagramProtocol):
             if faults.is_cut(to, address, "out"):
                 self._listener.rejected("cut", to or address, "sent into a cut")
                 return
-            if faults.loses(to, address):
+            if faults.should_drop(to, address):
                 self._listener.rejected("loss", to or address, "lost on the way out")
                 return
-            delay_us = faults.hold_up_us(to, address, stream=False)
+            delay_us = faults.delay_for_packet_us(to, address, stream=False)
             if delay_us:
                 asyncio.get_running_loop().call_later(delay_us / 1e6, self._put, data, destination)
                 return
@@ -225,7 +225,7 @@ class Datagrams(asyncio.DatagramProtocol):
             if faults.is_cut(packet.sender, source, "in"):
                 listener.rejected("cut", packet.sender or source, "arrived through a cut")
                 return
-            if faults.loses(packet.sender, source):
+            if faults.should_drop(packet.sender, source):
                 listener.rejected("loss", packet.sender or source, "lost on the way in")
                 return
         listener.datagram_from(packet.sender, source)
@@ -365,7 +365,7 @@ class FramedStream(asyncio.Protocol):
         self._transport: asyncio.Transport | None = None
         self._loop = asyncio.get_running_loop()
         # An incoming connection can come from anyone, so its first frame has a lower size limit.
-        first_frame_limit = STRANGER_FRAME_BYTES_MAX if made is not None else None
+        first_frame_limit = CLIENT_FRAME_BYTES_MAX if made is not None else None
         self._deframer = Deframer(first_frame_bytes_max=first_frame_limit)
         self.compound = False
         """Whether the other end accepts `Compound` packets."""
@@ -439,7 +439,7 @@ class FramedStream(asyncio.Protocol):
         elif len(self._delayed_frames) == 1:
             self._release_next = self._loop.call_later(late_us / 1e6, self._release)
 
-    def hasten(self, late_us: int) -> None:
+    def shorten_delays(self, late_us: int) -> None:
         """Shorten the delay of all frames queued by `write_late` to at most `late_us`."""
         if not self._delayed_frames or self._release_next is None:
             return
@@ -673,15 +673,15 @@ class PeerLink:
 
 
 DIAL_TIMEOUT_S: Final = 1.0
-GREETED_S: Final = 3.0
+HANDSHAKE_TIMEOUT_S: Final = 3.0
 """Timeout for the encryption handshake, in seconds. It allows for a heavily loaded peer."""
 DIAL_AGAIN_US: Final = 100_000
 """Delay before redialling after a failure, so that each send doesn't cause its own attempt."""
-ANSWER_S: Final = 0.5
+KEEPALIVE_INTERVAL_S: Final = 0.5
 """Seconds within which a node acknowledges incoming traffic, with a `Hello` if necessary."""
 MISSED_US: Final = SECOND
 """Response delay after which an outgoing connection is closed if the peer opens a new one."""
-SILENT_US: Final = 3 * SECOND
+RESPONSE_TIMEOUT_US: Final = 3 * SECOND
 """Time without a response after which a connection is closed and redialled. A lower value would
 disconnect slow peers, and a higher value would delay recovery from a network partition.
 """
@@ -698,7 +698,7 @@ LARGE_BYTES: Final = 536
 STALLED_RETRANSMISSIONS: Final = 2
 """Consecutive retransmissions after which a segment counts as stalled."""
 IDLE_S: Final = 5.0
-STRANGER_S: Final = 10.0
+IDENTIFY_TIMEOUT_S: Final = 10.0
 """Seconds within which an incoming connection must identify itself as a node or a client."""
 STREAMS_MAX: Final = 1_024
 PEERS_MAX: Final = 4_096
@@ -799,10 +799,10 @@ class PeerLinks:
         applies only to the first. Otherwise a busy connection would stall where a real one doesn't.
         """
         faults = self._faults
-        delay = faults.hold_up_us(peer.name, peer.address, stream=False)
+        delay = faults.delay_for_packet_us(peer.name, peer.address, stream=False)
         if stream.held_until > clock.now() + delay:
             return delay
-        return faults.hold_up_us(peer.name, peer.address, stream=True)
+        return faults.delay_for_packet_us(peer.name, peer.address, stream=True)
 
     def faults_changed(self) -> None:
         """Shorten the pending delays of connections whose injected faults were healed.
@@ -812,7 +812,7 @@ class PeerLinks:
         """
         for stream, peer in self._peer_by_stream.items():
             if peer is not None and not self._faults.slows(peer.name, peer.address):
-                stream.hasten(RETRANSMIT_US)
+                stream.shorten_delays(RETRANSMIT_US)
 
     def streams(self) -> list[FramedStream]:
         return list(self._peer_by_stream)
@@ -826,7 +826,7 @@ class PeerLinks:
         response = misdirected_response(self.http_address if self._keyring is None else "")
         return FramedStream(self, self._on_accepted, self._keyring, self.sent_bytes, response)
 
-    def hang_up_revoked(self) -> None:
+    def close_revoked(self) -> None:
         """Abort the connections that use a revoked secret. Peers and clients then reconnect."""
         for stream in (*self.streams(), *self._clients):
             if stream.revoked:
@@ -902,7 +902,7 @@ class PeerLinks:
             del self._attempts[peer]
         return await self._connect(peer) if first.cancelled() else first.result()
 
-    def heard_beside(self, name: NodeId, address: Address) -> None:
+    def on_peer_datagram(self, name: NodeId, address: Address) -> None:
         """Handle a datagram from a peer by restarting a connection attempt that seems to be stuck.
 
         The datagram shows that the path works again. TCP would retransmit a lost SYN only after one
@@ -936,7 +936,7 @@ class PeerLinks:
                 lambda: FramedStream(self, ring=self._keyring, sent=self.sent_bytes), host, port
             )
         try:
-            async with asyncio.timeout(GREETED_S):
+            async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
                 await stream.greeted
         except BaseException:
             stream.abort()
@@ -1034,7 +1034,7 @@ class PeerLinks:
             stream.abort()
             return
         self._peer_by_stream[stream] = None
-        asyncio.get_running_loop().call_later(STRANGER_S, self._expire, stream)
+        asyncio.get_running_loop().call_later(IDENTIFY_TIMEOUT_S, self._expire, stream)
 
     def _expire(self, stream: FramedStream) -> None:
         if self._peer_by_stream.get(stream, stream) is None:
@@ -1075,7 +1075,7 @@ class PeerLinks:
                     return
                 stream.reader = reader
                 self._clients.add(stream)
-                stream.restrict(STRANGER_FRAME_BYTES_MAX)
+                stream.restrict(CLIENT_FRAME_BYTES_MAX)
                 reader.frames(stream, frames)
             case _:
                 self._events.rejected("unknown", stream.source, "did not say who it is")
@@ -1159,10 +1159,12 @@ class PeerLinks:
                 stream.write_answer(self._greeting())
             if was_paused and stream.unanswered:
                 stream.unanswered = now  # The response may still be in the socket buffer.
-            elif peer.answers and self._is_overdue(stream, SILENT_US):
+            elif peer.answers and self._is_overdue(stream, RESPONSE_TIMEOUT_US):
                 self._abort_unresponsive(stream)
-        self._check_due = now + int(ANSWER_S * SECOND)
-        self._check_timer = asyncio.get_running_loop().call_later(ANSWER_S, self._check_connections)
+        self._check_due = now + int(KEEPALIVE_INTERVAL_S * SECOND)
+        self._check_timer = asyncio.get_running_loop().call_later(
+            KEEPALIVE_INTERVAL_S, self._check_connections
+        )
 
     def _record_traffic(self, stream: FramedStream, peer: PeerLink, now: int) -> None:
         """Report to `Reachability` what has passed over a connection since the last check."""
@@ -1230,7 +1232,7 @@ class AnswerReceiver(Protocol):
         ...
 
 
-class RequestTaker(Protocol):
+class RequestSink(Protocol):
     """The interface for submitting requests to a node. The driver implements it."""
 
     def next_request(self) -> RequestId: ...
@@ -1252,7 +1254,7 @@ class ClientConnection:
     """One client's connection (a `FrameReader` and an `AnswerReceiver`)."""
 
     def __init__(
-        self, stream: FramedStream, desk: RequestTaker, cluster: str, name: NodeId, epoch: int
+        self, stream: FramedStream, desk: RequestSink, cluster: str, name: NodeId, epoch: int
     ) -> None:
         self._stream = stream
         self._node = desk
@@ -1269,7 +1271,7 @@ class ClientConnection:
                 calls = body.messages if type(body) is Compound else (body,)
             except MalformedMessageError as error:
                 self._node.rejected("malformed", stream.source, str(error))
-                calls = sound_calls(data)
+                calls = recover_valid_calls(data)
             for call in calls:
                 if type(call) is not ClientCall:
                     self._node.rejected("unknown", stream.source, "not a client's call")

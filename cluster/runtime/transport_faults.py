@@ -142,7 +142,7 @@ class TransportFaults:
         """Return whether either direction is cut, which makes a TCP handshake impossible."""
         return self.is_cut(name, address, "in") or self.is_cut(name, address, "out")
 
-    def loses(self, name: NodeId, address: Address) -> bool:
+    def should_drop(self, name: NodeId, address: Address) -> bool:
         """Decide at random whether to drop one datagram."""
         fraction = self._find_rule(self._loss, name, address, 0.0)
         return fraction > 0 and self._rng.random() < fraction
@@ -152,7 +152,7 @@ class TransportFaults:
         lossy = self._find_rule(self._loss, name, address, 0.0) > 0
         return lossy or self._find_rule(self._delay_us, name, address, 0) > 0
 
-    def hold_up_us(self, name: NodeId, address: Address, *, stream: bool) -> int:
+    def delay_for_packet_us(self, name: NodeId, address: Address, *, stream: bool) -> int:
         """Return the injected delay for one packet in microseconds, including any TCP
         retransmissions.
         """

@@ -211,9 +211,9 @@ class Clients(Generic[Tried]):
 
 UPDATES: Final[frozenset[OperationKind]] = frozenset({"count", "add", "remove"})
 """Operations on counters and sets, which are not idempotent."""
-PATIENCE_US: Final = 3 * SECOND
+CLIENT_TIMEOUT_US: Final = 3 * SECOND
 """Client timeout for one attempt. It is longer than the node's own request deadline."""
-BLIND: Final = 0.12
+BLIND_WRITE_FRACTION: Final = 0.12
 """Fraction of plain-key operations that write without reading first."""
 DELETES: Final = 0.12
 READS: Final = 0.35
@@ -348,7 +348,7 @@ class MixedClients(KeyClients):
     """
 
     def __init__(self, nodes: SeededNodes, options: WorldOptions, names: list[str]) -> None:
-        super().__init__(nodes, names, PATIENCE_US)
+        super().__init__(nodes, names, CLIENT_TIMEOUT_US)
         self._random = nodes.random
         self._options = options
 
@@ -373,7 +373,7 @@ class MixedClients(KeyClients):
         roll = rng.random()
         if roll < READS:
             self._read(client, key, rng, lambda _op: self._schedule_next(client, rng))
-        elif roll < READS + BLIND:
+        elif roll < READS + BLIND_WRITE_FRACTION:
             self._write(client, key, rng, None)
         else:
             self._read(client, key, rng, lambda op: self._write(client, key, rng, op))

@@ -23,14 +23,14 @@ from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.node import Node
 from cluster.sim.world import World
-from cluster.store.ring import lay_out, partition_of
+from cluster.store.ring import build_layout, partition_of
 from cluster.store.versions import Versions
 
-LOOK_US: Final = 20 * MS
+POLL_INTERVAL_US: Final = 20 * MS
 """Simulated time between checks of a condition. Some checks visit every partition of every node."""
-ANSWERED_WITHIN_US: Final = 10 * SECOND
+RESPONSE_TIMEOUT_US: Final = 10 * SECOND
 """Timeout for one request. It is longer than any deadline within a node."""
-AT_ONCE: Final = 64
+CONCURRENT_REQUESTS: Final = 64
 """Default number of concurrent requests in `ask_all`."""
 
 
@@ -73,7 +73,7 @@ class SimulatedCluster:
 
     # --- nodes ---------------------------------------------------------------------------------
 
-    def found(self, size: int) -> None:
+    def start_initial_nodes(self, size: int) -> None:
         """Start the nodes n1, n2 and so on, which join through n1. This method doesn't wait for
         them.
         """
@@ -117,7 +117,7 @@ class SimulatedCluster:
                 return False
         config = self.world.config
         names = tuple(node.name for node in nodes)
-        return ring.members == lay_out(config.architecture, config.ring, names).members
+        return ring.members == build_layout(config.architecture, config.ring, names).members
 
     def one_master(self) -> bool:
         """Return whether exactly one node leads and no node follows another master.
@@ -129,13 +129,13 @@ class SimulatedCluster:
         expected_masters = 0 if self.world.config.architecture.kind == "masterless" else 1
         return sum(rule.leads for rule in rules) == len(followed) == expected_masters
 
-    def filled(self) -> bool:
+    def transfers_finished(self) -> bool:
         """Return whether all partition transfers have finished."""
         return not any(node.transfers.filling for node in self.running())
 
     def settled(self) -> bool:
         """Return whether the nodes agree on the ring and all partition transfers have finished."""
-        return self.agreed() and self.filled()
+        return self.agreed() and self.transfers_finished()
 
     def hints_delivered(self) -> bool:
         """Return whether no node has a pending hint, either in memory or on disk."""
@@ -170,7 +170,11 @@ class SimulatedCluster:
         self.world.run(self.world.now + span_us)
 
     def wait(
-        self, condition: Callable[[], bool], within_us: int, what: str, look_us: int = LOOK_US
+        self,
+        condition: Callable[[], bool],
+        within_us: int,
+        what: str,
+        look_us: int = POLL_INTERVAL_US,
     ) -> int:
         """Run the simulation until the condition is true, and return the elapsed microseconds.
 
@@ -188,7 +192,7 @@ class SimulatedCluster:
     def ask_all(
         self,
         asks: Iterable[tuple[str, Request]],
-        at_once: int = AT_ONCE,
+        at_once: int = CONCURRENT_REQUESTS,
         progress: Callable[[int], None] | None = None,
     ) -> list[TimedAnswer]:
         """Send requests, `at_once` at a time, and return the responses in request order.
@@ -221,6 +225,6 @@ class SimulatedCluster:
             send_next()
         while len(responses) < sent:
             before = len(responses)
-            if not world.until(lambda before=before: len(responses) > before, ANSWERED_WITHIN_US):
-                raise NotReachedError(f"no answer within {ANSWERED_WITHIN_US / SECOND:g} s")
+            if not world.until(lambda before=before: len(responses) > before, RESPONSE_TIMEOUT_US):
+                raise NotReachedError(f"no answer within {RESPONSE_TIMEOUT_US / SECOND:g} s")
         return [responses[number] for number in sorted(responses)]

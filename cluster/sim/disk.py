@@ -143,11 +143,11 @@ class Disk:
         self._reported.discard((partition, key))
         return True
 
-    def places(self) -> list[tuple[int, bytes]]:
+    def record_keys(self) -> list[tuple[int, bytes]]:
         """Return the (partition, key) of every durable record, in storage order."""
         return [(p, k) for p in sorted(self.durable.records) for k in self.durable.ordered(p)]
 
-    def rotten(self) -> list[tuple[int, bytes]]:
+    def corrupt_keys(self) -> list[tuple[int, bytes]]:
         """Return the (partition, key) of every corrupt record, sorted."""
         return sorted(self._corrupt)
 

@@ -84,16 +84,16 @@ Drawn = tuple[str, tuple[str, ...], int]
 """A fault's (subject, peers, amount). An empty subject means that no node is eligible."""
 
 
-def anybody(options: WorldOptions, rng: Random) -> str:
+def random_node(options: WorldOptions, rng: Random) -> str:
     return rng.choice(node_names(options.nodes))
 
 
 def _kill(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
-    return anybody(options, rng), (), int(rng.random() < 0.3)
+    return random_node(options, rng), (), int(rng.random() < 0.3)
 
 
 def _any_node(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
-    return anybody(options, rng), (), 0
+    return random_node(options, rng), (), 0
 
 
 def _partition(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
@@ -108,11 +108,11 @@ def _cut(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
 
 
 def _loss(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
-    return anybody(options, rng), (), rng.randint(50, 900)
+    return random_node(options, rng), (), rng.randint(50, 900)
 
 
 def _delay(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
-    return anybody(options, rng), (), rng.randint(2, 400) * MS
+    return random_node(options, rng), (), rng.randint(2, 400) * MS
 
 
 def _victim(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
@@ -127,11 +127,11 @@ def _rot(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
 
 
 def _slow_disk(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
-    return anybody(options, rng), (), rng.randint(5, 400) * MS
+    return random_node(options, rng), (), rng.randint(5, 400) * MS
 
 
 def _skew(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
-    return anybody(options, rng), (), rng.randint(-5_000, 5_000) * MS
+    return random_node(options, rng), (), rng.randint(-5_000, 5_000) * MS
 
 
 def _new_node(_options: WorldOptions, _rng: Random, fresh: int) -> Drawn:
@@ -189,7 +189,7 @@ class EpisodeInjector:
 
     # --- starting and stopping -----------------------------------------------------------------
 
-    def found(self, nodes: list[str]) -> None:
+    def start_initial_nodes(self, nodes: list[str]) -> None:
         """Start the initial nodes. The first one creates the cluster, and the others join it."""
         late = {episode.subject for episode in self._episodes if episode.kind == "late start"}
         nodes = [name for name in nodes if name not in late]
@@ -198,11 +198,11 @@ class EpisodeInjector:
             self._world.start(name, () if name == nodes[0] else (nodes[0],))
             self._emit_process_state(name, "running")
 
-    def intend(self, episodes: tuple[Episode, ...]) -> None:
+    def set_episodes(self, episodes: tuple[Episode, ...]) -> None:
         """Replace the episodes to run. Call this before `schedule_episodes`."""
         self._episodes = episodes
 
-    def play(self) -> None:
+    def schedule_episodes(self) -> None:
         """Schedule all episodes relative to the current time."""
         start = self._world.now
         for episode in self._episodes:
@@ -422,7 +422,7 @@ class EpisodeInjector:
             self.expected.append(episode.subject)
             self._start(episode.subject)
 
-    def part(self, episode: Episode) -> None:
+    def remove_joined_node(self, episode: Episode) -> None:
         """Make the node that a `join` episode added leave the cluster permanently."""
         name = episode.subject
         if not self._finished and name not in self._leaving and self._world.host(name).running:
@@ -452,12 +452,12 @@ class EpisodeInjector:
 
     # --- links, disks, clocks ------------------------------------------------------------------
 
-    def hurt_links(self, episode: Episode) -> None:
+    def inject_link_fault(self, episode: Episode) -> None:
         """Apply the episode's network fault: a cut, a partition, a delay or packet loss."""
         self._emit_injected(episode.kind, episode.subject, self._peers(episode))
         self._update_links()
 
-    def mend_links(self, episode: Episode) -> None:
+    def heal_link_fault(self, episode: Episode) -> None:
         self._update_links()
         self._emit_healed(episode.kind, episode.subject, self._peers(episode))
 
@@ -468,12 +468,12 @@ class EpisodeInjector:
         side = {episode.subject, *episode.peers}
         return tuple(name for name in self._world.hosts if name not in side)
 
-    def hurt_disk(self, episode: Episode) -> None:
+    def inject_disk_fault(self, episode: Episode) -> None:
         """Make the disk of the episode's node full or slow."""
         self._emit_injected(episode.kind, episode.subject)
         self._update_disk(episode.subject)
 
-    def mend_disk(self, episode: Episode) -> None:
+    def heal_disk_fault(self, episode: Episode) -> None:
         self._update_disk(episode.subject)
         self._emit_healed(episode.kind, episode.subject)
 
@@ -482,7 +482,7 @@ class EpisodeInjector:
         self._emit_injected("skew", episode.subject)
         self._update_clock(episode.subject)
 
-    def mend_clock(self, episode: Episode) -> None:
+    def heal_clock(self, episode: Episode) -> None:
         """Remove the episode's clock skew. The correction takes effect at the node's next boot."""
         self._update_clock(episode.subject)
         self._emit_healed("skew", episode.subject)
@@ -490,7 +490,7 @@ class EpisodeInjector:
     def rot(self, episode: Episode) -> None:
         """Corrupt random records on the node's disk. They stay corrupt until they are rewritten."""
         disk = self._world.host(episode.subject).disk
-        record_keys = disk.places()
+        record_keys = disk.record_keys()
         for partition, key in self._rng.sample(record_keys, min(episode.amount, len(record_keys))):
             if disk.rot(partition, key):
                 self._record_loss(episode.subject, "rot", key)
@@ -550,14 +550,14 @@ class EpisodeInjector:
         )
 
     def _emit_injected(self, kind: FaultKind, subject: str, peers: tuple[NodeId, ...] = ()) -> None:
-        self._world.tell(FaultInjected(kind, NodeId(subject), peers))
+        self._world.emit(FaultInjected(kind, NodeId(subject), peers))
 
     def _emit_healed(self, kind: FaultKind, subject: str, peers: tuple[NodeId, ...] = ()) -> None:
-        self._world.tell(FaultHealed(kind, NodeId(subject), peers))
+        self._world.emit(FaultHealed(kind, NodeId(subject), peers))
 
     def _emit_process_state(self, name: str, state: ProcessState) -> None:
         host = self._world.host(name)
-        self._world.tell(ProcessObserved(host.name, state, host.boots, host.window))
+        self._world.emit(ProcessObserved(host.name, state, host.boots, host.window))
 
 
 class SimulatedFault(Struct, frozen=True):
@@ -577,17 +577,17 @@ _Injector = EpisodeInjector
 SIMULATED_FAULTS: Final[dict[LastingFault, SimulatedFault]] = {
     "kill": SimulatedFault(_kill, _Injector.kill, _Injector.restart),
     "pause": SimulatedFault(_any_node, _Injector.pause, _Injector.resume),
-    "partition": SimulatedFault(_partition, _Injector.hurt_links, _Injector.mend_links),
-    "cut": SimulatedFault(_cut, _Injector.hurt_links, _Injector.mend_links),
-    "isolate": SimulatedFault(_any_node, _Injector.hurt_links, _Injector.mend_links),
-    "loss": SimulatedFault(_loss, _Injector.hurt_links, _Injector.mend_links),
-    "delay": SimulatedFault(_delay, _Injector.hurt_links, _Injector.mend_links),
+    "partition": SimulatedFault(_partition, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "cut": SimulatedFault(_cut, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "isolate": SimulatedFault(_any_node, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "loss": SimulatedFault(_loss, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "delay": SimulatedFault(_delay, _Injector.inject_link_fault, _Injector.heal_link_fault),
     "wipe": SimulatedFault(_victim, _Injector.wipe, _Injector.restart),
     "rot": SimulatedFault(_rot, _Injector.rot, _no_heal),
-    "slow disk": SimulatedFault(_slow_disk, _Injector.hurt_disk, _Injector.mend_disk),
-    "full disk": SimulatedFault(_any_node, _Injector.hurt_disk, _Injector.mend_disk),
-    "skew": SimulatedFault(_skew, _Injector.skew_clock, _Injector.mend_clock),
-    "join": SimulatedFault(_new_node, _Injector.join, _Injector.part),
+    "slow disk": SimulatedFault(_slow_disk, _Injector.inject_disk_fault, _Injector.heal_disk_fault),
+    "full disk": SimulatedFault(_any_node, _Injector.inject_disk_fault, _Injector.heal_disk_fault),
+    "skew": SimulatedFault(_skew, _Injector.skew_clock, _Injector.heal_clock),
+    "join": SimulatedFault(_new_node, _Injector.join, _Injector.remove_joined_node),
     "leave": SimulatedFault(_any_node, _Injector.leave, _Injector.restart),
     "forget": SimulatedFault(_victim, _Injector.forget, _Injector.restart),
     "late start": SimulatedFault(_any_node, _Injector.kill, _Injector.start_member),

@@ -20,7 +20,7 @@ from cluster.analysis.history import RunHistory, text_of
 from cluster.analysis.incident_stages import Incident
 from cluster.analysis.incidents import IncidentLog, advance
 from cluster.analysis.losses import Measures, measure
-from cluster.analysis.node_clocks import in_our_time
+from cluster.analysis.node_clocks import to_local_time
 from cluster.config import MS, SECOND
 from cluster.effects import DropRecord, Persist, PutRecord
 from cluster.facts import (
@@ -35,11 +35,11 @@ from cluster.membership.members import MemberState, NodeId
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.clients import KeyClients, KeyLog, KeyOperation, values_of
 from cluster.sim.faults import Episode
-from cluster.sim.world import FAULT_TELLER, Host, World
+from cluster.sim.world import FAULT_SOURCE, Host, World
 from cluster.snapshot import RingTable
 from cluster.store.crdt import TYPE_OF, CounterAdd, SetAdd, Shown, typed
 from cluster.store.ring import partition_of
-from cluster.store.versions import Context, Sibling, Versions, has_past
+from cluster.store.versions import Context, Sibling, Versions, was_ever_written
 
 
 class SimConfig(Struct, frozen=True):
@@ -123,7 +123,7 @@ class Injected(Protocol):
         ...
 
 
-class Judged(Struct, frozen=True):
+class InvariantContext(Struct, frozen=True):
     """The simulation state that invariants inspect."""
 
     world: World
@@ -150,7 +150,7 @@ class Invariant:
     name = ""
     """The name under which this invariant's checks are counted."""
 
-    def __init__(self, judged: Judged) -> None:
+    def __init__(self, judged: InvariantContext) -> None:
         self.judged = judged
         self.world = judged.world
         self.log = judged.log
@@ -208,7 +208,7 @@ class AnswerInvariant(Invariant):
 
     name = "answers"
 
-    def __init__(self, judged: Judged) -> None:
+    def __init__(self, judged: InvariantContext) -> None:
         super().__init__(judged)
         self.found: dict[int, str] = {}
         """Where each write was first read, by operation number."""
@@ -307,7 +307,7 @@ class AbsenceInvariant(Invariant):
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
         node = self.world.host(op.node).node
-        if has_past(response.versions) or op.tries != 1 or node is None:
+        if was_ever_written(response.versions) or op.tries != 1 or node is None:
             return
         self.checked += 1
         changes = self.log.changes.get(op.key, [])
@@ -435,7 +435,7 @@ class DotInvariant(Invariant):
 
     name = "dots"
 
-    def __init__(self, judged: Judged) -> None:
+    def __init__(self, judged: InvariantContext) -> None:
         super().__init__(judged)
         self._siblings_by_dot: dict[bytes, dict[Dot, Sibling]] = {}
 
@@ -484,7 +484,7 @@ class TypedValueInvariant(Invariant):
 
     name = "exact"
 
-    def __init__(self, judged: Judged) -> None:
+    def __init__(self, judged: InvariantContext) -> None:
         super().__init__(judged)
         self._first_read_at: dict[int, str] = {}
         """Where each set addition was first read, by operation number."""
@@ -688,7 +688,7 @@ class FactInvariant(Invariant):
     )
     """The fact types that are checked beyond their sequence number."""
 
-    def __init__(self, judged: Judged) -> None:
+    def __init__(self, judged: InvariantContext) -> None:
         super().__init__(judged)
         self._epochs: dict[NodeId, int] = {}
         self._seqs: dict[Life, int] = {}
@@ -704,7 +704,7 @@ class FactInvariant(Invariant):
         return host.node.members.own.incarnation
 
     def on_fact(self, fact: Fact) -> None:
-        if fact.node == FAULT_TELLER:
+        if fact.node == FAULT_SOURCE:
             return
         self.checked += 1
         payload = fact.payload
@@ -810,7 +810,7 @@ class HistoryInvariant(Invariant):
 
     name = "judged"
 
-    def __init__(self, judged: Judged) -> None:
+    def __init__(self, judged: InvariantContext) -> None:
         super().__init__(judged)
         self.excused = 0
         self.measures: Measures | None = None
@@ -852,7 +852,7 @@ class IncidentInvariant(Invariant):
 
     name = "incidents"
 
-    def __init__(self, judged: Judged) -> None:
+    def __init__(self, judged: InvariantContext) -> None:
         super().__init__(judged)
         self.incident_log = IncidentLog()
 
@@ -860,7 +860,7 @@ class IncidentInvariant(Invariant):
         if type(fact.payload) not in OBSERVED_KINDS:
             return
         ahead_us = fact.at - self.world.now
-        self.incident_log = advance(self.incident_log, in_our_time([fact], ahead_us)[0])
+        self.incident_log = advance(self.incident_log, to_local_time([fact], ahead_us)[0])
 
     def open(self) -> list[Incident]:
         return [i for i in self.incident_log.incidents if not i.ended]
@@ -886,12 +886,12 @@ class IncidentInvariant(Invariant):
         ):
             for at, kill in self.judged.faults.clean_kills(bounds.settled_before_us, within):
                 if bool(kill.amount) == silent:
-                    self.noticed(kill.subject, at, within)
+                    self.check_detection(kill.subject, at, within)
 
     def counts(self) -> dict[str, int]:
         return {"crashes": self.checked, "incidents": len(self.incident_log.incidents)}
 
-    def noticed(self, subject: str, killed_at: int, within_us: int) -> None:
+    def check_detection(self, subject: str, killed_at: int, within_us: int) -> None:
         """Check that every live node marked `subject` as dead within `within_us` of its crash."""
         incidents = [
             i for i in self.incident_log.incidents if i.subject == subject and i.began == killed_at
@@ -923,7 +923,7 @@ class SurvivalInvariant(Invariant):
 
     name = "outcomes"
 
-    def __init__(self, judged: Judged) -> None:
+    def __init__(self, judged: InvariantContext) -> None:
         super().__init__(judged)
         self.excused = 0
         """Number of acknowledged writes that were skipped because they lost W replicas."""
@@ -976,7 +976,7 @@ def _superseded(changes: list[KeyOperation]) -> set[int]:
     return superseded
 
 
-MOMENT_US: Final = SECOND
+REPLICATION_GRACE_US: Final = SECOND
 """Time for the last owner to store a write after it was acknowledged."""
 
 
@@ -1004,7 +1004,7 @@ class OwnerInvariant(Invariant):
             partition = partition_of(raw, node.placement.ring.partitions)
             if not node.placement.owns(partition) or partition in node.transfers.filling:
                 continue
-            old = self.world.now - MOMENT_US
+            old = self.world.now - REPLICATION_GRACE_US
             known = next((op for op in writes if op.outcome == "ok" and op.ended < old), None)
             if known is not None and host.disk.load(partition, raw) is None:
                 raise InvariantBrokenError(

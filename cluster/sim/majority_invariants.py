@@ -14,8 +14,8 @@ from cluster.facts import Fact, MasterChosen, TermBegan
 from cluster.inputs import Request
 from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest
-from cluster.sim.clients import PATIENCE_US, KeyClients, SeededNodes, values_of
-from cluster.sim.invariants import Invariant, InvariantBrokenError, Judged
+from cluster.sim.clients import CLIENT_TIMEOUT_US, KeyClients, SeededNodes, values_of
+from cluster.sim.invariants import Invariant, InvariantBrokenError, InvariantContext
 from cluster.sim.options import WorldOptions
 from cluster.store.versions import Versions
 
@@ -28,7 +28,7 @@ class RegisterClients(KeyClients):
     tries_max = 1
 
     def __init__(self, nodes: SeededNodes, options: WorldOptions, names: list[str]) -> None:
-        super().__init__(nodes, names, PATIENCE_US)
+        super().__init__(nodes, names, CLIENT_TIMEOUT_US)
         self._random = nodes.random
         self._options = options
 
@@ -75,7 +75,7 @@ class TermInvariant(Invariant):
 
     name = "terms"
 
-    def __init__(self, judged: Judged) -> None:
+    def __init__(self, judged: InvariantContext) -> None:
         super().__init__(judged)
         self._masters: dict[int, tuple[NodeId, int]] = {}
         """The master of each term, with its boot epoch."""

@@ -16,7 +16,7 @@ from cluster.effects import Response
 from cluster.facts import Fact, FactId, MessageReceived, MessageSent, OperationStarted
 from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, WriteResponse
-from cluster.outbox import key_text
+from cluster.outbox import format_key
 from cluster.sim.world import World
 from cluster.store.ring import partition_of
 from cluster.store.versions import Versions
@@ -81,7 +81,7 @@ class ManualRequests:
     def send(self, request: ManualRequest) -> None:
         number, world = request.number, self._world
         self._open[number] = False
-        self._keys[number] = key_text(request.key)
+        self._keys[number] = format_key(request.key)
         if request.node not in world.hosts:
             self._finish(number, None)
             return

@@ -85,7 +85,7 @@ class Network:
         if both:
             self._cuts.add((b, a))
 
-    def mend(self, a: NodeId, b: NodeId) -> None:
+    def heal_link(self, a: NodeId, b: NodeId) -> None:
         """Heal all faults on the links between two hosts."""
         for link in ((a, b), (b, a)):
             self._cuts.discard(link)
@@ -175,7 +175,7 @@ class Network:
         return latency
 
 
-SILENT_US: Final = 3 * SECOND
+RESPONSE_TIMEOUT_US: Final = 3 * SECOND
 """Time without a response after which a connection is closed, as in `cluster.runtime.transport`."""
 DIAL_US: Final = SECOND
 WAITING_MAX: Final = 4_096
@@ -204,7 +204,7 @@ class HungStreams:
                 self._closed.discard(link)
                 return False
             waiting = self._waiting[link] = []
-            deadline = self._world.now + (DIAL_US if link in self._closed else SILENT_US)
+            deadline = self._world.now + (DIAL_US if link in self._closed else RESPONSE_TIMEOUT_US)
             self._schedule_retransmit(
                 host, target, (host.boots, target.boots), RETRANSMIT_US, deadline
             )
@@ -232,6 +232,6 @@ class HungStreams:
             else:
                 del self._waiting[link]
                 self._closed.add(link)
-                world.tell_closed(host, LinkClosed(target.address, "timeout"))
+                world.notify_link_closed(host, LinkClosed(target.address, "timeout"))
 
         world.at(due, retransmit)

@@ -30,12 +30,12 @@ from cluster.sim.world import RandomStreams
 
 # --- rooms, which use their own random stream so that they don't affect other options -----------------
 
-WITHOUT: Final = 0.4
+NO_ROOMS_FRACTION: Final = 0.4
 """Fraction of simulations that have no rooms."""
 ROOMS: Final = (10, 60)
-HEIRS: Final = 7
+HEIR_ROOM_PERIOD: Final = 7
 """One room in this many uses the `heir` retention mode, and another uses `memory`."""
-CLOSING: Final = 9
+CLOSING_ROOM_PERIOD: Final = 9
 """One room in this many is closed and reopened during the run."""
 
 
@@ -67,9 +67,12 @@ class RoomsDrawn(Struct, frozen=True):
         """Return all rooms. Each room's number determines its retention mode."""
         rooms: list[SimulatedRoom] = []
         for number in range(1, self.count + 1):
-            special: dict[int, Keep] = {HEIRS - 2: "heir", HEIRS - 1: "memory"}
-            retention = special.get(number % HEIRS, "checkpoint")
-            closes = number % CLOSING == CLOSING - 1
+            special: dict[int, Keep] = {
+                HEIR_ROOM_PERIOD - 2: "heir",
+                HEIR_ROOM_PERIOD - 1: "memory",
+            }
+            retention = special.get(number % HEIR_ROOM_PERIOD, "checkpoint")
+            closes = number % CLOSING_ROOM_PERIOD == CLOSING_ROOM_PERIOD - 1
             rooms.append(SimulatedRoom(f"room-{number}", retention, closes))
         return rooms
 
@@ -100,7 +103,7 @@ def draw_rooms(seed: int, count: int | None, *, always: bool) -> RoomsDrawn:
     `count` overrides the number of rooms. If `always` is true, the random number is never 0.
     """
     rng = RandomStreams(seed).stream("rooms")
-    without, drawn = rng.random() < WITHOUT, rng.randint(*ROOMS)
+    without, drawn = rng.random() < NO_ROOMS_FRACTION, rng.randint(*ROOMS)
     count = (0 if without and not always else drawn) if count is None else count
     workload = RoomsDrawn(
         count=count,
@@ -155,7 +158,7 @@ VOTER_NODES: Final = (3, 3, 5)
 """The cluster sizes that the `voters` schedule chooses from."""
 QUORUMS: Final = ((3, 2, 2),) * 6 + ((3, 1, 3), (3, 3, 1), (5, 3, 3))
 """The (N, R, W) settings to choose from, weighted towards the default. All have R + W > N."""
-ROUGH: Final[frozenset[FaultsName]] = frozenset({"lossy", "hell"})
+LOSSY_SCHEDULES: Final[frozenset[FaultsName]] = frozenset({"lossy", "hell"})
 
 
 class WorldOptions(Struct, frozen=True):
@@ -274,7 +277,9 @@ def draw_options(
         clients=rng.randint(2, 5),
         keys=rng.randint(6, 24),
         think_us=rng.choice((100, 200, 400)) * MS,
-        conditions=replace(_conditions(rng, rough=faults in ROUGH), hangs=faults == "hangs"),
+        conditions=replace(
+            _conditions(rng, rough=faults in LOSSY_SCHEDULES), hangs=faults == "hangs"
+        ),
         counters=rng.randint(1, 3),
         sets=rng.randint(1, 3),
         rooms=draw_rooms(seed, rooms, always=faults in REPORTED_FAILURE_NODES),

@@ -24,21 +24,21 @@ CHOICES: Final = 4
 POINTS: Final = 9
 assert CHOICES <= CHOICES_MAX
 
-ROOM_PATIENCE_US: Final = 6 * SECOND
+ROOM_TIMEOUT_US: Final = 6 * SECOND
 """Client timeout for one attempt. It is longer than the node's own request deadline."""
-HURRY_US: Final = SECOND
+RETRY_TIMEOUT_US: Final = SECOND
 """Shorter client timeout for a request that can be retried on another node."""
 RIGHT: Final = 0.8
 """Fraction of answers that are correct."""
 CHEERS: Final = 0.15
-LOOKS: Final = 0.1
+SCORE_REQUEST_FRACTION: Final = 0.1
 """Fraction of player actions that request the scores."""
 JOINS: Final = 0.05
 CRASHES: Final = 0.01
 """Fraction of host actions that crash the room."""
 CLOSES: Final = 0.1
 """Fraction of host actions that close the room, for rooms that may be closed."""
-OPENING_EASE: Final = 10
+OPENING_SPEEDUP: Final = 10
 """Divisor of a host's think time while it still has rooms to open."""
 
 
@@ -161,7 +161,7 @@ class RoomClients(Clients[RoomOperation]):
             return
         own_rooms = list(self.rooms.values())[number - 1 :: self._drawn.hosts]
         closed = [room for room in own_rooms if room.name in self._to_open]
-        speedup = OPENING_EASE if closed else 1
+        speedup = OPENING_SPEEDUP if closed else 1
         on_done: Done = lambda _op: self._after_think_time(  # noqa: E731
             rng, speedup, lambda r: self._run_host(number, r)
         )
@@ -231,7 +231,7 @@ class RoomClients(Clients[RoomOperation]):
             self._start_operation(
                 name, "join", room_call(room, {"join": {"player": name}}), rng, on_done
             )
-        elif roll < CHEERS + JOINS + LOOKS or answered.get(room, 0) >= question:
+        elif roll < CHEERS + JOINS + SCORE_REQUEST_FRACTION or answered.get(room, 0) >= question:
             self._start_operation(
                 name, "scores", room_call(room, {"scores": {}}, again=True), rng, on_done
             )
@@ -257,7 +257,7 @@ class RoomClients(Clients[RoomOperation]):
     def patience_us(self, operation: RoomOperation) -> int:
         """Return the timeout for an attempt, which is shorter if the request can still be retried."""
         hurried = operation.repeatable and operation.tries < self.tries_max
-        return HURRY_US if hurried else ROOM_PATIENCE_US
+        return RETRY_TIMEOUT_US if hurried else ROOM_TIMEOUT_US
 
     def asking(self, name: str, operation: RoomOperation) -> object:
         """Notify the listener of an attempt, and return the listener's state for that attempt."""

@@ -181,7 +181,7 @@ def running(world: World, room: str) -> list[tuple[NodeId, RoomProcess]]:
     ]
 
 
-ROLLS_US: Final = 100 * MS
+ROOM_LIST_RETRY_US: Final = 100 * MS
 """Interval between queries while the nodes' room lists differ."""
 
 
@@ -289,7 +289,7 @@ class RoomPlacementInvariant:
                 return f"{room} runs at {host_name}, and its home is {' or '.join(homes)}"
         return ""
 
-    def rolls(self, nodes: list[Node], within_us: int) -> None:
+    def check_room_lists(self, nodes: list[Node], within_us: int) -> None:
         """Check that all nodes list the same rooms within `within_us`.
 
         The check retries, because a delayed client message can still crash or look up a room while
@@ -303,7 +303,7 @@ class RoomPlacementInvariant:
                     f"{trouble}, {within_us / SECOND:g} s after all was healed",
                     "room-not-settled",
                 )
-            self._world.run(self._world.now + ROLLS_US)
+            self._world.run(self._world.now + ROOM_LIST_RETRY_US)
 
     def _describe_difference(self, nodes: list[Node], end: int) -> str:
         """Describe a difference between the nodes' room lists, or return "" if they agree."""
@@ -497,7 +497,7 @@ class RoomsUnderTest:
         """
         if not self.any:
             return
-        self.names.rolls(nodes, self._bounds.answered_within_us)
+        self.names.check_room_lists(nodes, self._bounds.answered_within_us)
         for index, room in enumerate(self.names.open):
             node = nodes[index % len(nodes)].name
             reply = self._ask(node, room)

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.faults import LastingFault
-from cluster.sim.faults import SIMULATED_FAULTS, Episode, anybody, node_names
+from cluster.sim.faults import SIMULATED_FAULTS, Episode, node_names, random_node
 from cluster.sim.options import FaultsName, WorldOptions
 from cluster.sim.voter_schedule import draw_voter_episodes
 from cluster.sim.world import RandomStreams
@@ -40,7 +40,7 @@ def _outages(options: WorldOptions, rng: Random) -> list[Episode]:
 
 
 STEP_US: Final = (60 * SECOND, 40 * 86_400 * SECOND)
-BACK_US: Final = -10 * 86_400 * SECOND
+BACKWARD_STEP_MAX_US: Final = -10 * 86_400 * SECOND
 """Largest backward clock step. Simulations start 11.6 days after the Unix epoch, and times must not
 be negative.
 """
@@ -55,11 +55,11 @@ def _steps(options: WorldOptions, rng: Random) -> list[Episode]:
     episodes: list[Episode] = []
     at = rng.randint(SECOND, 3 * SECOND)
     while at < options.lasting_us:
-        name = anybody(options, rng)
+        name = random_node(options, rng)
         min_step, max_step = STEP_US
         step = int(min_step * (max_step / min_step) ** rng.random()) * rng.choice((-1, 1))
         skew_duration = rng.randint(4 * SECOND, 15 * SECOND)
-        step = max(step, BACK_US)
+        step = max(step, BACKWARD_STEP_MAX_US)
         episodes.append(Episode(0, "skew", at, skew_duration, name, (), step))
         episodes += [
             _episode(
@@ -70,7 +70,10 @@ def _steps(options: WorldOptions, rng: Random) -> list[Episode]:
         pause_duration = rng.randint(SECOND, 10 * SECOND)
         episodes.append(
             _episode(
-                "pause", at + rng.randint(0, skew_duration), pause_duration, anybody(options, rng)
+                "pause",
+                at + rng.randint(0, skew_duration),
+                pause_duration,
+                random_node(options, rng),
             )
         )
         at += rng.randint(2 * SECOND, 8 * SECOND)
@@ -278,7 +281,7 @@ _RATES: Final[dict[FaultsName, tuple[FaultRate, ...]]] = {
 _SWIZZLES: Final[dict[FaultsName, int]] = {"swizzle": 10 * SECOND, "hell": 25 * SECOND}
 JOINS_MAX: Final = 3
 """Maximum number of nodes that join, which keeps the cluster close to its configured size."""
-HELL_EASE: Final = 2
+HELL_INTERVAL_FACTOR: Final = 2
 """Factor by which the `hell` schedule lengthens each fault's interval, because it combines so many.
 """
 
@@ -291,7 +294,9 @@ def fault_rates(name: FaultsName) -> tuple[FaultRate, ...]:
         if other != "hell":
             for rate in rates:
                 rates_by_kind.setdefault(rate.kind, rate)
-    return tuple(replace(f, every_us=f.every_us * HELL_EASE) for f in rates_by_kind.values())
+    return tuple(
+        replace(f, every_us=f.every_us * HELL_INTERVAL_FACTOR) for f in rates_by_kind.values()
+    )
 
 
 def draw_episodes(options: WorldOptions) -> tuple[Episode, ...]:

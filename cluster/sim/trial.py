@@ -35,7 +35,7 @@ from cluster.sim.invariants import (
     IncidentInvariant,
     Invariant,
     InvariantBrokenError,
-    Judged,
+    InvariantContext,
     SimConfig,
     ViolationCode,
 )
@@ -87,7 +87,7 @@ Progress = Callable[[int, int, int], None]
 """Callback that receives the simulated time, the approximate total time and the message count."""
 
 
-LOOK_US: Final = 100 * MS
+POLL_INTERVAL_US: Final = 100 * MS
 """Simulated time between checks of a recovery step. Some checks visit every key."""
 Place = tuple[NodeId, str]
 """A (node, key) pair for the final reads."""
@@ -152,7 +152,7 @@ class LivenessPhase:
                 raise InvariantBrokenError(
                     judge, f"{within_us / SECOND:g} s after {after}: {description}", "recovery-late"
                 )
-            world.run(world.now + LOOK_US)
+            world.run(world.now + POLL_INTERVAL_US)
         self.took[step] = world.now - start
 
     # --- recovery checks, which describe a problem or return "" ------------------------------------
@@ -266,7 +266,7 @@ class Trial:
         clients = RegisterClients if majority else MixedClients
         self.clients = clients(self.world, options, self.faults.expected)
         self.rooms = RoomsUnderTest(self.world, options, self.faults.expected, bounds)
-        context = Judged(
+        context = InvariantContext(
             self.world,
             self.clients.history,
             self.faults,
@@ -305,12 +305,12 @@ class Trial:
 
     def _run_safety_phase(self, progress: Progress | None) -> None:
         world, options, agreed = self.world, self.options, self.cluster.agreed
-        self.faults.found(node_names(options.nodes))
+        self.faults.start_initial_nodes(node_names(options.nodes))
         if not world.until(agreed, FORMED_WITHIN_US):
             raise InvariantBrokenError(
                 "formed", f"{options.nodes} nodes did not find each other", "not-formed"
             )
-        self.faults.play()
+        self.faults.schedule_episodes()
         self.clients.start()
         self.rooms.start()
         end = world.now + options.lasting_us
@@ -375,7 +375,7 @@ def options_of(order: TrialOrder) -> WorldOptions:
     )
 
 
-def play_trial(order: TrialOrder) -> TrialAnswer:
+def execute_trial_order(order: TrialOrder) -> TrialAnswer:
     trial = Trial(options_of(order))
     first, last = order.between
     if last > first:
@@ -385,10 +385,10 @@ def play_trial(order: TrialOrder) -> TrialAnswer:
     return TrialAnswer(result, tuple(trial.world.marks), journal)
 
 
-NODES_LEAST = 3
+NODES_MIN = 3
 
 Run = Callable[[TrialOrder], Result]
-Told = Callable[[int, Result], None]
+ShrinkProgress = Callable[[int, Result], None]
 """Callback that receives the number of runs so far and the shortest failing result."""
 
 
@@ -405,7 +405,7 @@ class Shrink:
         order: TrialOrder,
         failed: Result,
         run: Run,
-        told: Told,
+        told: ShrinkProgress,
         tries_max: int = SIM.shrink_tries_max,
     ) -> None:
         self.order = order
@@ -438,7 +438,7 @@ class Shrink:
         return same
 
     def _fewer_nodes(self) -> None:
-        for nodes in range(NODES_LEAST, self.best.options.nodes):
+        for nodes in range(NODES_MIN, self.best.options.nodes):
             if self._fails(replace(self.order, nodes=nodes)):
                 return
 
@@ -475,7 +475,7 @@ class Shrink:
             size //= 2
 
 
-FUNCTION: Final = "cluster.sim.trial:play_trial"
+FUNCTION: Final = "cluster.sim.trial:execute_trial_order"
 HASH_SEEDS: Final = ("1", "20231")
 TrialWorker = WorkerProcess[TrialOrder, TrialAnswer]
 

@@ -66,13 +66,13 @@ from cluster.sim.manual_requests import (
 )
 from cluster.sim.options import FaultsName, draw_options
 from cluster.sim.schedules import draw_episodes
-from cluster.sim.world import EPOCH_US, FAULT_TELLER, START, World
+from cluster.sim.world import EPOCH_US, FAULT_SOURCE, START, World
 from cluster.store.versions import Context, Versions
 
 READS: Final = 0.2
 REFUSED_PAUSE_US: Final = 20 * MS
 """Pause before retrying after a rejection. After a timeout, the client retries immediately."""
-PLAYERS_PATIENCE_US: Final = 1_500 * MS
+CLIENT_TIMEOUT_US: Final = 1_500 * MS
 KEYS_MAX: Final = 1_200
 """Number of keys in the ledger, which the quiz reuses in rotation."""
 COUNT_US: Final = 250 * MS
@@ -107,7 +107,7 @@ class QuizClients(KeyClients):
         calm: Callable[[], bool],
         answers_per_s: float = 40.0,
     ) -> None:
-        super().__init__(world, names, PLAYERS_PATIENCE_US, kept_max=0)
+        super().__init__(world, names, CLIENT_TIMEOUT_US, kept_max=0)
         self._every_us = round(SECOND / answers_per_s) if answers_per_s else 0
         self._world = world
         self._rooms = rooms
@@ -201,7 +201,7 @@ class QuizClients(KeyClients):
 
     def _emit_totals(self) -> None:
         self._world.after(COUNT_US, self._emit_totals)
-        self._world.tell(
+        self._world.emit(
             WorkloadCounted(
                 acknowledged=self.acknowledged,
                 maybe=self.maybe,
@@ -267,7 +267,7 @@ class QuizClients(KeyClients):
             if len(replies) < len(requests):
                 self._request_with_retries(requests[len(replies)], on_reply)
             else:
-                then(sum(map(short.counted, replies)))
+                then(sum(map(short.is_answer_counted, replies)))
 
         self._request_with_retries(requests[0], on_reply)
 
@@ -275,7 +275,7 @@ class QuizClients(KeyClients):
         """Query the number of answers in a room that `quiz` opened, and emit it as `RoomCounted`."""
 
         def on_reply(reply: bytes) -> None:
-            self._world.tell(RoomCounted(room, keep, acknowledged, short.held(reply)))
+            self._world.emit(RoomCounted(room, keep, acknowledged, short.parse_answer_count(reply)))
             self.counts += 1
 
         self._request_with_retries(RoomRequest(room, "call", short.COUNT, again=True), on_reply)
@@ -327,7 +327,7 @@ class QuizClients(KeyClients):
                 finished = True
                 then(response)
 
-        self._world.after(2 * PLAYERS_PATIENCE_US, lambda: once(None))
+        self._world.after(2 * CLIENT_TIMEOUT_US, lambda: once(None))
         self._world.ask(name, request, once)
 
 
@@ -626,9 +626,9 @@ class ManualFaults:
         return bool(numbers)
 
 
-STANDS_US: Final = 4 * SECOND
+WORKLOAD_START_US: Final = 4 * SECOND
 """Time from the start until the workload begins. Faults begin one second later."""
-INVITED_MAX: Final = 30
+JOINING_NODES_MAX: Final = 30
 """Largest cluster whose nodes join normally instead of starting with a saved member list."""
 LARGE: Final = 100
 """Cluster size from which nodes use the LAN profile instead of the demo profile."""
@@ -667,7 +667,9 @@ class WatchedWorld:
         """Every action that the user has performed, with its simulated time."""
         self.facts: list[Fact] = []
         all_names = node_names(setup.nodes)
-        self.watched = all_names if setup.nodes <= WATCHED_ALL else spread(all_names, WATCHED)
+        self.watched = (
+            all_names if setup.nodes <= WATCHED_ALL else sample_evenly(all_names, WATCHED)
+        )
         self._sampled_nodes = frozenset(self.watched) if setup.nodes > WATCHED_ALL else None
         """The nodes whose facts are reported, or None for all nodes, including those added later.
         """
@@ -676,11 +678,11 @@ class WatchedWorld:
         self._thin = 1
         self._slice_us = SLICE_US[0]
         self.world.watchers.append(self._on_fact)
-        found(self.world, self.faults, all_names)
+        start_cluster(self.world, self.faults, all_names)
         if self._sampled_nodes is not None:
             self.world.after(0, self._emit_sample)
-        self.world.at(START + STANDS_US, self.players.start)
-        self.world.at(START + STANDS_US + SECOND, self.faults.play)
+        self.world.at(START + WORKLOAD_START_US, self.players.start)
+        self.world.at(START + WORKLOAD_START_US + SECOND, self.faults.schedule_episodes)
 
     # --- time ------------------------------------------------------------------------------------
 
@@ -765,7 +767,7 @@ class WatchedWorld:
         views = Counter(self._views[name] for name in running if name in self._views)
         largest = max(views.values(), default=0)
         watched = tuple(NodeId(name) for name in self.watched)
-        self.world.tell(WatchSampled(len(running), watched, len(views), largest))
+        self.world.emit(WatchSampled(len(running), watched, len(views), largest))
 
     def _on_fact(self, fact: Fact) -> None:
         payload = fact.payload
@@ -795,7 +797,7 @@ class WatchedWorld:
         if isinstance(payload, ProcessObserved):
             # Omit only the initial start of a node that is not sampled.
             return self.world.now == START and payload.subject not in sampled_nodes
-        if fact.node != FAULT_TELLER and fact.node not in sampled_nodes:
+        if fact.node != FAULT_SOURCE and fact.node not in sampled_nodes:
             return True
         match payload:
             case MessageSent(to=to):
@@ -818,7 +820,7 @@ class WatchedWorld:
             self.world.ask(name, SnapshotQuery(), on_snapshot)
 
 
-def spread(names: Sequence[str], count: int) -> list[str]:
+def sample_evenly(names: Sequence[str], count: int) -> list[str]:
     """Return `count` evenly spaced names, including the first and the last."""
     last = len(names) - 1
     return [names[index * last // (count - 1)] for index in range(count)]
@@ -841,10 +843,10 @@ def config(nodes: int, kind: ArchitectureName = "masterless") -> Config:
     )
 
 
-def found(world: World, faults: EpisodeInjector, nodes: list[str]) -> None:
-    if len(nodes) > INVITED_MAX:
+def start_cluster(world: World, faults: EpisodeInjector, nodes: list[str]) -> None:
+    if len(nodes) > JOINING_NODES_MAX:
         _seed_member_lists(world, nodes)
-    faults.found(nodes)
+    faults.start_initial_nodes(nodes)
 
 
 def _seed_member_lists(world: World, nodes: list[str]) -> None:

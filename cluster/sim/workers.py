@@ -42,7 +42,7 @@ FAILED: Final = b"f"
 
 Request = TypeVar("Request")
 Reply = TypeVar("Reply")
-Tell = Callable[[str], None]
+ProgressCallback = Callable[[str], None]
 """Callback that receives progress messages."""
 
 
@@ -103,7 +103,7 @@ class WorkerProcess(Generic[Request, Reply]):
         except OSError:
             raise WorkerDiedError from None
 
-    def take(self, tell: Tell | None = None) -> Reply:
+    def take(self, tell: ProgressCallback | None = None) -> Reply:
         """Wait for the response, passing progress messages to `tell`.
 
         Raise `WorkFailedError` if the request failed, or `WorkerDiedError` if the worker exited.
@@ -118,12 +118,12 @@ class WorkerProcess(Generic[Request, Reply]):
                 tell(body.decode())
         raise WorkerDiedError
 
-    def ask(self, request: Request, tell: Tell | None = None) -> Reply:
+    def ask(self, request: Request, tell: ProgressCallback | None = None) -> Reply:
         """Send a request and wait for the response."""
         self.give(request)
         return self.take(tell)
 
-    async def answer(self, request: Request, tell: Tell | None = None) -> Reply:
+    async def answer(self, request: Request, tell: ProgressCallback | None = None) -> Reply:
         """Send a request and await the response. After a cancellation, the caller must call `end`."""
         import asyncio
 
@@ -209,7 +209,7 @@ class WorkerPool(Generic[Request, Reply]):
 # --- worker side -----------------------------------------------------------------------------------
 
 
-def collect_rarely() -> None:
+def reduce_gc_frequency() -> None:
     """Make garbage collection infrequent in a process that runs simulations.
 
     Simulations create millions of short-lived objects but few cycles, and the default settings
@@ -220,7 +220,7 @@ def collect_rarely() -> None:
     gc.set_threshold(200_000, 10, 10)
 
 
-def work_at_most(seconds: int) -> None:
+def limit_cpu_time(seconds: int) -> None:
     """Limit this process's CPU time to `seconds`.
 
     A wall-clock limit would abort simulations merely because the machine is busy.
@@ -246,9 +246,9 @@ def serve(function: str, seconds: int = 0) -> None:
     hints = get_type_hints(handler)
     decode = msgspec.msgpack.Decoder(next(iter(hints.values()))).decode
     extra_arguments: dict[str, Any] = {"tell": _send_progress} if "tell" in hints else {}
-    collect_rarely()
+    reduce_gc_frequency()
     if seconds:
-        work_at_most(seconds)
+        limit_cpu_time(seconds)
     while True:
         request = decode(requests.get())
         try:

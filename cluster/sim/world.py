@@ -179,7 +179,7 @@ def digest(happened: int, hosts: Iterable[Host]) -> str:
         node = host.node
         view = node.members.digest() if node is not None else "-"
         total = hash((total, crc32(view.encode())))
-        for partition, key in host.disk.places():
+        for partition, key in host.disk.record_keys():
             record = host.disk.record(partition, key)
             total = hash((total, partition, crc32(key), crc32(repr(record).encode())))
     return f"{total & 0xFFFF_FFFF:08x}"
@@ -191,7 +191,7 @@ EPOCH_US: Final = MS
 """The unit of boot epochs (`cluster.runtime.datadir`)."""
 RESET_US: Final = MS
 """Time until a peer notices a closed or refused connection."""
-FAULT_TELLER: Final = NodeId("lab")
+FAULT_SOURCE: Final = NodeId("lab")
 """Node name on the facts about injected faults. The lab uses the same name for real processes."""
 PULSE: Final = ("pulse",)
 FORGED_FROM: Final = 1_000_000_000
@@ -199,7 +199,7 @@ FORGED_FROM: Final = 1_000_000_000
 
 Action = Callable[[], object]
 FactWatcher = Callable[[Fact], None]
-Then = Callable[[Response | None], None]
+ResponseCallback = Callable[[Response | None], None]
 PersistWatcher = Callable[[Host, Persist], None]
 HandOverWatcher = Callable[[Host, DeliverToListeners], None]
 PacketWatcher = Callable[[Host, Packet], None]
@@ -242,7 +242,7 @@ class World:
         self._heap: list[_Event] = []
         self._order = 0
         self._by_address: dict[str, Host] = {}
-        self._pending_requests: dict[RequestId, tuple[Host, Then]] = {}
+        self._pending_requests: dict[RequestId, tuple[Host, ResponseCallback]] = {}
         self._requests = 0
         self._fact_count = 0
         self._forged = 0
@@ -399,10 +399,10 @@ class World:
         """Ask a node to leave the cluster gracefully and then halt."""
         self.ask(name, LeaveCommand(), lambda _response: None)
 
-    def tell(self, payload: Payload) -> None:
+    def emit(self, payload: Payload) -> None:
         """Emit a fact that doesn't come from a node, such as an injected fault."""
         self._fact_count += 1
-        fact = Fact(FAULT_TELLER, 1, self._fact_count, self.now, self.now, payload)
+        fact = Fact(FAULT_SOURCE, 1, self._fact_count, self.now, self.now, payload)
         for watcher in self.watchers:
             watcher(fact)
 
@@ -616,7 +616,7 @@ class World:
         if due:
             self._arrive(target, packet, due)
 
-    def tell_closed(self, host: Host, event: LinkClosed) -> None:
+    def notify_link_closed(self, host: Host, event: LinkClosed) -> None:
         """Notify a node that its transport has closed a connection."""
         self._feed(host, event)
 
@@ -642,7 +642,7 @@ class World:
         """Return whether a node accepts connections, which a paused process also does."""
         return self.host(name).node is not None
 
-    def ask(self, name: str, request: Request, then: Then) -> None:
+    def ask(self, name: str, request: Request, then: ResponseCallback) -> None:
         """Send a client request. `then` receives the response, or None if the node dies first."""
         host = self.host(name)
         if host.node is None:

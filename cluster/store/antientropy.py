@@ -108,7 +108,7 @@ class MisplacedCopies:
         self._records = records
         self._hints = hints
         self._trees = trees
-        self.held: tuple[int, ...] = ()
+        self.partitions: tuple[int, ...] = ()
         """Sorted partitions in which this node stores keys although it doesn't own them."""
         self._confirmations: dict[int, tuple[int, set[NodeId]]] = {}
         """For each partition, the root hash that was compared and the owners that confirmed it."""
@@ -122,30 +122,30 @@ class MisplacedCopies:
         incomplete.
         """
 
-    def look(self) -> None:
+    def refresh(self) -> None:
         """Recompute the list of misplaced partitions. This runs periodically and after a ring
         change.
         """
         placement, keys = self._placement, self._records.keys
         owned = set(placement.owned())
         partitions = range(placement.ring.partitions)
-        self.held = tuple(p for p in partitions if p not in owned and keys(p))
-        self._dropping = {p: at for p, at in self._dropping.items() if p in self.held}
+        self.partitions = tuple(p for p in partitions if p not in owned and keys(p))
+        self._dropping = {p: at for p, at in self._dropping.items() if p in self.partitions}
 
     def ring_changed(self) -> None:
         """Discard all confirmations, because the nodes that gave them might no longer be owners."""
         self._confirmations.clear()
         self._last_compared.clear()
         self._dropping.clear()
-        self.look()
+        self.refresh()
 
-    def unproved(self, owner: NodeId) -> list[int]:
+    def unconfirmed_partitions(self, owner: NodeId) -> list[int]:
         """Return the misplaced partitions that `owner` owns but hasn't confirmed, in round-robin
         order.
         """
         owners = self._placement.ring.owners
         partitions = [
-            p for p in self.held if owner in owners[p] and not self._is_confirmed(p, owner)
+            p for p in self.partitions if owner in owners[p] and not self._is_confirmed(p, owner)
         ]
         last_compared = self._last_compared.get(owner, -1)
         return [p for p in partitions if p > last_compared] + [
@@ -161,9 +161,9 @@ class MisplacedCopies:
 
     def owners(self) -> list[NodeId]:
         """Return the sorted names of the nodes that own the misplaced partitions."""
-        return sorted({o for p in self.held for o in self._placement.ring.owners[p]})
+        return sorted({o for p in self.partitions for o in self._placement.ring.owners[p]})
 
-    def tried(self, owner: NodeId, partition: int) -> None:
+    def mark_compared(self, owner: NodeId, partition: int) -> None:
         """Record the last partition that was compared with `owner`, so that the next round starts
         after it.
         """
@@ -175,13 +175,13 @@ class MisplacedCopies:
         root, owners = self._confirmations.get(partition, (0, frozenset[NodeId]()))
         return owner in owners and root == self._trees.root(partition)
 
-    def equal(self, partition: int, owner: NodeId, root: int) -> None:
+    def confirm_owner(self, partition: int, owner: NodeId, root: int) -> None:
         """Record that `owner` has persisted all data that this node had when the root hash was
         `root`.
 
         Deletion of the local copy starts when every owner has confirmed the current root hash.
         """
-        if partition not in self.held or self._trees.root(partition) != root:
+        if partition not in self.partitions or self._trees.root(partition) != root:
             return
         previous_root, confirmed_owners = self._confirmations.get(partition, (root, set[NodeId]()))
         owners = {owner} | (confirmed_owners if previous_root == root else set[NodeId]())
@@ -201,7 +201,7 @@ class MisplacedCopies:
         deleted, after = self._dropping[partition]
         self.on_drop(partition)
         rows = self._records.scan(partition, after, self._config.page_bytes)
-        has_hint = self._hints.waiting
+        has_hint = self._hints.has_hint
         drops: list[DiskWrite] = [
             DropRecord(partition, key) for key, _ in rows if not has_hint(partition, key)
         ]
@@ -213,7 +213,7 @@ class MisplacedCopies:
         else:
             del self._dropping[partition]
             self._out.emit(CopiesDropped(partition, deleted))
-            self.look()
+            self.refresh()
         if self._dropping:
             self._out.set_timer(("misplaced",), self._out.now + self._config.build_pause_us)
 
@@ -263,7 +263,7 @@ class AntiEntropy:
         The owner of a misplaced copy is included even if it shares no partition with this node.
         """
         ring = self._placement.ring
-        cache_key = (ring.digest, self._misplaced.held)
+        cache_key = (ring.digest, self._misplaced.partitions)
         if cache_key != self._shared_cache_key:
             shared: dict[NodeId, list[int]] = {}
             for partition, owners in enumerate(ring.owners):
@@ -271,7 +271,7 @@ class AntiEntropy:
                     for owner in owners:
                         if owner != self._out.name:
                             shared.setdefault(owner, []).append(partition)
-            for partition in self._misplaced.held:
+            for partition in self._misplaced.partitions:
                 for owner in ring.owners[partition]:
                     shared.setdefault(owner, [])
             self._shared_cache_key = cache_key
@@ -282,7 +282,7 @@ class AntiEntropy:
             self._due = {n: due for n, due in self._due.items() if n in shared}
         return self._shared
 
-    def table(self) -> tuple[TreeComparison, ...]:
+    def comparisons(self) -> tuple[TreeComparison, ...]:
         """Return the latest tree comparison with each peer that shares a partition with this node."""
         return tuple(
             self._comparisons.get(peer) or TreeComparison(peer, 0, len(shared))
@@ -329,7 +329,7 @@ class AntiEntropy:
         if round_ is not None and now - round_.asked_at >= config.exchange_timeout_us:
             self._end_round(heard=False)
         if self._round is None:
-            self._misplaced.look()
+            self._misplaced.refresh()
             self._start_round()
         self._schedule_tick()
 
@@ -382,10 +382,12 @@ class AntiEntropy:
         digest = self._placement.ring.digest
         round_ = ComparisonRound(peer, digest, now, now, self._number, comparison, len(roots))
         self._round = round_
-        unconfirmed = [p for p in self._misplaced.unproved(peer) if self._trees.ready(p)]
+        unconfirmed = [
+            p for p in self._misplaced.unconfirmed_partitions(peer) if self._trees.ready(p)
+        ]
         round_.misplaced = {p: self._trees.root(p) for p in unconfirmed[: config.strays_per_round]}
         if round_.misplaced:
-            self._misplaced.tried(peer, max(round_.misplaced, key=unconfirmed.index))
+            self._misplaced.mark_compared(peer, max(round_.misplaced, key=unconfirmed.index))
         # Misplaced copies go first, so that their leaves fit in the response even if many other
         # partitions differ.
         roots[:0] = round_.misplaced.items()
@@ -406,13 +408,15 @@ class AntiEntropy:
         self._due[name] = self._out.now + self._round_interval(name) // 4
         self._schedule_tick()
 
-    def prove_copies(self) -> None:
+    def verify_misplaced_copies(self) -> None:
         """Compare misplaced copies with their owners immediately, even under heavy client load.
 
         A draining node calls this method, because it can't leave until the owners confirm its
         copies.
         """
-        pending_owners = [o for o in self._misplaced.owners() if self._misplaced.unproved(o)]
+        pending_owners = [
+            o for o in self._misplaced.owners() if self._misplaced.unconfirmed_partitions(o)
+        ]
         if pending_owners and self._round is None:
             self._due.update(dict.fromkeys(pending_owners, self._out.now))
             self._not_before = 0
@@ -441,8 +445,10 @@ class AntiEntropy:
         consecutive = self._consecutive_rounds.pop(peer, 0) + 1
         if heard:
             for partition, root in round_.misplaced.items():
-                self._misplaced.equal(partition, peer, root)
-        has_more_work = round_.repaired > 0 or (heard and bool(self._misplaced.unproved(peer)))
+                self._misplaced.confirm_owner(partition, peer, root)
+        has_more_work = round_.repaired > 0 or (
+            heard and bool(self._misplaced.unconfirmed_partitions(peer))
+        )
         repeat_now = has_more_work and consecutive < config.rounds_in_a_row
         if repeat_now:
             self._consecutive_rounds[peer] = consecutive
@@ -503,7 +509,9 @@ class AntiEntropy:
                 if a != b
             ]
             stable_leaves = [
-                leaf for leaf in differing_leaves if not self._trees.hot(partition, leaf)
+                leaf
+                for leaf in differing_leaves
+                if not self._trees.recently_changed(partition, leaf)
             ]
             differing += bool(stable_leaves)
             moving += bool(differing_leaves) and not stable_leaves
@@ -530,7 +538,7 @@ class AntiEntropy:
             i for i, leaf in enumerate(local_leaves) if leaf and remote_leaves[i : i + 1] != (leaf,)
         ]
         if len(local_leaves) != len(remote_leaves) or any(
-            self._trees.hot(partition, leaf) for leaf in differing_leaves
+            self._trees.recently_changed(partition, leaf) for leaf in differing_leaves
         ):
             del round_.misplaced[partition]
         else:
@@ -594,7 +602,7 @@ class AntiEntropy:
         body = LeafPush(number, round_.digest, partition, tuple(push.items()))
         self._out.send(sender, self._members.address(sender), "stream", body)
 
-    def pushed(self, number: int, sender: NodeId, refused: str) -> None:
+    def on_push_response(self, number: int, sender: NodeId, refused: str) -> None:
         """Handle the peer's response to a push, and continue with the next page if the push was
         persisted.
         """

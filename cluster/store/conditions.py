@@ -35,7 +35,7 @@ def is_conditional(request: PutRequest | DeleteRequest | UpdateRequest) -> bool:
     )
 
 
-def holds(condition: Precondition, versions: Versions) -> bool:
+def is_satisfied(condition: Precondition, versions: Versions) -> bool:
     """Return whether the versions of a key satisfy a precondition."""
     exists = has_value(versions)
     if (condition.present and not exists) or (condition.absent and exists):
@@ -51,10 +51,10 @@ def check_precondition(
     request: PutRequest | DeleteRequest | UpdateRequest, versions: Versions
 ) -> Refusal | None:
     """Return the refusal for a write whose precondition is false, or None if it may proceed."""
-    if request.condition is not None and not holds(request.condition, versions):
+    if request.condition is not None and not is_satisfied(request.condition, versions):
         return CHANGED
     if isinstance(request, UpdateRequest) or not request.unchanged:
         return None
     context = request.context
     condition = Precondition(one_of=(context,)) if context else Precondition(absent=True)
-    return None if holds(condition, versions) else CHANGED
+    return None if is_satisfied(condition, versions) else CHANGED

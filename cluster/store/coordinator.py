@@ -23,7 +23,7 @@ from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, Upda
 from cluster.outbox import Outbox
 from cluster.rooms.behaviour import room_of
 from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, is_conditional
-from cluster.store.crdt import is_removal, needs_read, reserved
+from cluster.store.crdt import is_removal, is_reserved_type, needs_read
 from cluster.store.operations import (
     ClientResponse,
     DataRequest,
@@ -87,11 +87,11 @@ class Coordinator:
         partition = partition_of(request.key, ring.partitions)
         op = self.operations.begin(reply_to, request, partition, ring.owners[partition])
         forwarded = reply_to.node and not reply_to.relayed
-        previous_causes = self._out.because(op.causes) if op.causes else None
+        previous_causes = self._out.set_causes(op.causes) if op.causes else None
         if forwarded or self.policy.takes(op):
             self.carry_out(op)
         if previous_causes is not None:
-            self._out.because(previous_causes)
+            self._out.set_causes(previous_causes)
         if not self._timer_due:
             self._schedule_sweep()
 
@@ -102,7 +102,7 @@ class Coordinator:
             isinstance(request, UpdateRequest)
             and needs_read(request.update)
             # The other architectures apply updates to their only replica.
-            and self._placement.spares
+            and self._placement.uses_fallbacks
             and self.writes.mints_here(op)
         ):
             self._read_first(op, request)
@@ -123,9 +123,9 @@ class Coordinator:
             return
         if isinstance(result, ReadResponse):
             op.versions = result.versions
-        previous_causes = self._out.because(op.causes)
+        previous_causes = self._out.set_causes(op.causes)
         self._contact_replicas(op)
-        self._out.because(previous_causes)
+        self._out.set_causes(previous_causes)
         self._wake_by(op.carried_at + self._config.replica_timeout_us)
 
     def _reject_unread(self, op: Operation, reason: str) -> None:
@@ -140,7 +140,7 @@ class Coordinator:
         if isinstance(request, GetRequest):
             self.reads.begin(op, request)
             self._awaiting_speculation.append(op.number)
-            self._wake_by(op.started + self.reads.patience())
+            self._wake_by(op.started + self.reads.speculation_delay())
         else:
             self.writes.begin(op, request)
         if not self._timer_due:
@@ -214,7 +214,7 @@ class Coordinator:
             self._awaiting_speculation.popleft()
         if self._awaiting_speculation:
             oldest_read = self.operations.open[self._awaiting_speculation[0]]
-            due = min(due, oldest_read.started + self.reads.patience())
+            due = min(due, oldest_read.started + self.reads.speculation_delay())
         self._timer_due = due
         self._out.set_timer(("ops",), due)
 
@@ -254,7 +254,7 @@ class Coordinator:
         self._schedule_sweep()
 
     def _speculate(self) -> None:
-        speculation_delay = self.reads.patience()
+        speculation_delay = self.reads.speculation_delay()
         while self._awaiting_speculation:
             op = self.operations.open.get(self._awaiting_speculation[0])
             if op is not None and self._out.now - op.started < speculation_delay:
@@ -264,7 +264,7 @@ class Coordinator:
                 self.reads.speculate(op)
 
     def _replace_replica(self, op: Operation, unresponsive_node: NodeId) -> None:
-        self._out.because(op.causes)
+        self._out.set_causes(op.causes)
         if isinstance(op.request, GetRequest):
             self.reads.replace(op, unresponsive_node)
         else:
@@ -285,7 +285,7 @@ def _check_value(request: PutRequest, config: DataConfig) -> Refusal | None:
         return Refusal(
             413, "value too long", f"the value exceeds the limit of {config.value_bytes_max} bytes"
         )
-    if reserved(request.content_type):
+    if is_reserved_type(request.content_type):
         return Refusal(
             400,
             "reserved type",

@@ -206,7 +206,7 @@ ENTRY_MAX: Final = 2**62
 """
 
 
-def in_order(values: list[Plain]) -> list[Plain]:
+def sort_values(values: list[Plain]) -> list[Plain]:
     """Sort values for display, with numbers before strings."""
     return sorted(values, key=lambda v: (isinstance(v, str), v))
 
@@ -290,7 +290,7 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
         return AddWinsSet(members, join_seen(self.seen, other.seen))
 
     def shown(self) -> list[Plain]:
-        return in_order(list(self.members))
+        return sort_values(list(self.members))
 
     def excess(self, limits: DataConfig) -> str:
         return _check_set_size(self.members, limits)
@@ -321,7 +321,7 @@ def _changed_members(
 def join_members(a: Members, seen_a: SeenDots, b: Members, seen_b: SeenDots) -> Members:
     """Join the members of two replicas of a set, or of a set field in a map."""
     joined: Members = {}
-    for element in in_order([*a, *(e for e in b if e not in a)]):
+    for element in sort_values([*a, *(e for e in b if e not in a)]):
         dots = join_dots(a.get(element, ()), seen_a, b.get(element, ()), seen_b)
         if dots:
             joined[element] = dots
@@ -362,7 +362,7 @@ class Register(Struct, frozen=True, array_like=True):
 
 
 def _distinct_values(entries: RegisterEntries) -> list[Plain]:
-    return in_order(list(dict.fromkeys(entries.values())))
+    return sort_values(list(dict.fromkeys(entries.values())))
 
 
 class Lww(Struct, frozen=True, array_like=True):
@@ -456,7 +456,7 @@ class FieldMap(Struct, frozen=True, array_like=True):
         for name, entries in self.counters.items():
             by_name.setdefault(name, {})["counter"] = sum(entries.values())
         for name, members in self.sets.items():
-            by_name.setdefault(name, {})["set"] = in_order(list(members))
+            by_name.setdefault(name, {})["set"] = sort_values(list(members))
         for name, register_entries in self.registers.items():
             by_name.setdefault(name, {})["register"] = _distinct_values(register_entries)
         return {
@@ -617,18 +617,18 @@ _DECODERS: Final[dict[str, msgspec.msgpack.Decoder[State]]] = {
 _encode: Final = msgspec.msgpack.Encoder().encode
 
 
-MisfitCode = Literal[
+UpdateRejectionCode = Literal[
     "other", "wrong-type", "type-conflict", "wrong-field-type", "value-too-long", "limit-exceeded",
 ]  # fmt: skip
 """Reason code for a rejected update. "type-conflict" means that the siblings have no common type.
 """
 
 
-class Misfit(Struct, frozen=True):
+class UpdateRejection(Struct, frozen=True):
     """The reason that an update can't be applied to a key's current value. Nothing was stored."""
 
     why: str
-    code: MisfitCode = "other"
+    code: UpdateRejectionCode = "other"
 
 
 def type_name(state: State) -> TypeName:
@@ -636,7 +636,7 @@ def type_name(state: State) -> TypeName:
 
 
 @lru_cache(maxsize=256)
-def reserved(content_type: str) -> bool:
+def is_reserved_type(content_type: str) -> bool:
     """Return whether a content type is reserved for typed values. The result is cached, because
     every write checks it.
     """
@@ -710,9 +710,9 @@ def apply(state: State, update: Update, dot: Dot, at: int = 0) -> State:
     return join(state, state.delta(change, dot, at))
 
 
-def updated(
+def update_versions(
     held: Versions, actor: str, update: Update, at: int, limits: DataConfig
-) -> Versions | Misfit:
+) -> Versions | UpdateRejection:
     """Apply an update to a key's versions as `actor`, and return the new versions or the reason for
     rejection.
     """
@@ -725,14 +725,14 @@ def updated(
         )
         if old_state is None and len(held.siblings) == 1:
             current_content = "a plain value"
-        return Misfit(
+        return UpdateRejection(
             f"the key contains {current_content}, not a {update_type}; overwrite it with a put that has "
             "the context of a read, or use another key",
             "type-conflict" if old_state is None and len(held.siblings) > 1 else "wrong-type",
         )
     field_error = _check_field_type(old_state, update)
     if field_error:
-        return Misfit(field_error, "wrong-field-type")
+        return UpdateRejection(field_error, "wrong-field-type")
     next_counter = held.context.get(actor, 0) + 1
     new_state = apply(
         _with_seen(old_state, SeenDots(held.context)), update, (actor, next_counter), at
@@ -741,11 +741,11 @@ def updated(
     if not isinstance(update, SetRemove | MapRemove):
         if len(blob) > limits.value_bytes_max:
             limit_text = f"the limit is {limits.value_bytes_max} bytes"
-            return Misfit(
+            return UpdateRejection(
                 f"the value would have {len(blob)} bytes, but {limit_text}", "value-too-long"
             )
         if excess := new_state.excess(limits):
-            return Misfit(excess, "limit-exceeded")
+            return UpdateRejection(excess, "limit-exceeded")
     return put(held, held.context, actor, blob, PREFIX + update_type, at)
 
 

@@ -71,7 +71,7 @@ class Drain:
         self._records = records
         self._transfers = transfers
         self._hints = hints
-        self.wanted = False
+        self.is_active = False
         """Whether this node is draining or has been drained."""
         self._leaving = False
         self._done = False
@@ -107,13 +107,13 @@ class Drain:
         if leaving and not self._leaving:
             self._leaving = True
             self._started_at = self._out.now
-        if not self.wanted:
-            self.wanted = True
+        if not self.is_active:
+            self.is_active = True
             self._started_at = self._out.now
             self._initial_ring = self._placement.ring
             self._initial_partitions = set(self._placement.owned())
             self._members.drain(on=True)
-            self._hints.handing_over = True
+            self._hints.is_draining = True
         self._done = False
         self._alone_since = 0
         self._update_progress()
@@ -122,17 +122,17 @@ class Drain:
         self._schedule_tick()
 
     def undo(self) -> None:
-        if self.wanted and not self._leaving:
-            self.wanted = False
-            self._hints.handing_over = False
+        if self.is_active and not self._leaving:
+            self.is_active = False
+            self._hints.is_draining = False
             self._members.drain(on=False)
             self._emit_ended("undone")
             self._owners.clear()
             self._fetched_by.clear()
 
-    def row(self) -> DrainRow | None:
+    def progress(self) -> DrainRow | None:
         """Return the progress of the drain, or None if this node isn't draining."""
-        return self._progress if self.wanted else None
+        return self._progress if self.is_active else None
 
     # --- draining this node -------------------------------------------------------------------
 
@@ -144,7 +144,7 @@ class Drain:
         """Discard the owners' responses after a ring change, because they applied to the previous
         ring.
         """
-        if self.wanted:
+        if self.is_active:
             self._owners.clear()
             owners = self._placement.ring.owners
             self._fetched_by = {p: n for p, n in self._fetched_by.items() if n in owners[p]}
@@ -155,7 +155,7 @@ class Drain:
         """Poll the new owners for their progress, and end the drain if it is complete or has timed
         out.
         """
-        if not self.wanted or self._done:
+        if not self.is_active or self._done:
             return
         now = self._out.now
         self._poll_owners()
@@ -220,7 +220,7 @@ class Drain:
                 assignments.setdefault(recipient, []).append(partition)
         return assignments
 
-    def answered(self, answer: DrainAnswer, sender: NodeId) -> None:
+    def on_response(self, answer: DrainAnswer, sender: NodeId) -> None:
         owner = self._owners.get(sender)
         if owner is None or owner.number != answer.number:
             return
@@ -292,13 +292,13 @@ class Drain:
 
     # --- responding to other draining nodes ---------------------------------------------------
 
-    def asked(self, ask: DrainAsk, sender: NodeId) -> None:
+    def on_request(self, ask: DrainAsk, sender: NodeId) -> None:
         if sender not in self._members.claims:
             return
         answer = DrainAnswer(
             ask.number,
             self._placement.ring.digest,
             self._transfers.waiting(),
-            self._transfers.owe(sender, ask.owed),
+            self._transfers.fetch_from_draining(sender, ask.owed),
         )
         self._out.send(sender, self._members.address(sender), "stream", answer)

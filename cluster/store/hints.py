@@ -36,7 +36,7 @@ from cluster.store.ring import Ring
 
 EXPIRIES_MAX: Final = 1_024
 """Maximum number of hints that expire per target in one retry. The rest expire in later retries."""
-Place = tuple[int, bytes]
+HintKey = tuple[int, bytes]
 """Location of a record in the store, as (partition, key)."""
 
 
@@ -53,9 +53,9 @@ class _Batch(Struct):
     """The hints for one target that are in flight."""
 
     started: int
-    waiting: dict[int, tuple[Place, _Hint]]
+    waiting: dict[int, tuple[HintKey, _Hint]]
     """Hints that have no response yet, by request number, in the state in which they were sent."""
-    done: list[tuple[Place, _Hint]]
+    done: list[tuple[HintKey, _Hint]]
     """Hints that the recipient has acknowledged."""
     handed_over: bool
     """Whether the batch was sent to other nodes because the target is down."""
@@ -79,14 +79,14 @@ class Hints:
         self._members = members
         self._placement = placement
         self._records = records
-        self._hints_by_target: dict[NodeId, dict[Place, _Hint]] = {}
+        self._hints_by_target: dict[NodeId, dict[HintKey, _Hint]] = {}
         """The hints for each target, oldest first."""
-        self._target_counts: dict[Place, int] = {}
+        self._target_counts: dict[HintKey, int] = {}
         self._batches: dict[NodeId, _Batch] = {}
         self._target_by_request: dict[int, NodeId] = {}
         self._request_counter = out.numbers
         self._last_stamp = 0
-        self.handing_over = False
+        self.is_draining = False
         """Whether this node is draining, and so passes hints for down targets to other nodes."""
 
     def load(self) -> None:
@@ -100,7 +100,7 @@ class Hints:
         for target in self._hints_by_target:
             self._schedule_retry(target)
 
-    def _add_hint(self, target: NodeId, location: Place, at: int) -> None:
+    def _add_hint(self, target: NodeId, location: HintKey, at: int) -> None:
         hints = self._hints_by_target.setdefault(target, {})
         self._last_stamp += 1
         existing = hints.get(location)
@@ -108,7 +108,7 @@ class Hints:
             self._target_counts[location] = self._target_counts.get(location, 0) + 1
         hints[location] = _Hint(existing.at if existing is not None else at, self._last_stamp)
 
-    def _remove_hint(self, target: NodeId, location: Place) -> list[DiskWrite]:
+    def _remove_hint(self, target: NodeId, location: HintKey) -> list[DiskWrite]:
         """Remove a hint from the index, and return the disk writes that the caller must persist."""
         hints = self._hints_by_target.get(target)
         if hints is None or hints.pop(location, None) is None:
@@ -126,23 +126,23 @@ class Hints:
 
     # --- storing and querying hints -----------------------------------------------------------
 
-    def has_room(self, target: NodeId, partition: int, key: bytes) -> bool:
+    def has_capacity(self, target: NodeId, partition: int, key: bytes) -> bool:
         hints = self._hints_by_target.get(target, {})
         return (partition, key) in hints or len(hints) < self._config.hints_max
 
-    def keep(self, target: NodeId, partition: int, key: bytes) -> DiskWrite | None:
+    def add(self, target: NodeId, partition: int, key: bytes) -> DiskWrite | None:
         """Record that `target` needs this key, and return a disk write for the caller to persist.
 
         Return None if the hint is new and the target already has `hints_max` hints.
         """
-        if not self.has_room(target, partition, key):
+        if not self.has_capacity(target, partition, key):
             return None
         if target not in self._hints_by_target:
             self._schedule_retry(target)
         self._add_hint(target, (partition, key), self._out.now)
         return PutHint(target, partition, key, self._hints_by_target[target][partition, key].at)
 
-    def waiting(self, partition: int, key: bytes) -> bool:
+    def has_hint(self, partition: int, key: bytes) -> bool:
         """Return whether this node has a pending hint for the key, for any target."""
         return (partition, key) in self._target_counts
 
@@ -204,7 +204,7 @@ class Hints:
         """
         hints = self._hints_by_target.get(target)
         is_down = not self._members.alive(target)
-        if not hints or target in self._batches or (is_down and not self.handing_over):
+        if not hints or target in self._batches or (is_down and not self.is_draining):
             return
         batch = _Batch(self._out.now, {}, [], is_down)
         locations = list(hints)[: self._config.hint_batch]
@@ -243,7 +243,7 @@ class Hints:
                 return name
         return None
 
-    def written(self, number: int, refused: str) -> None:
+    def on_write_response(self, number: int, refused: str) -> None:
         """Handle the response to one delivered hint, and send the next batch when this batch is
         complete.
         """
@@ -320,7 +320,7 @@ class Hints:
             partition, key = location
             for owner in ring.owners[partition]:
                 if owner != self._out.name:
-                    hint_write = self.keep(owner, partition, key)
+                    hint_write = self.add(owner, partition, key)
                     writes += [hint_write] if hint_write is not None else []
             writes += self._remove_hint(target, location)
         if writes:

@@ -84,7 +84,7 @@ threshold is twice the number of remaining entries, if that is higher.
 """
 
 
-PRINTS_MAX: Final = 16_384
+FINGERPRINTS_MAX: Final = 16_384
 """Maximum number of cached fingerprints. The cache is cleared when it is full."""
 
 
@@ -147,7 +147,7 @@ class Trees:
     def leaves(self, partition: int) -> tuple[int, ...]:
         return tuple(self._leaves.get(partition, self._empty))
 
-    def hot(self, partition: int, leaf: int) -> bool:
+    def recently_changed(self, partition: int, leaf: int) -> bool:
         """Return whether a leaf changed so recently that the write might not have reached the other
         replicas.
         """
@@ -163,7 +163,7 @@ class Trees:
         if old is not None:
             xor_delta = fingerprints.get(cache_key) or fingerprint(key, old.versions)
         if new is not None:
-            if len(fingerprints) >= PRINTS_MAX:
+            if len(fingerprints) >= FINGERPRINTS_MAX:
                 fingerprints.clear()
             fingerprints[cache_key] = fingerprint(key, new.versions)
             xor_delta ^= fingerprints[cache_key]
@@ -196,10 +196,10 @@ class Trees:
         read.
         """
         self._rebuild_at = self._out.now + self._config.rebuild_period_us
-        self.doubt(p for p in range(self._partitions) if self._records.keys(p))
+        self.invalidate(p for p in range(self._partitions) if self._records.keys(p))
         self._schedule_tick()
 
-    def doubt(self, partitions: Iterable[int]) -> None:
+    def invalidate(self, partitions: Iterable[int]) -> None:
         """Invalidate the trees of these partitions and rebuild them, after a rolled-back write or a
         corrupt record.
         """
@@ -213,11 +213,11 @@ class Trees:
             self._queue.append(partition)
         self._schedule_tick()
 
-    def doubt_all(self) -> None:
+    def invalidate_all(self) -> None:
         """Invalidate and rebuild all trees. A failed write also rolls back later writes, so any
         tree might be wrong.
         """
-        self.doubt(range(self._partitions))
+        self.invalidate(range(self._partitions))
 
     def _schedule_tick(self) -> None:
         due = self._rebuild_at

@@ -24,7 +24,7 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.outbox import Outbox, key_text
+from cluster.outbox import Outbox, format_key
 from cluster.snapshot import DurationBuckets, OperationRates, bucket_of
 from cluster.store.versions import EMPTY, Versions
 
@@ -242,7 +242,7 @@ class Operations:
         )
         self.open[op.number] = op
         if op.traced:
-            key_label = key_text(request.key)
+            key_label = format_key(request.key)
             started_fact = self._out.emit(
                 OperationStarted(op.number, op.kind, key_label, partition, owners)
             )
@@ -323,7 +323,7 @@ class Operations:
                 OperationFinished(
                     op.number,
                     op.kind,
-                    key_text(op.request.key),
+                    format_key(op.request.key),
                     outcome,
                     tuple(op.done),
                     op.primaries,

@@ -18,7 +18,7 @@ from cluster.membership.members import NOBODY, SUSPECT, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
 from cluster.snapshot import RingTable
-from cluster.store.ring import Ring, lay_out
+from cluster.store.ring import Ring, build_layout
 
 
 class Target(Struct, frozen=True):
@@ -36,7 +36,7 @@ class Placement:
     def __init__(self, out: Outbox, config: Config, members: Membership) -> None:
         self._out = out
         self._config = config
-        self.spares = config.architecture.kind == "masterless"
+        self.uses_fallbacks = config.architecture.kind == "masterless"
         """Whether fallback nodes replace unavailable owners."""
         self._members = members
         self.ring = self._build((out.name,))
@@ -52,7 +52,7 @@ class Placement:
         self._readers: dict[int, tuple[NodeId, ...]] = {}
 
     def _build(self, names: tuple[NodeId, ...]) -> Ring:
-        return lay_out(self._config.architecture, self._config.ring, names)
+        return build_layout(self._config.architecture, self._config.ring, names)
 
     def restore(self, names: tuple[NodeId, ...]) -> None:
         """Rebuild the ring from the member names that were saved before a restart."""
@@ -144,7 +144,7 @@ class Placement:
 
     def fallbacks(self, partition: int) -> list[NodeId]:
         """Return the live members that don't own the partition, in fallback order."""
-        if not self.spares:
+        if not self.uses_fallbacks:
             return []
         ring = self.ring
         non_owners = ring.ranking(partition)[ring.replicas :]

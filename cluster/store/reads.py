@@ -29,12 +29,12 @@ from cluster.facts import ReadRepaired
 from cluster.membership.members import ALIVE, NOBODY, SUSPECT, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import GetRequest, ReadResponse, Refusal, ReplicaRead, ReplicaWrite
-from cluster.outbox import Outbox, key_text
-from cluster.store.crdt import reserved
+from cluster.outbox import Outbox, format_key
+from cluster.store.crdt import is_reserved_type
 from cluster.store.operations import Operation, Operations
 from cluster.store.placement import Placement
 from cluster.store.replica import Replica
-from cluster.store.versions import Versions, has_past, has_value, includes, merge
+from cluster.store.versions import Versions, has_value, includes, merge, was_ever_written
 
 
 class Reads:
@@ -196,11 +196,13 @@ class Reads:
         siblings = op.versions.siblings
         if len(siblings) == 1 and siblings[0].value is not None and op.primaries:
             return True  # This is the common case.
-        if op.reply_to.internal or not self._placement.spares:
+        if op.reply_to.internal or not self._placement.uses_fallbacks:
             return True
-        if op.primaries == 0 and any(reserved(s.content_type) for s in op.versions.siblings):
+        if op.primaries == 0 and any(
+            is_reserved_type(s.content_type) for s in op.versions.siblings
+        ):
             return False
-        return has_past(op.versions)
+        return was_ever_written(op.versions)
 
     def _is_proven_absent(self, op: Operation) -> bool:
         """Return whether so many owners lack the key that no write quorum of owners can have stored
@@ -221,7 +223,7 @@ class Reads:
         """
         members, alive = self._placement.ring.members, self._members.alive
         not_queried: set[NodeId] = set()
-        if self._placement.spares:
+        if self._placement.uses_fallbacks:
             not_queried = {*members, *self._members.ring_members()} - set(op.readers)
         unreachable = [
             name
@@ -231,7 +233,7 @@ class Reads:
         ]
         return tuple(unreachable) if len(unreachable) >= self._write_quorum() else ()
 
-    def patience(self) -> int:
+    def speculation_delay(self) -> int:
         """Return how long a read waits before it sends a speculative request, in microseconds."""
         config = self._config
         usual = self._operations.latencies.get_p99_us
@@ -305,7 +307,7 @@ class Reads:
         if not stale_owners:
             return
         key = op.request.key
-        self._out.emit(ReadRepaired(key_text(key), tuple(stale_owners)))
+        self._out.emit(ReadRepaired(format_key(key), tuple(stale_owners)))
         for node in stale_owners:
             if node == self._out.name:
                 self._replica.write(op.partition, key, op.versions)

@@ -13,9 +13,9 @@ from cluster.effects import DiskWrite, DropRecord, PutRecord, Records
 from cluster.facts import HintStored, SiblingsKept
 from cluster.membership.members import NOBODY, NodeId
 from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest
-from cluster.outbox import OnDisk, Outbox, key_text
+from cluster.outbox import OnDisk, Outbox, format_key
 from cluster.rooms.behaviour import FENCED, NO_TOKEN, Token, fence_text, fencing_token, room_of
-from cluster.store.crdt import Misfit, reserved, updated
+from cluster.store.crdt import UpdateRejection, is_reserved_type, update_versions
 from cluster.store.hints import Hints
 from cluster.store.operations import WriteRequest
 from cluster.store.placement import Placement
@@ -48,7 +48,7 @@ class RecordCache:
         """Clear the cache for a new input. The previous input's writes are now visible in storage."""
         self.held.clear()
 
-    def wrote(self, writes: tuple[DiskWrite, ...]) -> None:
+    def apply_writes(self, writes: tuple[DiskWrite, ...]) -> None:
         for write in writes:
             if isinstance(write, PutRecord):
                 self._change(write.partition, write.key, write.record)
@@ -143,7 +143,7 @@ class Replica:
         """Return whether this node owns the partition in its current ring."""
         return self._placement.owns(partition)
 
-    def distrust_actors(self) -> None:
+    def retire_actors(self) -> None:
         """Retire all existing actors after a failed disk write.
 
         The failed write is rolled back locally, but peers might have received it. An actor that
@@ -168,7 +168,8 @@ class Replica:
         """
         key = request.key
         if not all(
-            self._hints.has_room(t, partition, key) for t in self._hint_targets(partition, hint_for)
+            self._hints.has_capacity(t, partition, key)
+            for t in self._hint_targets(partition, hint_for)
         ):
             return _TOO_MANY_HINTS
         record = self._records.load(partition, key)
@@ -197,7 +198,7 @@ class Replica:
             too_many_siblings = len(after.siblings) > config.siblings_max
             if too_many_siblings or size(after) > config.record_bytes_max:
                 return _TOO_MANY_SIBLINGS
-            self._out.emit(SiblingsKept(key_text(key), len(after.siblings)))
+            self._out.emit(SiblingsKept(format_key(key), len(after.siblings)))
         self._store(partition, key, Record(after, actor), hint_for, then)
         return after
 
@@ -208,13 +209,13 @@ class Replica:
         match request:
             case PutRequest(_, value, content_type, context):
                 after = put(before, context, actor, value, content_type, now)
-                has_typed_sibling = any(reserved(s.content_type) for s in after.siblings)
+                has_typed_sibling = any(is_reserved_type(s.content_type) for s in after.siblings)
                 return _TYPED_VALUE_CONFLICT if has_typed_sibling else after
             case DeleteRequest(_, context):
                 return put(before, context, actor, None, "", now)
             case UpdateRequest(_, update):
-                result = updated(before, actor, update, now, self._out.config.data)
-                if isinstance(result, Misfit):
+                result = update_versions(before, actor, update, now, self._out.config.data)
+                if isinstance(result, UpdateRejection):
                     return Refusal(409, "does not fit", f"not written: {result.why}")
                 return result
 
@@ -229,7 +230,7 @@ class Replica:
             return NO_TOKEN
         return fencing_token(record.versions, versions)
 
-    def fenced(self, partition: int, key: bytes, versions: Versions) -> str:
+    def fence_message(self, partition: int, key: bytes, versions: Versions) -> str:
         """Return the message for `find_fence`, or an empty string if the write is allowed."""
         higher_token = self.find_fence(partition, key, versions)
         return fence_text(higher_token, self._out.name) if higher_token.number else ""
@@ -253,7 +254,7 @@ class Replica:
             return
         record = self._records.load(partition, key)
         if record is None:
-            newer_versions = self._reaped_keys.cut(partition, key, versions)
+            newer_versions = self._reaped_keys.filter_write(partition, key, versions)
             if newer_versions.siblings or not versions.siblings:
                 self._store(partition, key, Record(newer_versions), hint_for, then)
             else:
@@ -282,7 +283,7 @@ class Replica:
             # This node is a fallback node, or the coordinator used an older ring.
             targets = self._hint_targets(partition, hint_for)
             for target in targets:
-                hint = self._hints.keep(target, partition, key)
+                hint = self._hints.add(target, partition, key)
                 if hint is None:
                     if then is not None:
                         then(f"{self._out.name} has reached its limit of hints for {target}")
@@ -290,9 +291,9 @@ class Replica:
                 writes.append(hint)
             if self._out.may_trace():
                 depth = self._hints.depth(targets[0])
-                self._out.emit(HintStored(targets[0], key_text(key), depth))
+                self._out.emit(HintStored(targets[0], format_key(key), depth))
         elif hint_for and hint_for != self._out.name:
-            hint = self._hints.keep(hint_for, partition, key)
+            hint = self._hints.add(hint_for, partition, key)
             if hint is not None:
                 writes.append(hint)
         self._out.persist(tuple(writes), then)

@@ -147,7 +147,9 @@ def build_ring(members: tuple[NodeId, ...], partitions: int, replicas: int, slac
     return _build(tuple(sorted(members)), partitions, replicas, slack)
 
 
-def lay_out(architecture: ArchitectureConfig, ring: RingConfig, names: tuple[NodeId, ...]) -> Ring:
+def build_layout(
+    architecture: ArchitectureConfig, ring: RingConfig, names: tuple[NodeId, ...]
+) -> Ring:
     """Return the ownership table for an architecture. Members that store no data are omitted.
 
     `masterless` spreads the partitions over all members. `single` assigns them all to the master.

@@ -45,7 +45,7 @@ from cluster.store.placement import Placement
 from cluster.store.versions import Context, Record, Versions, merge, size
 from cluster.undecodable import UNDECODABLE
 
-Place = tuple[int, bytes]
+RecordKey = tuple[int, bytes]
 """Location of a record in the store, as (partition, key)."""
 REAPED_KEYS_BLOB: Final = "sealed"
 
@@ -83,7 +83,7 @@ class ReapedKeys:
         self._out = out
         self._config = config
         self._records = records
-        self._entries: dict[Place, _ReapedKey] = {}
+        self._entries: dict[RecordKey, _ReapedKey] = {}
 
     def load(self) -> None:
         """Load the entries that were persisted before a restart."""
@@ -97,7 +97,7 @@ class ReapedKeys:
             return
         self._entries = {(entry.partition, entry.key): entry for entry in entries}
 
-    def room(self) -> int:
+    def free_capacity(self) -> int:
         """Return the number of entries that can still be added."""
         return self._config.seals_max - len(self._entries)
 
@@ -123,7 +123,7 @@ class ReapedKeys:
         entry = self._entries.get((partition, key)) if self._entries else None
         return entry.context if entry is not None else {}
 
-    def cut(self, partition: int, key: bytes, versions: Versions) -> Versions:
+    def filter_write(self, partition: int, key: bytes, versions: Versions) -> Versions:
         """Remove the siblings that a reaped delete covers from an incoming write. The result might
         have no siblings.
         """
@@ -189,7 +189,7 @@ class Reaper:
                 self._clean.discard(partition)
                 self._found_tombstone = True
 
-    def doubt_all(self) -> None:
+    def rescan_all(self) -> None:
         """Mark every partition for a new scan, because rolled-back writes might have restored
         tombstones.
         """
@@ -266,7 +266,7 @@ class Reaper:
 
     def _members_with_data(self) -> tuple[NodeId, ...]:
         """Return every known member whose disk might still contain data, including this node."""
-        return tuple(n for n, claim in sorted(self._members.claims.items()) if may_hold(claim))
+        return tuple(n for n, claim in sorted(self._members.claims.items()) if may_have_data(claim))
 
     def _blocking_condition(self) -> str:
         for name in self._members_with_data():
@@ -292,7 +292,7 @@ class Reaper:
             self._waiting_on = reason
             self._out.emit(ReapingWaited(partition, keys, reason))
 
-    def answered(self, answer: ReapAnswer, sender: NodeId) -> None:
+    def on_response(self, answer: ReapAnswer, sender: NodeId) -> None:
         """Handle a member's response to a reaping proposal, and commit when every member has
         confirmed.
         """
@@ -321,13 +321,13 @@ class Reaper:
         for name in self._members_with_data():
             if name != self._out.name:
                 self._out.send(name, self._members.address(name), "stream", commit)
-        self.bury(commit)
+        self.delete_records(commit)
         self._waiting_on = ""
         self._out.emit(TombstonesReaped(round_.partition, len(rows)))
 
     # --- confirming ---------------------------------------------------------------------------
 
-    def asked(self, ask: ReapAsk, sender: NodeId) -> None:
+    def on_proposal(self, ask: ReapAsk, sender: NodeId) -> None:
         """Validate another node's reaping proposal and respond to it."""
         is_valid = ask.partition < self._placement.ring.partitions
         if is_valid and sender in self._members.claims and len(ask.rows) <= self._config.batch:
@@ -344,8 +344,8 @@ class Reaper:
                     mismatched.append(index)
                 elif (
                     key not in busy_keys
-                    and not self._hints.waiting(proposal.partition, key)
-                    and self._reaped_keys.room() > 0
+                    and not self._hints.has_hint(proposal.partition, key)
+                    and self._reaped_keys.free_capacity() > 0
                 ):
                     self._reaped_keys.put(proposal.partition, key, versions.context)
                     agreed.append(index)
@@ -361,17 +361,17 @@ class Reaper:
 
     def _respond(self, proposer: NodeId, answer: ReapAnswer) -> None:
         if proposer == self._out.name:
-            self.answered(answer, proposer)
+            self.on_response(answer, proposer)
         else:
             self._out.send(proposer, self._members.address(proposer), "stream", answer)
 
-    def committed(self, commit: ReapCommit, sender: NodeId) -> None:
+    def on_commit(self, commit: ReapCommit, sender: NodeId) -> None:
         """Handle a commit message, which means that every member has confirmed the proposal."""
         is_valid = commit.partition < self._placement.ring.partitions
         if is_valid and sender in self._members.claims and len(commit.rows) <= self._config.batch:
-            self.bury(commit)
+            self.delete_records(commit)
 
-    def bury(self, commit: ReapCommit) -> None:
+    def delete_records(self, commit: ReapCommit) -> None:
         """Delete the committed records that are unchanged since their confirmation and are still in
         `ReapedKeys`.
         """
@@ -380,13 +380,13 @@ class Reaper:
             reaped = self._reaped_keys.context(commit.partition, key) == versions.context
             record = self._records.load(commit.partition, key)
             unchanged = record is not None and record.versions == versions
-            if reaped and unchanged and not self._hints.waiting(commit.partition, key):
+            if reaped and unchanged and not self._hints.has_hint(commit.partition, key):
                 writes.append(DropRecord(commit.partition, key))
         if writes:
             self._out.persist(tuple(writes))
 
 
-def may_hold(claim: Claim) -> bool:
+def may_have_data(claim: Claim) -> bool:
     """Return whether a member's disk might contain cluster data.
 
     A dead or removed member can return with all of its data, and so can a member that left without

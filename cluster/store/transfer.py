@@ -46,7 +46,7 @@ from cluster.store.replica import Replica
 from cluster.store.ring import Ring
 from cluster.store.versions import Record
 
-TOGETHER_MS: Final = 3_600_000
+DISK_REPLACEMENT_WINDOW_MS: Final = 3_600_000
 """Disks that were created within this many milliseconds of each other might replace disks that were
 lost together.
 """
@@ -127,7 +127,7 @@ class PartitionTransfer(Struct):
     """Earliest time of the next attempt, in microseconds."""
 
     @property
-    def present(self) -> SourceProgress:
+    def current_progress(self) -> SourceProgress:
         """The progress of the current source."""
         return self.progress.setdefault(self.source, SourceProgress())
 
@@ -144,7 +144,7 @@ class PartitionTransfer(Struct):
         elapsed = now - self.started
         if not self.source or elapsed <= 0:
             return 0
-        return (self.present.size - self.started_size) * SECOND // elapsed
+        return (self.current_progress.size - self.started_size) * SECOND // elapsed
 
     def eta_us(self, now: int) -> int | None:
         """Estimate the remaining time for the current source in microseconds, or return None if it
@@ -152,7 +152,7 @@ class PartitionTransfer(Struct):
         """
         if not self.source:
             return None
-        progress, rate = self.present, self.rate(now)
+        progress, rate = self.current_progress, self.rate(now)
         if not rate or not progress.keys:
             return None
         remaining_keys = max(0, progress.total - progress.keys)
@@ -223,12 +223,12 @@ class SourceChoice:
         for name in self._fetched.keys() & set(new.members):
             del self._fetched[name]
 
-    def gave(self, source: NodeId, partition: int) -> None:
+    def mark_fetched(self, source: NodeId, partition: int) -> None:
         """Record that `source` has sent all of its data for a partition."""
         if source not in self._placement.ring.members:
             self._fetched.setdefault(source, set()).add(partition)
 
-    def took(self, source: NodeId, partition: int) -> bool:
+    def has_fetched(self, source: NodeId, partition: int) -> bool:
         """Return whether this node has fetched all of a draining member's data for a partition."""
         return partition in self._fetched.get(source, ())
 
@@ -236,7 +236,7 @@ class SourceChoice:
         """Return the number of complete replicas that a transfer needs, which is N-W+1."""
         return max(1, self._placement.ring.replicas - self._config.write_quorum + 1)
 
-    def enough(self, transfer: PartitionTransfer) -> bool:
+    def is_complete(self, transfer: PartitionTransfer) -> bool:
         """Return whether a transfer has merged enough sources, or all sources that it can get."""
         if self.undrained(transfer):
             return False
@@ -250,7 +250,7 @@ class SourceChoice:
     def new_disks(self, partition: int) -> int:
         """Return the number of owners whose disks are about as new as this node's disk, or newer."""
         claims, owners = self._members.claims, self._placement.ring.owners[partition]
-        cutoff = self._members.own.disk - TOGETHER_MS
+        cutoff = self._members.own.disk - DISK_REPLACEMENT_WINDOW_MS
         return sum(name in claims and claims[name].disk > cutoff for name in owners)
 
     def undrained(self, transfer: PartitionTransfer) -> set[NodeId]:
@@ -265,7 +265,7 @@ class SourceChoice:
             for name in transfer.drainers
             if name not in ring_members
             and self._members.alive(name)
-            and not self.took(name, partition)
+            and not self.has_fetched(name, partition)
         }
 
     def next_source(self, transfer: PartitionTransfer) -> NodeId | None:
@@ -282,13 +282,13 @@ class SourceChoice:
         names += [n for n in alive if n not in ranked and n not in fetched_from]
         return min(names, key=lambda n: n in transfer.silent, default=None)
 
-    def only_looks(self, transfer: PartitionTransfer) -> bool:
+    def is_recheck(self, transfer: PartitionTransfer) -> bool:
         """Return whether the current source has already sent its data, and should send again only
         if it is now complete.
         """
         return transfer.source in transfer.given and transfer.source not in self.undrained(transfer)
 
-    def lacking(self, transfer: PartitionTransfer) -> str:
+    def describe_wait(self, transfer: PartitionTransfer) -> str:
         """Describe what a transfer is waiting for after it has tried every live member."""
         owners = self._placement.ring.owners[transfer.partition]
         down_owners = [n for n in owners if n != self._out.name and not self._members.alive(n)]
@@ -339,7 +339,7 @@ class TransferSource:
         """Restore the set of complete partitions that was saved before a restart."""
         self.complete = set(complete) & set(self._placement.owned())
 
-    def doubt_all(self) -> None:
+    def mark_all_incomplete(self) -> None:
         """Mark every partition as incomplete, because this node might have missed writes."""
         self.complete.clear()
         self._successors.clear()
@@ -361,7 +361,7 @@ class TransferSource:
         """Stop offering a former partition as complete, because its local copy is being deleted."""
         self._successors.pop(partition, None)
 
-    def whole_for(self, partition: int, asker: NodeId) -> bool:
+    def is_complete_for(self, partition: int, asker: NodeId) -> bool:
         """Return whether this node has all of the data that `asker` needs for a partition."""
         return partition in self.complete or asker in self._successors.get(partition, ())
 
@@ -372,7 +372,7 @@ class TransferSource:
             return
         partition = fetch.partition
         refused = ""
-        is_complete = self.whole_for(partition, asker)
+        is_complete = self.is_complete_for(partition, asker)
         rows: list[tuple[bytes, Record]] = []
         last, total = True, 0
         if fetch.digest != ring.digest:
@@ -405,7 +405,7 @@ RETRIES_MAX: Final = 10
 """Maximum delay between attempts, in retry periods. The delay grows by one period after each
 blocked attempt.
 """
-WAITS_UNTOLD: Final = 3
+WAITS_BEFORE_REPORT: Final = 3
 """Number of blocked attempts after which a wait is reported. Short waits are normal, because nodes
 adopt a new ring at slightly different times.
 """
@@ -471,12 +471,12 @@ class Transfers:
         saved = msgspec.msgpack.decode(blob, type=StoredTransfer)
         return saved if saved.digest == self._placement.ring.digest else None
 
-    def doubt_all(self) -> None:
+    def restart_all(self) -> None:
         """Restart the transfer of every owned partition, because this node is joining or was
         removed from the ring.
         """
         self._alone = len(self._placement.ring.members) == 1
-        self.source.doubt_all()
+        self.source.mark_all_incomplete()
         for partition in list(self._transfers):
             self._remove_transfer(partition)
         self.refresh()
@@ -532,7 +532,7 @@ class Transfers:
         """Return the sorted partitions that this node is still receiving."""
         return tuple(sorted(self.filling))
 
-    def whole(self) -> bool:
+    def is_complete(self) -> bool:
         """Return whether this node has received all of its partitions from enough complete
         replicas.
         """
@@ -548,14 +548,14 @@ class Transfers:
             self._stored.discard(partition)
             self._out.persist((PutMeta(_progress_name(partition), b""),))
 
-    def owe(self, leaver: NodeId, partitions: tuple[int, ...]) -> tuple[int, ...]:
+    def fetch_from_draining(self, leaver: NodeId, partitions: tuple[int, ...]) -> tuple[int, ...]:
         """Return the subset of `partitions` that this node still has to fetch from a draining
         member.
 
         For each such partition that this node owns, add the member as a source, and start a
         transfer if none is running.
         """
-        remaining = tuple(p for p in partitions if not self._choice.took(leaver, p))
+        remaining = tuple(p for p in partitions if not self._choice.has_fetched(leaver, p))
         for partition in remaining:
             if partition >= self._placement.ring.partitions or not self._placement.owns(partition):
                 continue
@@ -654,7 +654,7 @@ class Transfers:
         self._release_source(transfer)
 
     def _advance(self, transfer: PartitionTransfer) -> None:
-        if self._choice.enough(transfer):
+        if self._choice.is_complete(transfer):
             self._finish_transfer(transfer)
             return
         if not transfer.source:
@@ -664,9 +664,9 @@ class Transfers:
                 return
             transfer.source = source
             transfer.started = self._out.now
-            transfer.started_size = transfer.present.size
-            if not self._choice.only_looks(transfer):
-                keys = transfer.present.keys
+            transfer.started_size = transfer.current_progress.size
+            if not self._choice.is_recheck(transfer):
+                keys = transfer.current_progress.keys
                 self._out.emit(TransferStarted(transfer.partition, source, keys))
         if not self._throttle.wait_us(self._out.now):
             self._request_page(transfer)
@@ -675,7 +675,7 @@ class Transfers:
         """Schedule another attempt with all sources, because the live members didn't have enough
         data.
         """
-        self._set_waiting(transfer, self._choice.lacking(transfer))
+        self._set_waiting(transfer, self._choice.describe_wait(transfer))
         transfer.asked.clear()
         transfer.silent.clear()
 
@@ -686,7 +686,7 @@ class Transfers:
         transfer.waited += 1
         delay = min(transfer.waited, RETRIES_MAX) * self._config.transfer_retry_us
         transfer.retry_at = self._out.now + delay
-        if transfer.waited == WAITS_UNTOLD:
+        if transfer.waited == WAITS_BEFORE_REPORT:
             self._out.emit(TransferWaited(transfer.partition, reason))
 
     def _request_page(self, transfer: PartitionTransfer) -> None:
@@ -698,15 +698,15 @@ class Transfers:
             self._number,
             transfer.partition,
             self._placement.ring.digest,
-            transfer.present.after,
-            only_if_whole=self._choice.only_looks(transfer),
+            transfer.current_progress.after,
+            only_if_whole=self._choice.is_recheck(transfer),
         )
         address = self._members.address(transfer.source)
         self._out.send(transfer.source, address, "stream", fetch)
 
     # --- receiving pages ----------------------------------------------------------------------
 
-    def page(self, page: FetchPage, sender: NodeId) -> None:
+    def on_page(self, page: FetchPage, sender: NodeId) -> None:
         """Merge a page from a source, and request the next page when this page is on disk."""
         partition = self._by_number.pop(page.number, None)
         transfer = self._transfers.get(partition) if partition is not None else None
@@ -719,7 +719,7 @@ class Transfers:
         if sender not in transfer.given or page.complete:
             transfer.waiting_on = ""
             transfer.waited = 0
-        old_progress = transfer.present
+        old_progress = transfer.current_progress
         size = 0
         for key, versions in page.records:
             size += len(key) + sum(len(s.value or b"") for s in versions.siblings)
@@ -775,8 +775,8 @@ class Transfers:
             self._release_source(transfer)
             self._set_waiting(transfer, "the disk to store the received data")
             return
-        transfer.keys += new_progress.keys - transfer.present.keys
-        transfer.size += new_progress.size - transfer.present.size
+        transfer.keys += new_progress.keys - transfer.current_progress.keys
+        transfer.size += new_progress.size - transfer.current_progress.size
         transfer.progress[transfer.source] = new_progress
         if not last:
             self._report_progress(transfer)
@@ -791,7 +791,7 @@ class Transfers:
 
     def _finish_source(self, transfer: PartitionTransfer, new_progress: SourceProgress) -> None:
         source = transfer.source
-        sent_nothing = self._choice.only_looks(transfer) and new_progress.incomplete
+        sent_nothing = self._choice.is_recheck(transfer) and new_progress.incomplete
         elapsed = self._out.now - transfer.started
         self._release_source(transfer)
         del transfer.progress[source]
@@ -802,7 +802,7 @@ class Transfers:
         else:
             transfer.merged.add(source)
         if not sent_nothing:
-            self._choice.gave(source, transfer.partition)
+            self._choice.mark_fetched(source, transfer.partition)
             self._out.emit(
                 TransferFinished(
                     transfer.partition, source, new_progress.keys, new_progress.size, elapsed
@@ -814,7 +814,7 @@ class Transfers:
         if now - max(transfer.told, transfer.started) < self._config.transfer_told_us:
             return
         transfer.told = now
-        progress = transfer.present
+        progress = transfer.current_progress
         self._out.emit(
             TransferProgressed(
                 transfer.partition,

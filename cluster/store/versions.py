@@ -25,7 +25,7 @@ Counter = Annotated[int, Meta(ge=1, le=2**53)]
 
 Context = Annotated[dict[Actor, Counter], Meta(max_length=4_096)]
 """A version vector, which maps each actor to the highest counter seen from that actor."""
-ShownContext = Annotated[
+ClientContext = Annotated[
     dict[Actor, Annotated[int, Meta(ge=1, le=2**53 - 2**32)]], Meta(max_length=4_096)
 ]
 """A causal context that a client supplies. Its counters must stay well below the maximum, so that
@@ -136,7 +136,7 @@ def put(
     return Versions(joined, tuple(kept))
 
 
-def readable(versions: Versions) -> tuple[Sibling, ...]:
+def live_siblings(versions: Versions) -> tuple[Sibling, ...]:
     """Return the distinct live values among a key's siblings.
 
     Tombstones and duplicates are omitted. A key therefore has a single value after a concurrent
@@ -156,7 +156,7 @@ def has_value(versions: Versions) -> bool:
     return any(sibling.value is not None for sibling in siblings)
 
 
-def has_past(versions: Versions) -> bool:
+def was_ever_written(versions: Versions) -> bool:
     """Return whether a key has a value or once had one. Deleting a key that never existed doesn't
     count.
     """

@@ -82,7 +82,7 @@ class Writes:
             if target.node != local_target.node:
                 self._send(op, target)
         owners = self._placement.ring.owners[op.partition]
-        if len(targets) < len(owners) and self._placement.spares:
+        if len(targets) < len(owners) and self._placement.uses_fallbacks:
             served = {target.hint_for or target.node for target in targets}
             for owner in owners:
                 if owner not in served:
@@ -95,7 +95,7 @@ class Writes:
             op.partition,
             request,
             local_target.hint_for,
-            lambda refused: self.written(op.number, self._out.name, refused),
+            lambda refused: self.on_replica_response(op.number, self._out.name, refused),
             op.versions,
         )
         if isinstance(versions, Refusal):
@@ -121,7 +121,7 @@ class Writes:
 
     # --- handling responses -------------------------------------------------------------------
 
-    def written(self, number: int, node: NodeId, refused: str, fence: int = 0) -> None:
+    def on_replica_response(self, number: int, node: NodeId, refused: str, fence: int = 0) -> None:
         """Handle a replica's response. `fence` is the token number that fenced the write, or 0."""
         op = self._operations.open.get(number)
         if op is None or node not in op.pending:
@@ -154,7 +154,7 @@ class Writes:
             if not op.pending:
                 self._operations.close(op)
 
-    def forwarded(self, number: int, response: WriteResponse | Refusal) -> None:
+    def on_forward_response(self, number: int, response: WriteResponse | Refusal) -> None:
         """Handle the response from the node to which a write was forwarded."""
         op = self._operations.open.get(number)
         if op is None or op.answered or not op.forwarded_to:

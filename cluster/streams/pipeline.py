@@ -31,7 +31,7 @@ WorkerName = Annotated[str, Meta(pattern=r"^[A-Za-z0-9_.-]{0,32}\Z")]
 MAX_DEMAND: Final = 1_000
 """Default limit on the items that a stage has requested or queued. It matches GenStage's default.
 """
-HALF: Final = -1
+HALF_OF_MAX_DEMAND: Final = -1
 """Value of `min_demand` that means half of `max_demand`, which is GenStage's default."""
 
 
@@ -63,7 +63,7 @@ class FlowSpec(Struct, frozen=True, forbid_unknown_fields=True):
     way: Way
     stages: Annotated[tuple[StageSpec, ...], Meta(min_length=2, max_length=64)]
     max_demand: Annotated[int, Meta(ge=1, le=2**31)] = MAX_DEMAND
-    min_demand: Annotated[int, Meta(ge=HALF, le=2**31)] = HALF
+    min_demand: Annotated[int, Meta(ge=HALF_OF_MAX_DEMAND, le=2**31)] = HALF_OF_MAX_DEMAND
     """Number of requested or queued items at or below which a stage requests more."""
     queue_max: Annotated[int, Meta(ge=1, le=2**31)] = MAX_DEMAND
     """Maximum number of items in one stage of a `shed` pipeline."""
@@ -73,7 +73,7 @@ class FlowSpec(Struct, frozen=True, forbid_unknown_fields=True):
     @property
     def low(self) -> int:
         """The effective `min_demand`, with the default resolved to half of `max_demand`."""
-        return self.max_demand // 2 if self.min_demand == HALF else self.min_demand
+        return self.max_demand // 2 if self.min_demand == HALF_OF_MAX_DEMAND else self.min_demand
 
 
 class FlowEntry(Struct, frozen=True, array_like=True):
@@ -224,7 +224,7 @@ class ArrivalSource:
             span = min(span, self._duration_us)
         return span * self._rate // SECOND
 
-    def came_at(self, number: int) -> int:
+    def arrival_time(self, number: int) -> int:
         """Return the arrival time of an item. Items are numbered from 1."""
         return self._started_at - (-number * SECOND // self._rate)
 
@@ -235,11 +235,11 @@ class ArrivalSource:
         """Return how long the oldest waiting item has waited, in microseconds, or 0 if none is
         waiting.
         """
-        return now - self.came_at(self.taken + 1) if self.waiting(now) else 0
+        return now - self.arrival_time(self.taken + 1) if self.waiting(now) else 0
 
     def next_at(self) -> int | None:
         """Return the arrival time of the next item to take, or None if the source is exhausted."""
-        at = self.came_at(self.taken + 1)
+        at = self.arrival_time(self.taken + 1)
         exhausted = self._duration_us and at - self._started_at > self._duration_us
         return None if exhausted else at
 

@@ -76,7 +76,7 @@ class Inlet:
         self._early.clear()
 
     @property
-    def open_asks(self) -> int:
+    def outstanding_demand(self) -> int:
         return self.asked - self.got
 
     def take(self, link: int, batch: int, sent: int, count: int) -> bool:
@@ -152,11 +152,11 @@ class Outlet:
         return max(0, self.asked - self.sent - len(self.pending))
 
     @property
-    def unsure(self) -> int:
+    def unconfirmed(self) -> int:
         """The number of sent items that are neither confirmed by the receiver nor counted as lost."""
         return max(0, self.total - self._lost_this_boot - self._received)
 
-    def ask(self, ask: FlowDemand, life: int) -> bool:
+    def apply_demand(self, ask: FlowDemand, life: int) -> bool:
         """Apply a demand message from the receiver. Return False if its link is outdated or closed."""
         if (life, ask.link) < (self.life, self.link):
             return False
@@ -248,7 +248,7 @@ class PipelineStage:
         """Maximum number of items in the stage."""
 
     @property
-    def asks(self) -> bool:
+    def uses_demand(self) -> bool:
         return self.entry.spec.way == "demand"
 
     def node(self, step: int) -> NodeId:
@@ -265,7 +265,7 @@ class PipelineStage:
 
     # --- incoming items ----------------------------------------------------------------------
 
-    def draw(self, now: int) -> None:
+    def take_from_source(self, now: int) -> None:
         """Move waiting items from the source into the queue. With `demand`, take only the requested
         number.
         """
@@ -273,11 +273,11 @@ class PipelineStage:
         if source is None or outlet is None:
             return
         count = min(source.waiting(now), self._config.arrivals_max)
-        if self.asks:
+        if self.uses_demand:
             capacity = min(outlet.room - len(self.queue) - self.in_work, self.limit - self.held)
             count = min(count, max(0, capacity))
         for number in range(source.taken + 1, source.taken + count + 1):
-            since = now if self.asks else source.came_at(number)
+            since = now if self.uses_demand else source.arrival_time(number)
             self.admit(WaitingItem(number, 0, since))
         source.taken += count
 
@@ -288,7 +288,7 @@ class PipelineStage:
         source, outlet = self.source, self.outlet
         if source is None or outlet is None:
             return None
-        if self.asks and outlet.room <= len(self.queue) + self.in_work:
+        if self.uses_demand and outlet.room <= len(self.queue) + self.in_work:
             return None
         return source.next_at()
 
@@ -301,14 +301,14 @@ class PipelineStage:
         self.queue.append(item)
         self.longest = max(self.longest, self.held)
 
-    def wish(self) -> int:
+    def demand_to_send(self) -> int:
         """Return the number of additional items to request from upstream now."""
         inlet, spec = self.inlet, self.entry.spec
         if inlet is None:
             return 0
-        if not self.asks:
+        if not self.uses_demand:
             return NO_LIMIT - inlet.asked
-        capacity = spec.max_demand - inlet.open_asks - self.held
+        capacity = spec.max_demand - inlet.outstanding_demand - self.held
         return capacity if capacity >= spec.max_demand - spec.low else 0
 
     @property
@@ -319,7 +319,7 @@ class PipelineStage:
 
     # --- processing --------------------------------------------------------------------------
 
-    def wanted(self, now: int) -> bool:
+    def is_downstream_ready(self, now: int) -> bool:
         """Return whether the downstream stage can accept another item, and record when it became
         ready.
         """
@@ -373,8 +373,10 @@ class PipelineStage:
             lost=outlet.lost if outlet is not None else 0,
             waiting=source.waiting(now) if source is not None else 0,
             waited_us=source.waited_us(now) if source is not None else 0,
-            asked=inlet.open_asks if inlet is not None and self.asks else 0,
-            granted=max(0, outlet.asked - outlet.sent) if outlet is not None and self.asks else 0,
+            asked=inlet.outstanding_demand if inlet is not None and self.uses_demand else 0,
+            granted=max(0, outlet.asked - outlet.sent)
+            if outlet is not None and self.uses_demand
+            else 0,
             p50_us=ages[(len(ages) - 1) // 2] if ages else 0,
             p99_us=ages[(len(ages) - 1) * 99 // 100] if ages else 0,
         )
@@ -428,7 +430,7 @@ class StageWorker:
         earliest = max(self._free_at, now - self._config.catch_up_us)
         best: tuple[int, int, int] | None = None
         for position, stage in enumerate(self.stages):
-            if stage.queue and stage.wanted(now):
+            if stage.queue and stage.is_downstream_ready(now):
                 since = stage.queue[0].since
                 start = max(earliest, since, stage.clear_since, stage.bucket.ready_at())
                 rank = (start, since, position)
@@ -436,8 +438,8 @@ class StageWorker:
         return (best[0], self.stages[best[2]]) if best is not None else None
 
 
-TURN = ("flow", "turn")
-LOOK = ("flow", "look")
+RUN_TIMER = ("flow", "turn")
+CHECK_TIMER = ("flow", "look")
 
 
 class Pipelines:
@@ -522,12 +524,12 @@ class Pipelines:
 
     # --- starting and stopping stages ---------------------------------------------------------
 
-    def on_tell(self, body: FlowAnnouncement) -> None:
+    def on_announcement(self, body: FlowAnnouncement) -> None:
         for entry in body.entries:
             if not invalid_reason(entry.spec, self._config):
                 self._learn(entry)
 
-    def met(self, name: NodeId) -> None:
+    def on_member_alive(self, name: NodeId) -> None:
         """Send all pipeline definitions to a member that has joined or recovered."""
         entries = self.registry.all()
         if entries:
@@ -541,7 +543,7 @@ class Pipelines:
             self._start(entry)
         if not self._checks_started:
             self._checks_started = True
-            self._out.set_timer(LOOK, self._out.now + self._config.look_period_us)
+            self._out.set_timer(CHECK_TIMER, self._out.now + self._config.look_period_us)
         self._run_stages()
 
     def _start(self, entry: FlowEntry) -> None:
@@ -578,7 +580,7 @@ class Pipelines:
 
     # --- messages between stages --------------------------------------------------------------
 
-    def on_ask(self, ask: FlowDemand, sender: NodeId, life: int) -> None:
+    def on_demand(self, ask: FlowDemand, sender: NodeId, life: int) -> None:
         """Handle a request for items from a downstream stage."""
         self._apply_demand(ask, sender, life)
         self._run_stages()
@@ -599,11 +601,11 @@ class Pipelines:
             return
         if demand.epoch != self._out.epoch:
             return  # The request is for an earlier boot of this node.
-        accepted = outlet.ask(demand, epoch)
+        accepted = outlet.apply_demand(demand, epoch)
         due = self._out.now - outlet.marked_at >= self._config.look_period_us
         if outlet.closed:
             self._send_items(stage, (), closed=True)
-        elif accepted and outlet.unsure and due:
+        elif accepted and outlet.unconfirmed and due:
             outlet.marked_at = self._out.now
             self._send_items(stage, ())
 
@@ -630,7 +632,7 @@ class Pipelines:
     # --- scheduling ---------------------------------------------------------------------------
 
     def wake(self, what: str) -> None:
-        if what == TURN[1]:
+        if what == RUN_TIMER[1]:
             self._due = None
             self._run_stages()
         else:
@@ -640,7 +642,7 @@ class Pipelines:
         """Run all stages until none can make progress, and set a timer for the next pending work."""
         now = self._out.now
         for stage in self.stages.values():
-            stage.draw(now)
+            stage.take_from_source(now)
         while True:
             next_at = [at for w in self._workers.values() if (at := w.run(now)) is not None]
             for stage in self.stages.values():
@@ -663,7 +665,7 @@ class Pipelines:
             due = max(min(next_at), now + self._config.slice_us)
             if self._due is None or due < self._due:
                 self._due = due
-                self._out.set_timer(TURN, due)
+                self._out.set_timer(RUN_TIMER, due)
 
     def _flush_outlet(self, stage: PipelineStage) -> None:
         outlet = stage.outlet
@@ -680,7 +682,7 @@ class Pipelines:
         if not inlet.link:
             self._open_link(stage)
         elif not inlet.broken:
-            additional = stage.wish()
+            additional = stage.demand_to_send()
             if additional > 0:
                 inlet.asked += additional
                 self._send_demand(stage)
@@ -692,7 +694,7 @@ class Pipelines:
             return
         self._links += 1
         inlet.renew(self._out.numbers + self._links, claim.epoch)
-        inlet.asked = stage.wish()
+        inlet.asked = stage.demand_to_send()
         self._send_demand(stage)
 
     def _live_claim(self, name: NodeId) -> Claim | None:
@@ -744,7 +746,7 @@ class Pipelines:
     def _check_links(self) -> None:
         """Repeat each stage's demand, and check for failed neighbours, restarts and missing items."""
         now = self._out.now
-        self._out.set_timer(LOOK, now + self._config.look_period_us)
+        self._out.set_timer(CHECK_TIMER, now + self._config.look_period_us)
         for stage in self.stages.values():
             inlet, outlet = stage.inlet, stage.outlet
             claim = self._live_claim(stage.node(-1)) if inlet is not None else None

@@ -74,18 +74,20 @@ class BroadcastTracing:
         now = self._out.now
         return now if self._publish_budget.take(now, 0 if client else self._reserve) else 0
 
-    def tell(self, item: BroadcastItem, sender: NodeId, subscribers: int, *, mended: bool) -> None:
+    def report_arrival(
+        self, item: BroadcastItem, sender: NodeId, subscribers: int, *, mended: bool
+    ) -> None:
         """Report the publication or the first arrival of a message, if the message is traced."""
         out = self._out
         if not item.traced_at:
             return
         if sender == out.name:
             size = len(item.payload)
-            out.emit(TopicPublished(topic_text(item.topic), item.number, size, subscribers))
+            out.emit(TopicPublished(format_topic(item.topic), item.number, size, subscribers))
         elif self._delivery_budget.take(out.now):
             out.emit(
                 TopicDelivered(
-                    topic=topic_text(item.topic),
+                    topic=format_topic(item.topic),
                     origin=item.origin,
                     epoch=item.epoch,
                     number=item.number,
@@ -97,16 +99,16 @@ class BroadcastTracing:
                 )
             )
 
-    def tell_apart(self, topic: str, size: int, apart: Mapping[NodeId, int]) -> None:
+    def report_scatter(self, topic: str, size: int, apart: Mapping[NodeId, int]) -> None:
         """Report a scattered message if the budget allows. `apart` is each node's subscriber count."""
         out = self._out
         if self.mark(client=True):
             others = {node: count for node, count in sorted(apart.items()) if node != out.name}
             local_count = apart.get(out.name, 0)
-            out.emit(TopicPublished(topic_text(topic), 0, size, local_count, others))
+            out.emit(TopicPublished(format_topic(topic), 0, size, local_count, others))
 
 
-def topic_text(topic: str) -> str:
+def format_topic(topic: str) -> str:
     """Format a topic name for display, replacing control characters that a terminal would
     interpret.
     """
@@ -177,14 +179,14 @@ class Subscribers:
         topics = self._topics.values()
         return TopicCounts(len(topics), sum(entry.size for entry in topics), published, missed)
 
-    def hand_over(self, item: BroadcastItem) -> int:
+    def deliver_broadcast(self, item: BroadcastItem) -> int:
         """Deliver a broadcast to this node's subscribers, and return their number."""
         entry = self._topics.get(item.topic)
         if entry is None:
             return 0
         self._out.delivered += entry.size
         if entry.listeners:
-            self._out.hand_over(item)
+            self._out.deliver_to_listeners(item)
         return entry.size
 
     def on_deliver(self, body: SubscriberMessage, sender: NodeId, epoch: int) -> None:
@@ -198,9 +200,11 @@ class Subscribers:
         if body.subscriber <= entry.listeners:
             hops = 0 if sender == self._out.name else 1
             item = BroadcastItem(body.topic, sender, epoch, 0, body.payload, hops)
-            self._out.hand_over(item, body.subscriber)
+            self._out.deliver_to_listeners(item, body.subscriber)
 
-    def send_apart(self, topic: str, payload: bytes, apart: Mapping[NodeId, int]) -> Refusal | None:
+    def send_to_each(
+        self, topic: str, payload: bytes, apart: Mapping[NodeId, int]
+    ) -> Refusal | None:
         """Send a separate copy of a message to each subscriber. `apart` is each member's subscriber
         count.
         """
@@ -212,7 +216,7 @@ class Subscribers:
             )
             return Refusal(413, "too many subscribers", limit)
         out.published += 1
-        self._tracing.tell_apart(topic, len(payload), apart)
+        self._tracing.report_scatter(topic, len(payload), apart)
         for node in sorted(apart):
             for subscriber in range(1, apart[node] + 1):
                 body = SubscriberMessage(topic, subscriber, payload)
@@ -278,11 +282,11 @@ class SubscriberCensus:
             self._out.set_timer(CENSUS, due)
         self._send_if_complete(self._number)
 
-    def on_ask(self, body: SubscribersAsk, sender: NodeId) -> None:
+    def on_count_request(self, body: SubscribersAsk, sender: NodeId) -> None:
         response = SubscribersAnswer(body.number, self._subscribers.count(body.topic))
         self._out.send(sender, self._members.address(sender), "stream", response)
 
-    def on_told(self, body: SubscribersAnswer, sender: NodeId) -> None:
+    def on_count_response(self, body: SubscribersAnswer, sender: NodeId) -> None:
         census = self._pending.get(body.number)
         if census is None or sender not in census.waiting:
             return
@@ -304,5 +308,5 @@ class SubscriberCensus:
     def _send(self, number: int) -> None:
         census = self._pending.pop(number)
         command, counts = census.command, dict(sorted(census.found.items()))
-        refusal = self._subscribers.send_apart(command.topic, command.payload, counts)
+        refusal = self._subscribers.send_to_each(command.topic, command.payload, counts)
         self._out.reply(census.asker, refusal or ScatterResult(counts, tuple(census.waiting)))

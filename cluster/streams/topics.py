@@ -108,11 +108,11 @@ class OriginStream(Struct):
     def top(self) -> int:
         return max(self.above, default=self.floor)
 
-    def had(self, number: int) -> bool:
+    def has_received(self, number: int) -> bool:
         """Return whether the message with this number has been received or abandoned."""
         return number <= self.floor or number in self.above
 
-    def note(self, number: int) -> None:
+    def mark_received(self, number: int) -> None:
         self.first = min(self.first, number) if self.first else number
         self.above.add(number)
         self._advance_floor()
@@ -157,11 +157,11 @@ class MessageLog:
             if not self._reserve_stream():
                 return False
             stream = self._streams[key] = OriginStream()
-        if item.number < 1 or stream.had(item.number):
+        if item.number < 1 or stream.has_received(item.number):
             return False
         if len(stream.above) >= self._config.early_max and item.number != stream.floor + 1:
             return False
-        stream.note(item.number)
+        stream.mark_received(item.number)
         stream.kept[item.number] = KeptMessage(item, now)
         self._topics.setdefault(item.topic, {})[key, item.number] = item
         self._order.append((key, item.number))
@@ -215,9 +215,9 @@ class MessageLog:
             if head.floor > stream.floor:
                 if len(stream.above) < head.floor - stream.floor:
                     return True
-                if not all(map(stream.had, range(stream.floor + 1, head.floor + 1))):
+                if not all(map(stream.has_received, range(stream.floor + 1, head.floor + 1))):
                     return True
-            if not all(map(stream.had, head.above)):
+            if not all(map(stream.has_received, head.above)):
                 return True
         return False
 
@@ -238,7 +238,7 @@ class MessageLog:
                     continue
                 yield kept.item
 
-    def gone(self, heads: tuple[StreamPosition, ...]) -> tuple[StreamPosition, ...]:
+    def evicted_positions(self, heads: tuple[StreamPosition, ...]) -> tuple[StreamPosition, ...]:
         """Return the streams in which a peer's digest lacks messages that this node no longer
         retains.
         """
@@ -257,7 +257,7 @@ class MessageLog:
         floor = head.floor if head is not None else 0
         above = frozenset(head.above) if head is not None else frozenset[int]()
         for number in range(stream.forgotten, max(floor, stream.forgotten - len(above) - 1), -1):
-            if number not in above and number not in stream.kept and stream.had(number):
+            if number not in above and number not in stream.kept and stream.has_received(number):
                 return number
         return 0
 
@@ -343,7 +343,7 @@ class Topics:
         match request:
             case PublishCommand(topic, payload, apart) if apart:
                 refusal = self._validate(topic, payload)
-                return refusal or self.subscribers.send_apart(topic, payload, apart)
+                return refusal or self.subscribers.send_to_each(topic, payload, apart)
             case PublishCommand(topic, payload):
                 return self._validate(topic, payload) or self._publish(topic, payload, client=True)
             case SubscribeCommand(topic, subscribers):
@@ -393,7 +393,7 @@ class Topics:
             self._push([item], out.name)
         return item
 
-    def on_spread(self, body: BroadcastItems, sender: NodeId) -> None:
+    def on_broadcast_items(self, body: BroadcastItems, sender: NodeId) -> None:
         """Deliver the new messages in a batch, and forward them to every neighbour except the
         sender.
         """
@@ -413,8 +413,8 @@ class Topics:
     def _accept_item(self, item: BroadcastItem, sender: NodeId, *, mended: bool = False) -> bool:
         if not self.ledger.learn(item, self._out.now):
             return False
-        subscribers = self.subscribers.hand_over(item)
-        self._tracing.tell(item, sender, subscribers, mended=mended)
+        subscribers = self.subscribers.deliver_broadcast(item)
+        self._tracing.report_arrival(item, sender, subscribers, mended=mended)
         if not self._exchange_started:
             self._exchange_started = True
             self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period())
@@ -521,7 +521,7 @@ class Topics:
                 break
             items.append(item)
             size += len(item.payload) + ITEM_BYTES
-        gone = self.ledger.gone(body.heads)
+        gone = self.ledger.evicted_positions(body.heads)
         if items or gone:
             self._send(sender, BroadcastItems(tuple(items), gone, more, mended=True))
         if not body.answer and self.ledger.lacks(body.heads):

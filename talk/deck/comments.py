@@ -13,7 +13,7 @@ from typing import Any, Final, TypeGuard
 import yaml
 from msgspec import Struct
 
-from talk.deck.grammar import DeckSource, instead, shown
+from talk.deck.grammar import DeckSource, shown, suggest_keyword
 from talk.deck.limits import ALIAS_GROWTH_MAX, CONTROL_CHARACTER, DEPTH_MAX
 
 COMMANDS: Final = (
@@ -28,7 +28,7 @@ COMMANDS: Final = (
     "skip_slide",
     "speaker_note",
 )
-NO_EFFECT: Final = (
+IGNORED_COMMANDS: Final = (
     "alignment",
     "font_size",
     "list_item_newlines",
@@ -39,15 +39,17 @@ NO_EFFECT: Final = (
     "no_footer",
 )
 """presenterm commands that are accepted but ignored, because the stage chooses its own layout."""
-DECKS: Final = ("duration", "fallback", "intro")
+DECK_SETTINGS: Final = ("duration", "fallback", "intro")
 """Settings that apply to the whole deck."""
-TALK: Final = (*DECKS, "stage", "part", "question", "appendix", "plan")
+TALK_SETTINGS: Final = (*DECK_SETTINGS, "stage", "part", "question", "appendix", "plan")
 """All keys that a `talk:` comment accepts."""
-FRONT: Final = ("title", "sub_title", "author", "authors", "event", "location", "date")
-FRONT_NO_EFFECT: Final = ("options", "theme")
-BARE: Final = frozenset({"pause", "end_slide", "reset_layout", "jump_to_middle", "skip_slide"})
+FRONT_MATTER_KEYS: Final = ("title", "sub_title", "author", "authors", "event", "location", "date")
+IGNORED_FRONT_MATTER_KEYS: Final = ("options", "theme")
+VALUELESS_COMMANDS: Final = frozenset(
+    {"pause", "end_slide", "reset_layout", "jump_to_middle", "skip_slide"}
+)
 Value = str | list[str]
-GoingOn = Callable[[], AbstractContextManager[None]]
+ErrorCollector = Callable[[], AbstractContextManager[None]]
 """A context manager factory that either propagates a deck error or records it so that parsing can
 continue.
 """
@@ -76,8 +78,8 @@ class DeckSetting(Struct, frozen=True):
         return self.value if isinstance(self.value, str) else ", ".join(self.value)
 
 
-def comment(
-    source: DeckSource, text: str, line: int, going_on: GoingOn = nullcontext
+def parse_comment(
+    source: DeckSource, text: str, line: int, going_on: ErrorCollector = nullcontext
 ) -> list[DeckCommand | DeckSetting]:
     """Parse an HTML comment that starts on `line` into commands and settings."""
     body = text.strip()
@@ -100,16 +102,16 @@ def comment(
     return []
 
 
-def front_matter(
-    source: DeckSource, text: str, going_on: GoingOn = nullcontext
+def parse_front_matter(
+    source: DeckSource, text: str, going_on: ErrorCollector = nullcontext
 ) -> list[DeckSetting]:
     """Parse the settings in a deck's YAML front matter."""
-    known = (*FRONT, *FRONT_NO_EFFECT)
-    return settings_in(source, text, 2, "front matter", known, going_on, loose=True)
+    known = (*FRONT_MATTER_KEYS, *IGNORED_FRONT_MATTER_KEYS)
+    return parse_settings(source, text, 2, "front matter", known, going_on, loose=True)
 
 
 def _parse_single_line(
-    source: DeckSource, content: str, line: int, collect_errors: GoingOn
+    source: DeckSource, content: str, line: int, collect_errors: ErrorCollector
 ) -> list[DeckCommand | DeckSetting]:
     if content.startswith("vim:") or content in ("{{{", "}}}"):
         return []
@@ -117,19 +119,19 @@ def _parse_single_line(
 
 
 def _parse_command(
-    source: DeckSource, content: str, line: int, collect_errors: GoingOn
+    source: DeckSource, content: str, line: int, collect_errors: ErrorCollector
 ) -> list[DeckCommand | DeckSetting]:
     name, colon, _ = content.partition(":")
     name = name.strip()
     if name == "talk" and colon:
-        talk = settings_in(source, content, line, "talk", TALK, collect_errors)
+        talk = parse_settings(source, content, line, "talk", TALK_SETTINGS, collect_errors)
         return [DeckCommand("talk", line=line, one_line="\n" not in content), *talk]
-    if name not in COMMANDS and name not in NO_EFFECT:
-        hint = instead(name, (*COMMANDS, "talk"))
+    if name not in COMMANDS and name not in IGNORED_COMMANDS:
+        hint = suggest_keyword(name, (*COMMANDS, "talk"))
         raise source.error(line, f"unknown command {shown(content)}; {hint}")
-    if name in NO_EFFECT:
+    if name in IGNORED_COMMANDS:
         return []
-    if name in BARE:
+    if name in VALUELESS_COMMANDS:
         if colon:
             raise source.error(line, f"{name} takes no value; write <!-- {name} -->")
         return [DeckCommand(name, line=line)]
@@ -156,13 +158,13 @@ def _example_value(name: str) -> str:
     }[name]
 
 
-def settings_in(
+def parse_settings(
     source: DeckSource,
     text: str,
     line: int,
     what: str,
     known: Sequence[str],
-    going_on: GoingOn,
+    going_on: ErrorCollector,
     *,
     loose: bool = False,
 ) -> list[DeckSetting]:
@@ -184,7 +186,7 @@ def settings_in(
         line_number = line + _key_line_offset(text, str(key))
         with going_on():
             if not isinstance(key, str) or key not in known:
-                hint = instead(str(key), known)
+                hint = suggest_keyword(str(key), known)
                 raise source.error(line_number, f"unknown {what} setting {shown(str(key))}; {hint}")
             settings += _parse_setting(source, key, value, line_number)
     return settings
@@ -199,7 +201,7 @@ def _parse_setting(
         return [DeckSetting(key, list(value), line_number)]
     if key == "options" and _is_map(value):
         return [DeckSetting(key, [f"{name}={on}" for name, on in value.items()], line_number)]
-    if key in FRONT_NO_EFFECT:
+    if key in IGNORED_FRONT_MATTER_KEYS:
         return []
     raise source.error(line_number, f"{key} must be a single value, not {shown(str(value))}")
 

@@ -20,7 +20,7 @@ first line.
 """
 _DECORATOR_PREFIXES: Final = ("@", "#[")
 """Prefixes of decorators and attributes, which belong to the line below them."""
-SAID_MAX: Final = 60
+QUOTED_CHARS_MAX: Final = 60
 _HINT_LINES_MAX: Final = 2_000
 """Maximum number of lines to search when suggesting a similar prefix."""
 
@@ -29,7 +29,7 @@ class CutError(Exception):
     """An excerpt doesn't exist or is ambiguous. The message is meant to follow the file name."""
 
 
-def cut(text: str, begins: str) -> tuple[str, ...]:
+def extract_block(text: str, begins: str) -> tuple[str, ...]:
     """Return the block whose first line starts with `begins`. Raise `CutError` unless exactly one
     line matches.
     """
@@ -45,7 +45,7 @@ def cut(text: str, begins: str) -> tuple[str, ...]:
     return _dedent(lines[first : last + 1])
 
 
-def between(text: str, first: int, last: int) -> tuple[str, ...]:
+def extract_lines(text: str, first: int, last: int) -> tuple[str, ...]:
     """Return the lines from `first` to `last`, counted from 1. A `last` of 0 means the end of the
     text.
 
@@ -58,7 +58,7 @@ def between(text: str, first: int, last: int) -> tuple[str, ...]:
     return _dedent(lines[first - 1 : last])
 
 
-def joined(parts: Sequence[tuple[str, ...]]) -> tuple[str, ...]:
+def join_excerpts(parts: Sequence[tuple[str, ...]]) -> tuple[str, ...]:
     """Concatenate excerpts, with a blank line between them."""
     lines = (line for part in parts for line in ("", *part))
     return tuple(lines)[1:]
@@ -107,7 +107,7 @@ def _describe_mismatch(lines: Sequence[str], begins: str, matches: Sequence[int]
             f"has {len(matches)} lines that begin with “{_truncate(begins)}” ({line_numbers}); use a "
             "longer prefix"
         )
-    start = begins[:SAID_MAX]
+    start = begins[:QUOTED_CHARS_MAX]
     texts = (line.strip() for line in lines[:_HINT_LINES_MAX])
     lines_by_prefix = {text[: max(len(start), 8)]: text for text in texts if text}
     similar = get_close_matches(start, lines_by_prefix, n=1, cutoff=0.6)
@@ -116,4 +116,4 @@ def _describe_mismatch(lines: Sequence[str], begins: str, matches: Sequence[int]
 
 
 def _truncate(text: str) -> str:
-    return text if len(text) <= SAID_MAX else text[: SAID_MAX - 1] + "…"
+    return text if len(text) <= QUOTED_CHARS_MAX else text[: QUOTED_CHARS_MAX - 1] + "…"

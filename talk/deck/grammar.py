@@ -15,7 +15,13 @@ from typing import Final, NamedTuple, Protocol, get_args
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
-from cluster.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, NOTHING, late_ms_of, percent_of
+from cluster.faults import (
+    DELAY_MS_MAX,
+    LOST_PERCENT_MAX,
+    NOTHING,
+    parse_delay_ms,
+    parse_loss_percent,
+)
 from talk.deck.limits import MISTAKES_MAX, DeckLimitError
 from talk.deck.model import (
     ALL,
@@ -91,7 +97,7 @@ class DeckSource:
         """Return a `DeckError` for a line of this file. Lines are counted from 1."""
         return DeckError(self.path, max(1, line), sentence)
 
-    def words(self, text: str, line: int) -> list[DeckWord]:
+    def tokenize(self, text: str, line: int) -> list[DeckWord]:
         """Split a line into tokens and drop its comment. Raise `DeckError` for an unclosed quote."""
         if text.lstrip().startswith("#"):
             return []
@@ -107,9 +113,9 @@ class DeckSource:
                 tokens.append(DeckWord(match[0]))
         return tokens
 
-    def bare(self, text: str, line: int) -> list[str]:
+    def tokenize_unquoted(self, text: str, line: int) -> list[str]:
         """Split a line into tokens, and raise `DeckError` if any token is quoted."""
-        tokens = self.words(text, line)
+        tokens = self.tokenize(text, line)
         quoted = next((word for word in tokens if word.quoted), None)
         if quoted is not None:
             raise self.error(
@@ -127,7 +133,7 @@ class DeckSource:
             raise self.error(
                 line, f"{what} must be a duration with a unit, as in {hint}, not {shown(text)}"
             )
-        us = number(match[1]) * US[match[2]]
+        us = parse_number(match[1]) * US[match[2]]
         if (
             us > _DURATION_MAX_S * US["s"]
         ):  # This also catches a number that overflowed to infinity.
@@ -135,7 +141,7 @@ class DeckSource:
         return round(us)
 
 
-def number(text: str) -> float:
+def parse_number(text: str) -> float:
     """Parse a number that may contain thousands separators, such as `0.5` or `499,500`."""
     return float(text.replace(",", ""))
 
@@ -146,7 +152,7 @@ def shown(text: str) -> str:
     return f"“{text if len(text) <= _QUOTED_CHARS_MAX else text[: _QUOTED_CHARS_MAX - 1] + '…'}”"
 
 
-def instead(word: str, known: Iterable[str]) -> str:
+def suggest_keyword(word: str, known: Iterable[str]) -> str:
     """Return a hint for an unknown keyword: the closest valid keyword, or a list of all valid
     keywords.
     """
@@ -190,7 +196,9 @@ class MeasureSignature(Protocol):
 Measures = Mapping[str, MeasureSignature]
 
 
-def predicate(source: DeckSource, text: str, line: int, measures: Measures | None) -> Predicate:
+def parse_predicate(
+    source: DeckSource, text: str, line: int, measures: Measures | None
+) -> Predicate:
     """Parse a condition such as `views = 1`. If `measures` is None, any measure name is accepted."""
     parts = _COMPARISON.fullmatch(text.strip())
     if parts is None:
@@ -210,13 +218,13 @@ def predicate(source: DeckSource, text: str, line: int, measures: Measures | Non
     return Predicate(left[0], tuple(left[1:]), relation, bound, normalized, beam)
 
 
-def is_node(text: str) -> int:
+def node_number(text: str) -> int:
     """Return the number in a node name such as `n4`, or 0 if the text isn't a node name."""
     match = _NODE.fullmatch(text)
     return int(match[1]) if match else 0
 
 
-def is_room(text: str) -> int:
+def room_number(text: str) -> int:
     """Return the number in a room name such as `room-7`, or 0 if the text isn't a room name."""
     match = _ROOM.fullmatch(text)
     return int(match[1]) if match else 0
@@ -242,7 +250,9 @@ def _find_measure(
         return None
     known = measures.get(name)
     if known is None:
-        raise source.error(line, f"unknown measure {shown(name)}; {instead(name, measures)}")
+        raise source.error(
+            line, f"unknown measure {shown(name)}; {suggest_keyword(name, measures)}"
+        )
     _check_measure_arguments(source, name, args, known, line)
     return known
 
@@ -258,9 +268,9 @@ def _check_measure_arguments(
             line, f"wrong number of arguments in {shown(' '.join((name, *args)))}; write `{usage}`"
         )
     for arg, kind in zip(args, parameters, strict=False):
-        if "node" in kind.lower() and not is_node(arg):
+        if "node" in kind.lower() and not node_number(arg):
             raise source.error(line, f"{name} takes a node, as in n4, not {shown(arg)}")
-        if kind == "ROOM" and not is_room(arg):
+        if kind == "ROOM" and not room_number(arg):
             raise source.error(line, f"{name} takes a room, as in room-7, not {shown(arg)}")
 
 
@@ -273,7 +283,7 @@ def _parse_bound(source: DeckSource, text: str, unit: str | None, line: int) -> 
         raise source.error(
             line, f"a bound must be `all` or a number with an optional unit, but found {actual}"
         )
-    value, given = number(match["number"]), (match["unit"] or "").strip()
+    value, given = parse_number(match["number"]), (match["unit"] or "").strip()
     if value < 0:
         raise source.error(
             line, f"the bound {shown(text)} is negative; use 0 or more, or `all` for the total"
@@ -304,13 +314,17 @@ def _is_same_unit(unit: str, given: str) -> bool:
 _OPTION: Final = re.compile(r"([a-z][a-z0-9-]*)=(\S+)")
 
 
-def live(source: DeckSource, words: list[str], line: int, pairs: frozenset[str] | None) -> Live:
+def parse_live(
+    source: DeckSource, words: list[str], line: int, pairs: frozenset[str] | None
+) -> Live:
     """Parse a live diagram. `pairs` has the valid experiment names, or is None to accept any name."""
     if not words:
-        raise source.error(line, f"missing diagram name; {instead('', LIVES)}")
+        raise source.error(line, f"missing diagram name; {suggest_keyword('', LIVES)}")
     kind = LIVES.get(words[0])
     if kind is None:
-        raise source.error(line, f"unknown diagram {shown(words[0])}; {instead(words[0], LIVES)}")
+        raise source.error(
+            line, f"unknown diagram {shown(words[0])}; {suggest_keyword(words[0], LIVES)}"
+        )
     subjects = [word for word in words[1:] if "=" not in word]
     options: dict[str, str] = {}
     for word in words[1:]:
@@ -326,13 +340,15 @@ def live(source: DeckSource, words: list[str], line: int, pairs: frozenset[str] 
     place = _parse_placement(source, options.pop("place", kind.place), line)
     subject = _parse_subject(source, kind, subjects, line)
     if kind.name == "pair" and pairs is not None and subject not in pairs:
-        raise source.error(line, f"unknown experiment {shown(subject)}; {instead(subject, pairs)}")
+        raise source.error(
+            line, f"unknown experiment {shown(subject)}; {suggest_keyword(subject, pairs)}"
+        )
     if kind.name == BEAM and subject and subject not in BEAM_PICTURES:
-        hint = instead(subject, BEAM_PICTURES)
+        hint = suggest_keyword(subject, BEAM_PICTURES)
         raise source.error(line, f"unknown BEAM diagram {shown(subject)}; {hint}")
     if kind.name == "overlay" and subject and subject not in OVERLAYS:
         raise source.error(
-            line, f"unknown overlay wave {shown(subject)}; {instead(subject, OVERLAYS)}"
+            line, f"unknown overlay wave {shown(subject)}; {suggest_keyword(subject, OVERLAYS)}"
         )
     if kind.name == "phone" and subject not in ("", AUDIT):
         raise source.error(
@@ -360,7 +376,7 @@ def _parse_placement(source: DeckSource, text: str, line: int) -> Place:
     raise source.error(line, f"place must be one of {', '.join(PLACES)}, not {shown(text)}")
 
 
-OTHERS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
+CONTROL_STEPS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
 """Keywords of the cue steps that don't act on the cluster."""
 TRIGGERS: Final = ("enter", "key", "after", "at")
 NODES_MAX: Final = 30
@@ -385,7 +401,7 @@ class BlockContext(Struct, frozen=True):
     """The errors collected so far, or None if parsing stops at the first error."""
 
     @contextmanager
-    def going_on(self) -> Generator[None]:
+    def collect_errors(self) -> Generator[None]:
         """Record a `DeckError` from the `with` block and continue, or re-raise it if errors aren't
         being collected.
         """
@@ -400,7 +416,7 @@ class BlockContext(Struct, frozen=True):
             self.mistakes.append(error)
 
     @property
-    def found(self) -> int:
+    def error_count(self) -> int:
         """The number of errors collected so far."""
         return len(self.mistakes or ())
 
@@ -412,39 +428,41 @@ class CueBlock(Struct, frozen=True):
     need: Need | None
 
 
-def cue(context: BlockContext, lines: list[tuple[int, str]], line: int) -> CueBlock:
+def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) -> CueBlock:
     """Parse a `cue` block. Raise `DeckError` if it's invalid.
 
     `lines` contains (line number, text) pairs, and `line` is the line number of the opening fence.
     """
     source = context.source
-    errors_before = context.found
+    errors_before = context.error_count
     entries: list[tuple[int, str, list[DeckWord]]] = []
     for line_number, text in lines:
-        with context.going_on():
-            if words := source.words(text, line_number):
+        with context.collect_errors():
+            if words := source.tokenize(text, line_number):
                 entries.append((line_number, text, words))
-    if not entries and context.found > errors_before:
+    if not entries and context.error_count > errors_before:
         return CueBlock(None, None)
     if not entries:
         raise source.error(line, "this cue block is empty; add a step or remove the block")
     need: Need | None = None
     if _is_need(entries[0][2]):
         line_number, text, _ = entries.pop(0)
-        with context.going_on():
-            need = _parse_need(source, source.bare(text, line_number)[1:], line_number)
+        with context.collect_errors():
+            need = _parse_need(source, source.tokenize_unquoted(text, line_number)[1:], line_number)
         if not entries:
             return CueBlock(None, need)
     trigger, alias = Trigger(), ""
     if entries[0][2][0].text in ("on", "after", "at"):
         line_number, text, _ = entries.pop(0)
-        with context.going_on():
-            trigger, alias = _parse_trigger(context, source.bare(text, line_number), line_number)
+        with context.collect_errors():
+            trigger, alias = _parse_trigger(
+                context, source.tokenize_unquoted(text, line_number), line_number
+            )
     if not entries:
         raise source.error(line, "this cue has no steps; add one, such as `kill n4`")
     steps: list[Step] = []
     for line_number, text, words in entries:
-        with context.going_on():
+        with context.collect_errors():
             steps.append(_parse_step(context, words, text, line_number))
     return CueBlock(Cue(trigger, tuple(steps), alias, line), need)
 
@@ -468,7 +486,7 @@ def _parse_need(source: DeckSource, words: list[str], line: int) -> Need:
         if word == "fresh":
             fresh = True
         elif key not in ("nodes", "architecture", "rooms", "answers"):
-            hint = instead(key, ("nodes", "architecture", "rooms", "answers", "fresh"))
+            hint = suggest_keyword(key, ("nodes", "architecture", "rooms", "answers", "fresh"))
             raise source.error(line, f"unknown start option {shown(word)}; {hint}")
         elif key in fields:
             raise source.error(line, f"{key} is given twice")
@@ -495,7 +513,7 @@ def _parse_architecture(source: DeckSource, text: str, line: int) -> Architectur
     for name in ARCHITECTURES:
         if name == text:
             return name
-    hint = instead(text, ARCHITECTURES)
+    hint = suggest_keyword(text, ARCHITECTURES)
     raise source.error(line, f"unknown architecture {shown(text)}; {hint}")
 
 
@@ -510,11 +528,11 @@ def _parse_integer(
 
 
 def _parse_rate(source: DeckSource, text: str, line: int) -> float:
-    if not re.fullmatch(NUMBER, text) or number(text) > RATE_MAX:
+    if not re.fullmatch(NUMBER, text) or parse_number(text) > RATE_MAX:
         raise source.error(
             line, f"answers must be a rate per second from 0 to {RATE_MAX:g}, not {shown(text)}"
         )
-    return number(text)
+    return parse_number(text)
 
 
 def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[Trigger, str]:
@@ -537,7 +555,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
             delay = source.duration(time, line, "the cue's delay")
             return Trigger("after", delay_us=delay), alias
         case "at", [_, *_]:
-            condition = predicate(source, " ".join(rest), line, context.measures)
+            condition = parse_predicate(source, " ".join(rest), line, context.measures)
             return Trigger("at", predicate=condition), alias
         case _:
             raise source.error(
@@ -556,13 +574,13 @@ def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: i
         raise source.error(line, "the `start` line must be the first line of the slide's first cue")
     if first == "say":
         return Say(_parse_caption(source, words[1:], line), line)
-    bare = source.bare(text, line)
+    bare = source.tokenize_unquoted(text, line)
     rest = bare[1:]
     match first:
         case "wait":
             return _parse_wait(context, rest, line)
         case "show":
-            return Show(live(source, rest, line, context.pairs), line)
+            return Show(parse_live(source, rest, line, context.pairs), line)
         case "hide":
             if rest:
                 raise source.error(line, "hide takes no arguments")
@@ -604,7 +622,9 @@ def _check_beam_action(source: DeckSource, args: list[str], line: int) -> None:
     act, *targets = args
     known = BEAM_ACTS.get(act)
     if known is None:
-        raise source.error(line, f"unknown BEAM action {shown(act)}; {instead(act, BEAM_ACTS)}")
+        raise source.error(
+            line, f"unknown BEAM action {shown(act)}; {suggest_keyword(act, BEAM_ACTS)}"
+        )
     if len(targets) != min(1, len(known)) or not set(targets) <= set(known):
         usage = f"`{BEAM} {act}` without arguments" if not known else f"`{BEAM} {act} {known[0]}`"
         hint = f" (valid arguments are {known[0]} to {known[-1]})" if known else ""
@@ -616,19 +636,19 @@ def _check_beam_action(source: DeckSource, args: list[str], line: int) -> None:
 def _unknown_step_message(name: str) -> str:
     if name in ("on", "after", "at"):
         return "a cue can have only one trigger; open another ```cue block for this one"
-    return f"unknown step {shown(name)}; {instead(name, (*VERBS, *OTHERS))}"
+    return f"unknown step {shown(name)}; {suggest_keyword(name, (*VERBS, *CONTROL_STEPS))}"
 
 
 def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line: int) -> None:
     source = context.source
     match kind:
         case "NODE":
-            if arg != MASTER and not is_node(arg):
+            if arg != MASTER and not node_number(arg):
                 message = f"{name} takes a node, as in n4, or `{MASTER}`, not {shown(arg)}"
                 raise source.error(line, message)
         case "NODE,NODE":
             nodes = arg.split(",")
-            if not all(is_node(node) for node in nodes) or len(set(nodes)) < len(nodes):
+            if not all(node_number(node) for node in nodes) or len(set(nodes)) < len(nodes):
                 raise source.error(
                     line,
                     f"{name} takes a comma-separated list of nodes, as in n1,n2, not {shown(arg)}",
@@ -636,11 +656,11 @@ def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line:
         case "COUNT":
             _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
         case "ROOM":
-            if not is_room(arg):
+            if not room_number(arg):
                 raise source.error(line, f"{name} takes a room, as in room-7, not {shown(arg)}")
         case "PAIR":
             if context.pairs is not None and arg not in context.pairs:
-                hint = instead(arg, sorted(context.pairs))
+                hint = suggest_keyword(arg, sorted(context.pairs))
                 raise source.error(line, f"unknown experiment {shown(arg)}; {hint}")
         case _:
             _check_value_argument(source, name, arg, kind, line)
@@ -649,7 +669,7 @@ def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line:
 def _check_value_argument(source: DeckSource, name: str, arg: str, kind: str, line: int) -> None:
     match kind:
         case "SHARE":
-            if percent_of(arg) < 0:
+            if parse_loss_percent(arg) < 0:
                 raise source.error(
                     line,
                     f"{name} takes 1% to {LOST_PERCENT_MAX}% of all packets, or `{name} {NOTHING}`, "
@@ -658,10 +678,10 @@ def _check_value_argument(source: DeckSource, name: str, arg: str, kind: str, li
         case "KEEP":
             if arg not in KEEPS:
                 raise source.error(
-                    line, f"{name}: unknown keep mode {shown(arg)}; {instead(arg, KEEPS)}"
+                    line, f"{name}: unknown keep mode {shown(arg)}; {suggest_keyword(arg, KEEPS)}"
                 )
         case "TIME":
-            if late_ms_of(arg) < 0:
+            if parse_delay_ms(arg) < 0:
                 maximum = f"{DELAY_MS_MAX // 1_000}s"
                 raise source.error(
                     line,
@@ -682,7 +702,7 @@ def _parse_wait(context: BlockContext, words: list[str], line: int) -> Wait:
             "wait needs a timeout; write `wait PREDICATE within 3s`, optionally followed "
             "by `else fallback`",
         )
-    condition = predicate(source, " ".join(words[:-2]), line, context.measures)
+    condition = parse_predicate(source, " ".join(words[:-2]), line, context.measures)
     within = source.duration(words[-1], line, "the timeout")
     if not within:
         raise source.error(line, "the timeout must be greater than zero, as in `within 3s`")
@@ -700,13 +720,13 @@ def _parse_caption(source: DeckSource, words: list[DeckWord], line: int) -> str:
 
 # --- claims: `SENTENCE: PREDICATE always|within TIME|at CUE` ---------------------------------------
 
-FORMS = (
+CLAIM_FORMS = (
     "`SENTENCE: PREDICATE always [since CUE]`, `... within 3s [of CUE]` or `... at CUE|end`"
     ", or `pair NAME`"
 )
 
 
-def claim(context: BlockContext, text: str, line: int) -> DeckClaim | None:
+def parse_claim(context: BlockContext, text: str, line: int) -> DeckClaim | None:
     """Parse one line of a `claim` block. Return None if the line is blank or a comment."""
     source = context.source
     text = _strip_comment(text).strip()
@@ -717,13 +737,13 @@ def claim(context: BlockContext, text: str, line: int) -> DeckClaim | None:
         return _parse_pair_claim(context, words, line)
     sentence, colon, rest = text.rpartition(": ")
     if not colon or not sentence.strip() or not rest.strip():
-        raise source.error(line, f"invalid claim {shown(text)}; write {FORMS}")
+        raise source.error(line, f"invalid claim {shown(text)}; write {CLAIM_FORMS}")
     tokens = rest.split()
     predicted = tokens[-2:] == ["as", "predicted"]
     when, alias, within, measured = _parse_timing(
         source, tokens[:-2] if predicted else tokens, line
     )
-    condition = predicate(source, " ".join(measured), line, context.measures)
+    condition = parse_predicate(source, " ".join(measured), line, context.measures)
     sentence = sentence.strip().strip('"')
     return DeckClaim(sentence, condition, when, alias, within, line=line, predicted=predicted)
 
@@ -732,7 +752,7 @@ def _parse_pair_claim(context: BlockContext, words: list[str], line: int) -> Dec
     if len(words) != 2:
         raise context.source.error(line, "pair takes one experiment name, as in `pair two-masters`")
     if context.pairs is not None and words[1] not in context.pairs:
-        hint = instead(words[1], sorted(context.pairs))
+        hint = suggest_keyword(words[1], sorted(context.pairs))
         raise context.source.error(line, f"unknown experiment {shown(words[1])}; {hint}")
     return DeckClaim("", None, "at", "end", pair=words[1], line=line)
 
@@ -756,7 +776,7 @@ def _parse_timing(
             raise source.error(
                 line,
                 f"{shown(' '.join(words))} does not specify when the claim must hold; write "
-                f"{FORMS}",
+                f"{CLAIM_FORMS}",
             )
 
 

@@ -17,9 +17,9 @@ from msgspec.structs import replace
 from pygments.lexers import get_all_lexers
 
 from cluster.faults import FAULTS
-from talk.deck.comments import DeckCommand, comment, front_matter
-from talk.deck.grammar import DeckSource, is_node, shown
-from talk.deck.markdown import FILE, OURS, line_of, parse
+from talk.deck.comments import DeckCommand, parse_comment, parse_front_matter
+from talk.deck.grammar import DeckSource, node_number, shown
+from talk.deck.markdown import CONTROL_LANGUAGES, FILE, line_of, parse
 from talk.deck.model import (
     Act,
     Deck,
@@ -29,10 +29,10 @@ from talk.deck.model import (
     Say,
     Slide,
     Wait,
-    acts,
+    is_in_main_sequence,
     line_text,
     pictures_of,
-    walked,
+    slide_actions,
 )
 from talk.pictures.code import lexer_of
 
@@ -40,7 +40,7 @@ WORDS_MAX: Final = 18
 """Maximum number of words next to a live diagram. More text distracts the audience from the
 diagram.
 """
-SPOKEN_PER_S: Final = 140 / 60
+WORDS_PER_SECOND: Final = 140 / 60
 """Assumed speaking rate in words per second. A typical speaker says 130 to 150 words per minute."""
 AGREEMENT: Final = ("views", "rings")
 
@@ -74,7 +74,7 @@ def lint(deck: Deck) -> list[Complaint]:
     for slide in deck.slides:
         if slide.need is not None:
             actions, need = [], slide.need
-        actions += acts(slide)
+        actions += slide_actions(slide)
         slide_warnings = [warning for check in CHECKS for warning in check(slide)]
         slide_warnings += _check_trigger_nodes(slide, actions, need)
         slide_warnings.sort(key=lambda complaint: complaint.line)
@@ -98,7 +98,9 @@ def _check_word_count(slide: Slide) -> Iterator[Complaint]:
     pictures = pictures_of(slide)
     if all(live.place == "whole" for live in pictures) and not slide.lives:
         return
-    beside = [block for block in slide.blocks if not (slide.turns and block.kind == "code")]
+    beside = [
+        block for block in slide.blocks if not (slide.alternates_code and block.kind == "code")
+    ]
     count = sum(len(line_text(line).split()) for block in beside for line in block.lines)
     count += sum(len(cell.split()) for block in beside for row in block.rows for cell in row)
     if count > WORDS_MAX:
@@ -117,36 +119,39 @@ def _check_word_count(slide: Slide) -> Iterator[Complaint]:
 # --- speaker notes and timing ----------------------------------------------------------------------
 
 
-def spoken_s(slide: Slide) -> float:
+def speaking_time_s(slide: Slide) -> float:
     """Estimate the seconds needed to read a slide's notes aloud.
 
     Stage directions in parentheses and the optional text after `More:` don't count.
     """
     notes = re.sub(r"\([^()]*\)", "", slide.notes.partition("More:")[0])
-    return len(notes.split()) / SPOKEN_PER_S
+    return len(notes.split()) / WORDS_PER_SECOND
 
 
-def for_readers(notes: str) -> str:
+def strip_stage_directions(notes: str) -> str:
     """Remove stage directions from speaker notes: `(Space.)` markers and paragraphs in parentheses."""
     paragraphs = re.split(r"\n\s*\n", notes.strip())
     cleaned = (re.sub(r"\s*\(Space\b[^()]*\)", "", part).strip() for part in paragraphs)
     return "\n\n".join(part for part in cleaned if part and not re.fullmatch(r"\([^()]*\)", part))
 
 
-def speech(deck: Deck) -> str:
+def speaking_time_summary(deck: Deck) -> str:
     """Return a summary that compares the estimated speaking time with the planned time.
 
     The summary lists slides whose notes exceed their plan. It is empty if the deck has no notes or
     no plan.
     """
-    main_slides = [slide for slide in deck.slides if walked(slide)]
-    spoken, planned = sum(map(spoken_s, main_slides)), sum(slide.seconds for slide in main_slides)
+    main_slides = [slide for slide in deck.slides if is_in_main_sequence(slide)]
+    spoken, planned = (
+        sum(map(speaking_time_s, main_slides)),
+        sum(slide.seconds for slide in main_slides),
+    )
     if not (spoken and planned):
         return ""
     overlong = [
-        f"slide {slide.number} ({spoken_s(slide):.0f} s of {slide.seconds:.0f})"
+        f"slide {slide.number} ({speaking_time_s(slide):.0f} s of {slide.seconds:.0f})"
         for slide in main_slides
-        if 0 < slide.seconds < spoken_s(slide)
+        if 0 < slide.seconds < speaking_time_s(slide)
     ]
     summary = (
         f"reading the notes aloud takes {spoken / 60:.0f} of {planned / 60:.0f} planned minutes"
@@ -161,7 +166,7 @@ def _check_notes(slide: Slide) -> Iterator[Complaint]:
 
 
 def _check_slide_plan(slide: Slide) -> Iterator[Complaint]:
-    if walked(slide) and not slide.seconds:
+    if is_in_main_sequence(slide) and not slide.seconds:
         key = "intro" if slide.number == 1 and slide.line == 1 else "plan"
         yield Complaint(
             slide.line, f"this slide has no planned duration; add talk: {{{key}: 60s}}", "plan"
@@ -169,7 +174,7 @@ def _check_slide_plan(slide: Slide) -> Iterator[Complaint]:
 
 
 def _check_duration(deck: Deck) -> Iterator[Complaint]:
-    planned = sum(slide.seconds for slide in deck.slides if walked(slide))
+    planned = sum(slide.seconds for slide in deck.slides if is_in_main_sequence(slide))
     if not deck.seconds:
         yield Complaint(1, "this talk has no duration; add talk: {duration: 45min}", "plan")
     elif planned > deck.seconds:
@@ -221,7 +226,7 @@ def _check_cues(slide: Slide) -> Iterator[Complaint]:
 
 def _check_claims(slide: Slide) -> Iterator[Complaint]:
     names = {cue.alias for cue in slide.cues if cue.alias}
-    played = {act.args[0] for act in acts(slide) if act.verb == "play" and act.args}
+    played = {act.args[0] for act in slide_actions(slide) if act.verb == "play" and act.args}
     for claim in slide.claims:
         if claim.pair:
             if claim.pair not in played:
@@ -272,13 +277,17 @@ def _check_trigger_nodes(slide: Slide, actions: list[Act], need: Need) -> Iterat
     for cue in slide.cues:
         condition = cue.trigger.predicate
         for name in _node_arguments(condition) if condition and not affects_all_nodes else ():
-            if name not in touched and is_node(name) <= need.nodes and _requires_event(condition):
+            if (
+                name not in touched
+                and node_number(name) <= need.nodes
+                and _requires_event(condition)
+            ):
                 message = f"this cue waits for a change in {name}, but no action affects that node"
                 yield Complaint(cue.line, message, "unreachable")
 
 
 def _node_arguments(condition: Predicate | None) -> Iterator[str]:
-    return (arg for arg in (condition.args if condition else ()) if is_node(arg))
+    return (arg for arg in (condition.args if condition else ()) if node_number(arg))
 
 
 def _requires_event(condition: Predicate | None) -> bool:
@@ -295,7 +304,7 @@ def _check_languages(slide: Slide) -> Iterator[Complaint]:
     """
     for block in slide.blocks:
         if block.kind == "code" and block.language and lexer_of(block.language) is None:
-            block_types = get_close_matches(block.language, (*OURS, FILE), n=1)
+            block_types = get_close_matches(block.language, (*CONTROL_LANGUAGES, FILE), n=1)
             similar = block_types or get_close_matches(block.language, _known_languages(), n=1)
             if similar:
                 message = f"unknown language {shown(block.language)}; did you mean {similar[0]}?"
@@ -330,7 +339,7 @@ CHECKS: Final = (
 SHORTHAND = "end_slide_shorthand"
 
 
-def refused(text: str, path: str) -> list[Complaint]:
+def presenterm_warnings(text: str, path: str) -> list[Complaint]:
     """Return warnings about syntax that presenterm rejects or displays differently. The text must
     be a valid deck.
     """
@@ -339,7 +348,7 @@ def refused(text: str, path: str) -> list[Complaint]:
         setting.key == "options" and f"{SHORTHAND}=true" in setting.value
         for node in nodes
         if node.type == "front_matter"
-        for setting in front_matter(source, node.content)
+        for setting in parse_front_matter(source, node.content)
     )
     return [
         warning
@@ -354,7 +363,7 @@ def _check_presenterm_syntax(
     line = line_of(node)
     match node.type:
         case "html_block":
-            for item in comment(source, node.content, line):
+            for item in parse_comment(source, node.content, line):
                 if isinstance(item, DeckCommand) and item.one_line:
                     message = (
                         "presenterm treats this comment as a command; put each key on its own line"

@@ -22,7 +22,7 @@ from talk.deck.limits import (
 )
 from talk.deck.model import Block, BlockKind, Run, Style
 
-OURS: Final = ("live", "cue", "claim")
+CONTROL_LANGUAGES: Final = ("live", "cue", "claim")
 """Languages of the fenced blocks that control the talk instead of displaying code."""
 FILE: Final = "file"
 """Language of a fenced block that includes code from a file. presenterm supports it too, but
@@ -36,7 +36,7 @@ _STYLES: Final[dict[str, Style]] = {
 }
 
 
-def blocks(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> list[Block]:
+def parse_blocks(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> list[Block]:
     """Convert a Markdown node to blocks. Raise `DeckError` if a slide can't display it."""
     line = line_of(node)
     match node.type:
@@ -48,7 +48,9 @@ def blocks(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> list[Blo
             return _list_blocks(source, node, depth)
         case "blockquote":
             return [
-                _quote_block(block) for inner in node.children for block in blocks(source, inner)
+                _quote_block(block)
+                for inner in node.children
+                for block in parse_blocks(source, inner)
             ]
         case "table":
             return [Block("table", (), rows=_table_rows(source, node), line=line)]
@@ -76,7 +78,7 @@ def language(node: SyntaxTreeNode) -> str:
     return info[0].split("+")[0] if info else ""
 
 
-def styled(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[Run, ...], ...]:
+def styled_lines(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[Run, ...], ...]:
     """Return the source lines of a paragraph or heading, each split into runs of one style."""
     lines: list[list[Run]] = [[]]
     line = line_of(node)
@@ -86,7 +88,7 @@ def styled(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[Run, ...], .
     return tuple(runs for runs in trimmed if runs)
 
 
-def plain(lines: tuple[tuple[Run, ...], ...]) -> str:
+def plain_text(lines: tuple[tuple[Run, ...], ...]) -> str:
     return " ".join("".join(text for text, _ in runs) for runs in lines)
 
 
@@ -130,7 +132,7 @@ def _merge_runs(runs: list[Run]) -> tuple[Run, ...]:
 
 
 def _text_block(source: DeckSource, node: SyntaxTreeNode, kind: BlockKind, depth: int) -> Block:
-    return Block(kind, styled(source, node), depth=depth, line=line_of(node))
+    return Block(kind, styled_lines(source, node), depth=depth, line=line_of(node))
 
 
 def _list_blocks(source: DeckSource, node: SyntaxTreeNode, depth: int) -> list[Block]:
@@ -138,7 +140,9 @@ def _list_blocks(source: DeckSource, node: SyntaxTreeNode, depth: int) -> list[B
     first = int(node.attrs.get("start", 1)) if ordered else 0
     items: list[Block] = []
     for index, item in enumerate(node.children):
-        inner = [block for child in item.children for block in blocks(source, child, depth + 1)]
+        inner = [
+            block for child in item.children for block in parse_blocks(source, child, depth + 1)
+        ]
         kind: BlockKind = "number" if ordered else "item"
         number = first + index if ordered else 0
         lines: tuple[tuple[Run, ...], ...] = ()
@@ -155,7 +159,7 @@ def _quote_block(block: Block) -> Block:
 
 def _table_rows(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[str, ...], ...]:
     return tuple(
-        tuple(plain(styled(source, cell)) for cell in row.children)
+        tuple(plain_text(styled_lines(source, cell)) for cell in row.children)
         for part in node.children
         for row in part.children
     )
@@ -163,7 +167,7 @@ def _table_rows(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[str, ..
 
 def _code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> Block:
     block_language = language(node) if node.type == "fence" else ""
-    if block_language in OURS:
+    if block_language in CONTROL_LANGUAGES:
         raise source.error(
             line_of(node), f"a {block_language} block must be outside of lists and quotations"
         )

@@ -267,7 +267,7 @@ class Slide(Struct, frozen=True):
     """Name of the part of the talk that this slide starts."""
 
     @property
-    def turns(self) -> bool:
+    def alternates_code(self) -> bool:
         """Whether the slide alternates between code and diagrams, because it has code and a `show`
         or `hide` step.
         """
@@ -275,12 +275,12 @@ class Slide(Struct, frozen=True):
         return shows and any(block.kind == "code" for block in self.blocks)
 
     @property
-    def words_alone(self) -> bool:
+    def is_static(self) -> bool:
         """Whether the slide has only static content and so doesn't need a cluster."""
         return not (self.lives or self.cues or self.claims)
 
 
-def acts(slide: Slide) -> list[Act]:
+def slide_actions(slide: Slide) -> list[Act]:
     """Return the actions of all cues on a slide."""
     return [step for cue in slide.cues for step in cue.steps if isinstance(step, Act)]
 
@@ -296,7 +296,7 @@ def line_text(line: tuple[Run, ...]) -> str:
     return "".join(text for text, _ in line)
 
 
-def walked(slide: Slide) -> bool:
+def is_in_main_sequence(slide: Slide) -> bool:
     """Return whether a slide is in the main sequence, which excludes question, appendix and skipped
     slides.
     """
@@ -319,20 +319,20 @@ class Deck(Struct, frozen=True):
         """The names of the talk's parts, in order."""
         return tuple(slide.part for slide in self.slides if slide.part)
 
-    def needed(self, place: int) -> Need | None:
+    def cluster_need(self, place: int) -> Need | None:
         """Return the cluster requirement of the slide at index `place`, which may be inherited from
         an earlier slide.
         """
         needs = (slide.need for slide in reversed(self.slides[: place + 1]))
         return next((need for need in needs if need is not None), None)
 
-    def needed_after(self, place: int) -> Need | None:
+    def next_cluster_need(self, place: int) -> Need | None:
         """Return the cluster requirement of the first slide after index `place` that uses a
         cluster.
         """
         later = range(place + 1, len(self.slides))
-        next_index = next((n for n in later if not self.slides[n].words_alone), None)
-        return None if next_index is None else self.needed(next_index)
+        next_index = next((n for n in later if not self.slides[n].is_static), None)
+        return None if next_index is None else self.cluster_need(next_index)
 
 
 class DeckError(Exception):

@@ -18,12 +18,28 @@ from markdown_it.tree import SyntaxTreeNode
 from msgspec.structs import replace
 
 from cluster.input_limits import read_file
-from cluster.text_files import UnknownTextError, decoded, plain_blanks
-from talk.deck.comments import DECKS, DeckCommand, DeckSetting, comment, front_matter, settings_in
-from talk.deck.cut import CutError, between, cut, joined
+from cluster.text_files import UnknownTextError, decode_text, normalize_spaces
+from talk.deck.comments import (
+    DECK_SETTINGS,
+    DeckCommand,
+    DeckSetting,
+    parse_comment,
+    parse_front_matter,
+    parse_settings,
+)
+from talk.deck.cut import CutError, extract_block, extract_lines, join_excerpts
 from talk.deck.grammar import US, BlockContext, DeckSource, Measures, shown
 from talk.deck.limits import DeckBudget, DeckLimitError, replace_controls
-from talk.deck.markdown import FILE, OURS, blocks, language, line_of, parse, plain, styled
+from talk.deck.markdown import (
+    CONTROL_LANGUAGES,
+    FILE,
+    language,
+    line_of,
+    parse,
+    parse_blocks,
+    plain_text,
+    styled_lines,
+)
 from talk.deck.model import Block, Deck, DeckError, Say, Slide, pictures_of
 from talk.deck.slide_draft import DeckState, SlideDraft
 
@@ -68,22 +84,22 @@ def open_deck(
 ) -> Deck:
     """Read and parse a deck file and the files that it includes. Raise `DeckError` on failure."""
     try:
-        text = from_disk(path)
+        text = read_deck_text(path)
     except (OSError, UnicodeError, ValueError) as error:
         raise DeckError(path, 1, _describe_read_error(error)) from None
-    return read_deck(text, path, measures=measures, pairs=pairs, load=from_disk)
+    return read_deck(text, path, measures=measures, pairs=pairs, load=read_deck_text)
 
 
-def mistakes(
+def find_deck_errors(
     path: str, *, measures: Measures | None = None, pairs: frozenset[str] | None = None
 ) -> list[DeckError]:
     """Return all errors that one pass finds in a deck file and its includes, sorted by file and
     line.
     """
     errors: list[DeckError] = []
-    reader = _Reader(BlockContext(DeckSource(path), measures, pairs, errors), from_disk)
+    reader = _Reader(BlockContext(DeckSource(path), measures, pairs, errors), read_deck_text)
     try:
-        reader.read(from_disk(path), path)
+        reader.read(read_deck_text(path), path)
         reader.deck(path)
     except (OSError, UnicodeError, ValueError) as error:
         errors.append(DeckError(path, 1, _describe_read_error(error)))
@@ -96,13 +112,13 @@ def mistakes(
     return sorted(unique.values(), key=lambda error: (files.index(error.path), error.line))
 
 
-def from_disk(path: str) -> str:
+def read_deck_text(path: str) -> str:
     """Return the text of a file. Raises OSError or UnicodeError."""
     if os.path.isdir(path):
         raise IsADirectoryError(21, "expected a Markdown file, but found a directory", path)
     if os.path.exists(path) and not os.path.isfile(path):
         raise OSError(22, "expected a Markdown file, but found a pipe or a device", path)
-    text = plain_blanks(decoded(read_file(path, BYTES_MAX)))
+    text = normalize_spaces(decode_text(read_file(path, BYTES_MAX)))
     if "\0" in text:
         raise ValueError("a zero byte")
     return text
@@ -145,7 +161,7 @@ class _Reader:
             raise self._context.source.error(error.line, str(error)) from None
 
     def _read_file(self, text: str, path: str) -> None:
-        source, text = self._context.source, plain_blanks(text)
+        source, text = self._context.source, normalize_spaces(text)
         if len(text) > CHARS_MAX:
             raise source.error(1, f"this file is longer than {CHARS_MAX:,} characters")
         if (control := CONTROL.search(text)) is not None:
@@ -154,7 +170,7 @@ class _Reader:
             raise source.error(line, f"this line contains a control character ({name}); remove it")
         self._include_stack.append(os.path.normpath(path))
         for node in parse(text, self._budget).children:
-            with self._context.going_on():
+            with self._context.collect_errors():
                 self._parse_node(node)
         self._include_stack.pop()
 
@@ -202,28 +218,28 @@ class _Reader:
                 self._end_slide(line)
             case "html_block":
                 self._draft.begin(line)
-                for item in comment(source, node.content, line, self._context.going_on):
-                    with self._context.going_on():
+                for item in parse_comment(source, node.content, line, self._context.collect_errors):
+                    with self._context.collect_errors():
                         self._apply_comment(item)
             case "heading" if node.markup in ("=", "-"):
                 self._draft.begin(line)
-                self._add_title(plain(styled(source, node)), line, node.markup)
-            case "fence" if language(node) in OURS:
+                self._add_title(plain_text(styled_lines(source, node)), line, node.markup)
+            case "fence" if language(node) in CONTROL_LANGUAGES:
                 self._draft.begin(line)
                 self._parse_control_block(node, line)
             case "fence" if is_file_block and "path:" in node.content:
                 self._draft.begin(line)
-                self._draft.words([self._parse_file_block(node, line)], line)
+                self._draft.add_blocks([self._parse_file_block(node, line)], line)
             case _:
                 self._draft.begin(line)
-                self._draft.words(blocks(source, node), line)
+                self._draft.add_blocks(parse_blocks(source, node), line)
 
     def _parse_file_block(self, node: SyntaxTreeNode, line: int) -> Block:
         """Return a code block with the excerpt that a `file` block selects."""
         source, content = self._context.source, node.content
         settings = {
             key.key: key
-            for key in settings_in(
+            for key in parse_settings(
                 source, content, line + 1, FILE, FILE_KEYS, nullcontext, loose=True
             )
         }
@@ -256,7 +272,7 @@ class _Reader:
             self._draft.title(text, line, underlined)
         except DeckError as error:
             # Recover by assuming that the author forgot to end the previous slide.
-            with self._context.going_on():
+            with self._context.collect_errors():
                 raise error
             self._end_slide(line)
             self._draft.begin(line)
@@ -266,7 +282,7 @@ class _Reader:
         source = self._context.source
         if len(self._include_stack) > 1:
             raise source.error(line, "an included file cannot have front matter")
-        for setting in front_matter(source, node.content, self._context.going_on):
+        for setting in parse_front_matter(source, node.content, self._context.collect_errors):
             self._front[setting.key] = setting
 
     def _parse_control_block(self, node: SyntaxTreeNode, line: int) -> None:
@@ -285,7 +301,7 @@ class _Reader:
             case "cue":
                 self._draft.cue(lines, line)
             case _:
-                self._draft.claims_of(lines, line)
+                self._draft.add_claims(lines, line)
 
     def _apply_comment(self, item: DeckCommand | DeckSetting) -> None:
         source = self._context.source
@@ -301,7 +317,7 @@ class _Reader:
                     self._include(item.value, item.line)
                 case _:
                     self._draft.command(item)
-        elif item.key in DECKS:
+        elif item.key in DECK_SETTINGS:
             if self._slides or self._draft.said:
                 raise source.error(
                     item.line, f"{item.key} applies to the whole deck; set it before any slide"
@@ -324,7 +340,7 @@ class _Reader:
             raise self._context.source.error(line, f"a deck can have at most {SLIDES_MAX} slides")
         number = len(self._slides) + 1 + self._has_intro
         draft, self._draft = self._draft, SlideDraft(self._context, line + 1)
-        with self._context.going_on():
+        with self._context.collect_errors():
             slide = draft.slide(number, self._deck_state)
             self._slides.append(slide)
             try:
@@ -343,7 +359,7 @@ class _Reader:
         source = self._context.source
         if self._draft.begun:
             self._end_slide(self._draft.line)
-        if not self._slides and not self._has_intro and not self._context.found:
+        if not self._slides and not self._has_intro and not self._context.error_count:
             raise source.error(1, "the deck is empty; add at least one slide")
         seconds, fallback = 0.0, ""
         duration = self._settings.get("duration")
@@ -402,14 +418,16 @@ def _select_lines(text: str, settings: Mapping[str, DeckSetting]) -> tuple[str, 
     """Return the lines that a `file` block selects. Raise `CutError` if the selection is invalid."""
     if "cut" in settings:
         value = settings["cut"].value
-        return joined([cut(text, name) for name in ([value] if isinstance(value, str) else value)])
+        return join_excerpts(
+            [extract_block(text, name) for name in ([value] if isinstance(value, str) else value)]
+        )
     numbers = [settings[key].text if key in settings else "" for key in ("start_line", "end_line")]
     if not all(number.isdecimal() or not number for number in numbers):
         raise CutError(
             f"needs numbers for start_line and end_line, not “{numbers[0]}” and “{numbers[1]}”"
         )
     first, last = (int(number[:9] or 0) for number in numbers)
-    return between(text, first or 1, last)
+    return extract_lines(text, first or 1, last)
 
 
 def _parse_seconds(source: DeckSource, setting: DeckSetting) -> float:

@@ -14,13 +14,13 @@ from talk.deck.grammar import (
     US,
     BlockContext,
     DeckSource,
-    claim,
-    cue,
-    instead,
-    is_node,
-    is_room,
-    live,
+    node_number,
+    parse_claim,
+    parse_cue,
+    parse_live,
+    room_number,
     shown,
+    suggest_keyword,
 )
 from talk.deck.model import (
     Act,
@@ -124,7 +124,7 @@ class SlideDraft:
         self._mark_content(line)
         self._titles.append(text)
 
-    def words(self, found: list[Block], line: int) -> None:
+    def add_blocks(self, found: list[Block], line: int) -> None:
         self._mark_content(line)
         if self._columns and not self._column:
             raise self._source.error(
@@ -204,7 +204,7 @@ class SlideDraft:
         entries = [
             (line_number, words)
             for line_number, text in lines
-            if (words := source.bare(text, line_number))
+            if (words := source.tokenize_unquoted(text, line_number))
         ]
         if not entries:
             raise source.error(line, "missing diagram name; write one such as `ring`")
@@ -213,17 +213,17 @@ class SlideDraft:
                 entries[1][0],
                 "a live block can contain only one diagram; open another ```live block",
             )
-        self._lives.append(live(source, entries[0][1], entries[0][0], self.context.pairs))
+        self._lives.append(parse_live(source, entries[0][1], entries[0][0], self.context.pairs))
 
     def cue(self, lines: Lines, line: int) -> None:
         self._mark_content(line)
-        errors_before = self.context.found
+        errors_before = self.context.error_count
         try:
-            parsed = cue(self.context, lines, line)
+            parsed = parse_cue(self.context, lines, line)
         except DeckError:
             self._has_invalid_cue = True
             raise
-        self._has_invalid_cue |= self.context.found > errors_before
+        self._has_invalid_cue |= self.context.error_count > errors_before
         if parsed.need is not None:
             if self._need is not None or self._cues:
                 raise self._source.error(
@@ -239,14 +239,14 @@ class SlideDraft:
             )
         self._cues.append(parsed.cue)
 
-    def claims_of(self, lines: Lines, line: int) -> None:
+    def add_claims(self, lines: Lines, line: int) -> None:
         self._mark_content(line)
-        errors_before, claims = self.context.found, list[DeckClaim]()
+        errors_before, claims = self.context.error_count, list[DeckClaim]()
         for line_number, text in lines:
-            with self.context.going_on():
-                if parsed := claim(self.context, text, line_number):
+            with self.context.collect_errors():
+                if parsed := parse_claim(self.context, text, line_number):
                     claims.append(parsed)
-        if not claims and self.context.found == errors_before:
+        if not claims and self.context.error_count == errors_before:
             raise self._source.error(
                 line, "this claim block is empty; add a claim or remove the block"
             )
@@ -307,8 +307,8 @@ class SlideDraft:
         known = [slide_cue.alias for slide_cue in self._cues if slide_cue.alias]
         for slide_claim in self._claims:
             if slide_claim.alias and slide_claim.alias != END and slide_claim.alias not in known:
-                hint = instead(slide_claim.alias, (*known, END))
-                with self.context.going_on():
+                hint = suggest_keyword(slide_claim.alias, (*known, END))
+                with self.context.collect_errors():
                     raise self._start_source.error(
                         slide_claim.line,
                         f"this slide has no cue named {shown(slide_claim.alias)}; {hint}",
@@ -337,12 +337,12 @@ class SlideDraft:
         for condition, line in self._conditions():
             references += [(name, line) for name in condition.args if not condition.beam]
         for name, line in dict.fromkeys(references):
-            with self.context.going_on():
-                if is_node(name) > nodes:
+            with self.context.collect_errors():
+                if node_number(name) > nodes:
                     raise self._start_source.error(
                         line, f"unknown node {name}; this slide has n1 to n{nodes}"
                     )
-                if name not in state.filled and is_room(name) > state.need.rooms:
+                if name not in state.filled and room_number(name) > state.need.rooms:
                     raise self._start_source.error(
                         line, f"unknown room {name}; this slide has {state.need.rooms} rooms"
                     )

@@ -12,7 +12,7 @@ from typing import Final, Protocol, get_args
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
-from cluster.faults import FaultArguments, offered
+from cluster.faults import FaultArguments, supported_faults
 from cluster.rooms.behaviour import Keep
 from talk.deck.model import Place
 
@@ -65,7 +65,10 @@ BEAM_PICTURES: Final = ("rooms", "matrix")
 VERBS: Final[dict[str, Verb]] = {
     verb.name: verb
     for verb in (
-        *(Verb(f.order or f.kind, *_FAULT_ARGUMENTS[f.takes], f.help) for f in offered("deck")),
+        *(
+            Verb(f.order or f.kind, *_FAULT_ARGUMENTS[f.takes], f.help)
+            for f in supported_faults("deck")
+        ),
         Verb("put", "COUNT", 1, 1, "write COUNT quiz answers and record which were acknowledged"),
         Verb("audit", "", 0, 0, "read every acknowledged answer back"),
         Verb("fill", "ROOM KEEP", 2, 2, "open another room and submit answers from 20 players"),
@@ -153,7 +156,7 @@ STEPS: Sequence[Row] = (
     ("sleep 2s", "wait for this much cluster time"),
     ("hold", "wait until the speaker presses Space"),
 )
-BEGINNINGS: Sequence[Row] = (
+TRIGGER_ROWS: Sequence[Row] = (
     ("on enter", "when the slide is entered (default)"),
     ("on key", "when the speaker presses Space"),
     ("after 2s", "this long after the slide is entered"),
@@ -217,7 +220,7 @@ class MeasureHelp(Protocol):
     def says(self) -> str: ...
 
 
-def manual(measures: Mapping[str, MeasureHelp], pairs: Mapping[str, str]) -> list[str]:
+def keyword_reference(measures: Mapping[str, MeasureHelp], pairs: Mapping[str, str]) -> list[str]:
     """Return the lines of the keyword reference. `pairs` maps each experiment's name to its
     description.
     """
@@ -236,7 +239,7 @@ def manual(measures: Mapping[str, MeasureHelp], pairs: Mapping[str, str]) -> lis
             "live: diagrams", diagram_rows, f"KIND [SUBJECT] [key=value ...] [place={places}]"
         ),
         *_format_table("cue: cluster requirements (first line)", NEEDS, "start [...]"),
-        *_format_table("cue: triggers", BEGINNINGS),
+        *_format_table("cue: triggers", TRIGGER_ROWS),
         *_format_table(
             "cue: actions on the cluster",
             action_rows,

@@ -28,7 +28,7 @@ class FilmError(Exception):
     """The simulation for an animation failed."""
 
 
-async def filmed(seed: int) -> Film:
+async def simulate_overlay(seed: int) -> Film:
     """Simulate the overlay broadcasts in a worker process. Raise `FilmError` on failure."""
     from cluster.experiments.overlay_world import BroadcastTrace
 
@@ -37,7 +37,7 @@ async def filmed(seed: int) -> Film:
     )
 
 
-async def flooded(seed: int) -> Flood:
+async def simulate_pipelines(seed: int) -> Flood:
     """Simulate the three overloaded pipelines in a worker process. Raise `FilmError` on failure."""
     from cluster.experiments.pairs_overload import FloodSeries
 
@@ -60,7 +60,7 @@ async def _run_in_worker(function: str, kind: type[Played], seed: int, descripti
 
 KIND = "overlay"
 FLOOD = "queues"
-MOVING = frozenset({KIND, "quiz", FLOOD})
+ANIMATED_KINDS = frozenset({KIND, "quiz", FLOOD})
 """The kinds of diagram that are animated."""
 
 
@@ -90,12 +90,12 @@ class FilmPlayer:
     async def _simulate(self, kinds: set[str]) -> None:
         try:
             if KIND in kinds:
-                self.film = await filmed(self.seed)
+                self.film = await simulate_overlay(self.seed)
         except FilmError as error:
             self.trouble = str(error)
         try:
             if FLOOD in kinds:
-                self.flood = await flooded(self.seed)
+                self.flood = await simulate_pipelines(self.seed)
         except FilmError as error:
             self.trouble = str(error)
 
@@ -114,7 +114,7 @@ class FilmPlayer:
             live is not None and live.kind == KIND and live.subject != MESH and not self.film
         )
         not_ready |= live is not None and live.kind == FLOOD and not self.flood
-        if live is None or live.kind not in MOVING or not_ready:
+        if live is None or live.kind not in ANIMATED_KINDS or not_ready:
             self._current = None
         elif live != self._current:
             self._current, self._shown_us = live, 0

@@ -268,7 +268,7 @@ _MONOSPACE: Final = {**_PROPORTIONAL, **_parse_bitmaps(_FIXED_WIDTH_BITMAPS)}
 _STRAIGHT_QUOTES: Final = str.maketrans("“”‘’", "\"\"''")
 
 
-def line(text: str, width: int) -> list[str] | None:
+def render_line(text: str, width: int) -> list[str] | None:
     """Render text in three rows, or return None if it exceeds `width` columns or has an unsupported
     character.
     """
@@ -280,7 +280,7 @@ def line(text: str, width: int) -> list[str] | None:
     return rows if len(rows[0]) <= width else None
 
 
-def code(text: str) -> list[str] | None:
+def render_code(text: str) -> list[str] | None:
     """Render a line of code in three rows with two columns per character, or return None if a
     character is unsupported.
     """

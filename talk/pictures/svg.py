@@ -26,7 +26,7 @@ class Painted(Protocol):
     def palette(self) -> Palette: ...
 
 
-DRAWN_BYTES_MAX: Final = 8 * 1_048_576
+UPDATE_BYTES_MAX: Final = 8 * 1_048_576
 """Maximum size of one update in bytes, which allows for a full frame of the largest terminal."""
 CELLS_MAX: Final = 1_000
 """Maximum width and height of a frame, in cells."""
@@ -47,10 +47,10 @@ class SvgUpdate(Struct, frozen=True):
 
 
 _encoder = msgspec.json.Encoder()
-drawings: Final = msgspec.json.Decoder(SvgUpdate)
+update_decoder: Final = msgspec.json.Decoder(SvgUpdate)
 
 
-def framed(drawn: SvgUpdate) -> bytes:
+def encode_update(drawn: SvgUpdate) -> bytes:
     """Encode an update for the page server as JSON with a four-byte length prefix."""
     body = _encoder.encode(drawn)
     return len(body).to_bytes(4, "big") + body

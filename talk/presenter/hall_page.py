@@ -18,12 +18,12 @@ from collections.abc import Callable
 from time import monotonic
 from typing import Final
 
-from talk.pictures.svg import Painted, SvgUpdate, framed
+from talk.pictures.svg import Painted, SvgUpdate, encode_update
 from tui.draw.frame import Frame
 from tui.draw.svg import background, runs
 from tui.draw.themes import Theme
 from tui.web.dashboard_page import ConnectedViewer, SiteProcess
-from tui.web.options import LOOPBACK, SiteOptions, reachable
+from tui.web.options import LOOPBACK, SiteOptions, url_host
 
 PICTURES_HZ: Final = 10
 """Maximum frames per second. A higher rate would animate more smoothly but drain phone batteries
@@ -54,7 +54,7 @@ class HallPage:
     def address(self) -> str:
         """The page's URL, or an empty string before the server has started."""
         port = self._server.address.rpartition(":")[2]
-        return f"http://{reachable(self._host)}:{port}/" if port else ""
+        return f"http://{url_host(self._host)}:{port}/" if port else ""
 
     @property
     def announcement(self) -> str:
@@ -86,7 +86,7 @@ class HallPage:
             self._sent_s = now
             update = self._build_update(frame, previous)
             # The stage repaints twice per second even if nothing changed.
-            if not update.rows or viewer.send(framed(update)):
+            if not update.rows or viewer.send(encode_update(update)):
                 self._viewers[viewer] = frame
             else:
                 del self._viewers[viewer]

@@ -14,8 +14,8 @@ import socket
 from typing import Final
 
 from cluster.undecodable import UNDECODABLE
-from talk.pictures.svg import DRAWN_BYTES_MAX, SvgCanvas, drawings
-from tui.web.options import LOOKS, SiteOptions
+from talk.pictures.svg import UPDATE_BYTES_MAX, SvgCanvas, update_decoder
+from tui.web.options import PERMISSION_READ, SiteOptions
 from tui.web.site import OpenPage, Site, run
 
 VIEWS_MAX: Final = 200
@@ -56,15 +56,15 @@ class HallSite(Site):
         """Read frames from the stage until it disconnects or the last viewer leaves."""
         local_end, stage_end = socket.socketpair()
         with stage_end:
-            socket.send_fds(self._handover, [LOOKS], [stage_end.fileno()])
+            socket.send_fds(self._handover, [PERMISSION_READ], [stage_end.fileno()])
         local_end.setblocking(False)
         reader, writer = await asyncio.open_unix_connection(sock=local_end)
         try:
             while True:
                 size = int.from_bytes(await reader.readexactly(4), "big")
-                if size > DRAWN_BYTES_MAX:
+                if size > UPDATE_BYTES_MAX:
                     break
-                canvas.apply(drawings.decode(await reader.readexactly(size)))
+                canvas.apply(update_decoder.decode(await reader.readexactly(size)))
                 self.changed()
         except (asyncio.IncompleteReadError, ConnectionError, *UNDECODABLE):
             pass

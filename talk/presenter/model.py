@@ -16,15 +16,15 @@ from talk.stage.claims import State
 
 # --- messages from a view --------------------------------------------------------------------------
 
-ASKED_BYTES_MAX: Final = 256
+KEY_MESSAGE_BYTES_MAX: Final = 256
 """Maximum size of a key press message, in bytes."""
-Do = Literal["next", "back", "go", "again", "recording", "still", "black"]
+PresenterCommand = Literal["next", "back", "go", "again", "recording", "still", "black"]
 
 
 class PresenterKey(Struct, frozen=True, forbid_unknown_fields=True):
     """A key press in a presenter view."""
 
-    do: Do
+    do: PresenterCommand
     slide: int = 0
     """The target slide of a `go` command, counted from 1."""
 
@@ -40,15 +40,15 @@ class StageKeys(Protocol):
         """Whether the live diagram is hidden."""
         ...
 
-    def press(self, do: Do, slide: int = 0) -> None: ...
+    def press(self, do: PresenterCommand, slide: int = 0) -> None: ...
 
 
-asks: Final = msgspec.json.Decoder(PresenterKey)
+key_decoder: Final = msgspec.json.Decoder(PresenterKey)
 
 
-def asked(text: str | bytes) -> PresenterKey:
+def decode_key(text: str | bytes) -> PresenterKey:
     """Decode a key press message. Raise `msgspec.MsgspecError` if it's invalid."""
-    return asks.decode(text)
+    return key_decoder.decode(text)
 
 
 # --- messages to a view ----------------------------------------------------------------------------

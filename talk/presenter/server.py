@@ -23,30 +23,30 @@ from aiohttp import WSCloseCode, WSMsgType, web
 
 from cluster.undecodable import UNDECODABLE
 from talk.pictures.svg import Painted
-from talk.presenter.model import ASKED_BYTES_MAX, PresenterKey, StageKeys, asked
-from talk.presenter.state import PerformanceFollower, presenter_moment, programme
+from talk.presenter.model import KEY_MESSAGE_BYTES_MAX, PresenterKey, StageKeys, decode_key
+from talk.presenter.state import PerformanceFollower, build_programme, presenter_moment
 from talk.rehearsal import UNKNOWN, TalkTimings
 from talk.stage.performance import Performance
 from tui.draw.frame import Frame
 from tui.draw.svg import svg
-from tui.web.options import reachable
+from tui.web.options import url_host
 from tui.web.site import LatestText, OpenPage, Site
 
 VIEWS_MAX: Final = 8
 """Maximum number of connected presenter views. Each adds about 0.1 ms per snapshot to the stage's
 event loop.
 """
-ASKS_MAX: Final = 20
+KEYS_PER_SECOND_MAX: Final = 20
 """Maximum key presses per second from one view. A faster client is disconnected."""
 CONNECTIONS_MAX: Final = 64
 """Maximum number of open connections, which leaves file descriptors for the cluster."""
-SILENT_S: Final = 10.0
+IDLE_TIMEOUT_S: Final = 10.0
 """Seconds after which an idle HTTP connection is closed."""
-LETTERS: Final = "abcdefghjkmnpqrstuvwxyz23456789"
+TOKEN_ALPHABET: Final = "abcdefghjkmnpqrstuvwxyz23456789"
 """Alphabet for tokens. It omits characters that are easily confused when typed on a phone."""
 GROUPS: Final = 3
 """Number of four-character groups in a token, which gives 59 bits of entropy."""
-ASK_WITH_TOKEN: Final = (
+TOKEN_REQUIRED: Final = (
     "these notes are for the speaker only; use the full URL that the stage printed, "
     "including its token\n"
 )
@@ -56,9 +56,9 @@ class NotesError(Exception):
     """The presenter view can't be served or reached."""
 
 
-def fresh_token() -> str:
+def generate_token() -> str:
     """Return a random token that is easy to type."""
-    groups = ("".join(secrets.choice(LETTERS) for _ in range(4)) for _ in range(GROUPS))
+    groups = ("".join(secrets.choice(TOKEN_ALPHABET) for _ in range(4)) for _ in range(GROUPS))
     return "-".join(groups)
 
 
@@ -69,10 +69,10 @@ class NotesSite(Site):
     folder = "talk.presenter.page"
     names = ("notes.html", "notes.css", "notes.js")
     viewers_max = VIEWS_MAX
-    message_bytes_max = ASKED_BYTES_MAX
+    message_bytes_max = KEY_MESSAGE_BYTES_MAX
     owner_only = True
     page_only = False  # The terminal presenter view connects too.
-    wrong_token = ASK_WITH_TOKEN
+    wrong_token = TOKEN_REQUIRED
     full = "{} presenter views are already connected\n"
 
     def __init__(
@@ -106,7 +106,7 @@ class NotesSite(Site):
     async def start(self, port: int) -> None:
         """Start listening on `port`. Raise `NotesError` on failure."""
         runner = self._runner = web.AppRunner(
-            self.app(), access_log=None, shutdown_timeout=1.0, keepalive_timeout=SILENT_S
+            self.app(), access_log=None, shutdown_timeout=1.0, keepalive_timeout=IDLE_TIMEOUT_S
         )
         await runner.setup()
         loop, host = asyncio.get_running_loop(), self.host.strip("[]")
@@ -171,15 +171,15 @@ class NotesSite(Site):
         """Forward a view's key presses to the stage. Disconnect the view if it sends invalid or too
         many messages.
         """
-        press_times: deque[float] = deque(maxlen=ASKS_MAX)
+        press_times: deque[float] = deque(maxlen=KEYS_PER_SECOND_MAX)
         async for message in page.line:
             now_s = monotonic()
-            too_fast = len(press_times) == ASKS_MAX and now_s - press_times[0] < 1.0
+            too_fast = len(press_times) == KEYS_PER_SECOND_MAX and now_s - press_times[0] < 1.0
             press_times.append(now_s)
             try:
                 if message.type is not WSMsgType.TEXT or too_fast:
                     break
-                key = asked(message.data)
+                key = decode_key(message.data)
             except UNDECODABLE:
                 break
             self._on_key(key)
@@ -222,7 +222,7 @@ class Notes:
         self._keys = keys
         self._timings = pace
         self._clock = clock
-        self._programme = programme(performance.deck, pace)
+        self._programme = build_programme(performance.deck, pace)
         self.follower = PerformanceFollower(len(performance.deck.slides))
         self._site: NotesSite | None = None
         self._address = ""
@@ -241,12 +241,12 @@ class Notes:
 
     async def start(self, host: str, port: int) -> None:
         """Start the server with a new token. Raise `NotesError` on failure."""
-        token = fresh_token()
+        token = generate_token()
         first = msgspec.json.encode(self._programme).decode()
         site = NotesSite(host, token, first, self._forward_key, self._stage_svg)
         await site.start(port)
         self._site = site
-        self._address = f"http://{reachable(host)}:{site.port}/notes?token={token}"
+        self._address = f"http://{url_host(host)}:{site.port}/notes?token={token}"
 
     def changed(self) -> None:
         """Update the timers and send a snapshot if one is due. The stage calls this after each

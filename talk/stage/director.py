@@ -18,7 +18,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from talk.deck.grammar import is_node
+from talk.deck.grammar import node_number
 from talk.deck.model import (
     Act,
     Cue,
@@ -35,7 +35,7 @@ from talk.deck.model import (
     Step,
     Wait,
 )
-from talk.stage.claims import aimed_at, awaited
+from talk.stage.claims import describe_predicate, retarget_predicate
 
 # --- inputs and commands ---------------------------------------------------------------------------
 
@@ -57,7 +57,7 @@ class StageMoment(Struct, frozen=True):
     None while the clock is running.
     """
 
-    def stands_for(self, run: CueRun) -> bool:
+    def is_paused_for(self, run: CueRun) -> bool:
         """Return whether the recording is paused until this cue continues.
 
         During playback, a `sleep` can start slightly later than in the rehearsal. It must then end
@@ -139,7 +139,7 @@ class CueRun(Struct, frozen=True):
         return self.cue.steps[self.at] if self.at < len(self.cue.steps) else None
 
     @property
-    def names_it(self) -> bool:
+    def at_first_action(self) -> bool:
         """Whether the current step is the cue's first action, from which claims are timed."""
         before = self.cue.steps[: self.at]
         return isinstance(self.step, Act) and not any(isinstance(s, Act) for s in before)
@@ -160,13 +160,13 @@ class CueRun(Struct, frozen=True):
 
 HARMLESS: Final = frozenset({"play", "put", "audit", "beam"})
 """Actions after which the cluster can be reused without a reset."""
-INSIST_US: Final = 30 * SECOND
+SKIP_CONFIRM_US: Final = 30 * SECOND
 """Microseconds within which a second key press skips a running cue."""
-INSISTED: Final = "press again to continue without waiting"
+SKIP_WARNING: Final = "press again to continue without waiting"
 AT_LAST_SLIDE: Final = "this is the last slide"
 AT_FIRST_SLIDE: Final = "this is the first slide"
 TOO_SOON: Final = "please wait: the nodes are still starting"
-GIVE_UP: Final = 2
+TIMEOUT_FACTOR: Final = 2
 """Multiple of a wait's timeout after which an unattended run fails the cue."""
 TURN_MAX: Final = 64
 """Maximum number of consecutive display steps that a cue runs for one input."""
@@ -182,7 +182,7 @@ def _retarget_step(step: Step, swap: Mapping[str, str]) -> Step:
             named = (",".join(swap.get(name, name) for name in arg.split(",")) for arg in args)
             return replace(step, args=tuple(named))
         case Wait(predicate=predicate):
-            return replace(step, predicate=aimed_at(predicate, swap))
+            return replace(step, predicate=retarget_predicate(predicate, swap))
         case _:
             return step
 
@@ -250,7 +250,7 @@ class Director:
         for run in self.runs:
             if run.state == "late" and isinstance(run.step, Wait):
                 timeout_s = run.step.within_us / 1e6
-                condition = awaited(run.step.predicate)
+                condition = describe_predicate(run.step.predicate)
                 return f"Still waiting after the {timeout_s:g} s limit ({condition})."
         return ""
 
@@ -312,7 +312,7 @@ class Director:
         if self.place < 0:
             self._open_slide(0, moment, back=False, fresh=False)
             return
-        if self.preparing and not (self.slide.words_alone and self.step < self.slide.steps):
+        if self.preparing and not (self.slide.is_static and self.step < self.slide.steps):
             self.notice = TOO_SOON
             return
         holding = self._find_cue("holding")
@@ -336,9 +336,12 @@ class Director:
         """Handle a key press during a running cue. The first press shows a warning, and the second
         skips the cue.
         """
-        if self._skip_warned_at is None or not 0 <= moment.now - self._skip_warned_at <= INSIST_US:
+        if (
+            self._skip_warned_at is None
+            or not 0 <= moment.now - self._skip_warned_at <= SKIP_CONFIRM_US
+        ):
             self._skip_warned_at = moment.now
-            self.notice = INSISTED
+            self.notice = SKIP_WARNING
             return
         self._skip_warned_at = None
         self._end_cue(run, "skipped", moment)
@@ -385,18 +388,18 @@ class Director:
     # --- letting the audience choose a node -----------------------------------------------------------
 
     @property
-    def aimed(self) -> str:
+    def target_node(self) -> str:
         """The node that the next key press will act on, or an empty string."""
         if self.preparing or self.step < self.slide.steps or self._find_cue("holding") is not None:
             return ""
         number = self._next_key_cue()
         steps = self.runs[number].cue.steps if number is not None else ()
         acts = (step for step in steps if isinstance(step, Act))
-        return next((act.args[0] for act in acts if act.args and is_node(act.args[0])), "")
+        return next((act.args[0] for act in acts if act.args and node_number(act.args[0])), "")
 
-    def aim(self, node: str) -> None:
+    def retarget(self, node: str) -> None:
         """Swap `node` and the current target node in all pending cues of the slide."""
-        swap = {self.aimed: node, node: self.aimed}
+        swap = {self.target_node: node, node: self.target_node}
         self.runs = [
             replace(
                 run,
@@ -409,7 +412,7 @@ class Director:
 
     # --- switching backends -------------------------------------------------------------------------
 
-    def moved(self, now: int) -> list[int]:
+    def switch_backend(self, now: int) -> list[int]:
         """Continue the current slide and step on another backend, whose current time is `now`.
 
         Commands to the previous backend become stale. Return the indexes of the cues whose action
@@ -445,7 +448,9 @@ class Director:
 
         return self._collect_orders(apply)
 
-    def did(self, run: int, moment: StageMoment, said: str, *, done: bool = True) -> list[Order]:
+    def on_action_result(
+        self, run: int, moment: StageMoment, said: str, *, done: bool = True
+    ) -> list[Order]:
         """Handle the result of a cue's action. `said` describes the result, and `done` is false if
         the action failed.
         """
@@ -498,7 +503,7 @@ class Director:
         waited = moment.now - run.step_began
         match run.step:
             case Sleep(us=us):
-                if waited >= us or moment.stands_for(run):
+                if waited >= us or moment.is_paused_for(run):
                     self._advance_cue(number, moment)
             case Wait() as wait:
                 allowed = round(wait.within_us * moment.stretch)
@@ -510,7 +515,7 @@ class Director:
                     if wait.fallback and not self.alone:
                         reason = f"timed out waiting for {wait.predicate.text}"
                         self._orders.append(FallBack(self.place, reason))
-                elif self.alone and waited > GIVE_UP * allowed:
+                elif self.alone and waited > TIMEOUT_FACTOR * allowed:
                     self.runs[number] = replace(
                         run, said=f"timed out waiting for {wait.predicate.text}"
                     )
@@ -531,11 +536,11 @@ class Director:
         self.live = slide.lives[0] if slide.lives else None
         self._skip_warned_at = None
         self.visit += 1
-        need = self.deck.needed(self.place)
-        if need is not None and slide.need is None and not fresh and slide.words_alone:
+        need = self.deck.cluster_need(self.place)
+        if need is not None and slide.need is None and not fresh and slide.is_static:
             # A static slide keeps the running cluster. If there is none, prepare the next one in
             # advance.
-            need = self.deck.needed_after(self.place) if self.need is None else None
+            need = self.deck.next_cluster_need(self.place) if self.need is None else None
         if need is None and self.every:
             need = Need()
         if need is None:
@@ -574,7 +579,7 @@ class Director:
     def _advance_cue(self, number: int, moment: StageMoment) -> None:
         run = self.runs[number]
         self.runs[number] = replace(run, at=run.at + 1, state="running")
-        if run.names_it:
+        if run.at_first_action:
             self._orders.append(Finish(self.place, number, run.cue.alias))
         self._run_steps(number, moment)
 
@@ -611,7 +616,7 @@ class Director:
 
     def _end_cue(self, number: int, state: State, moment: StageMoment) -> None:
         self.runs[number] = replace(self.runs[number], state=state, ended=moment.now)
-        if self.notice == INSISTED and self._find_cue("running", "waiting", "late") is None:
+        if self.notice == SKIP_WARNING and self._find_cue("running", "waiting", "late") is None:
             self.notice = ""  # No cue is left to skip.
 
     def _find_cue(self, *states: State) -> int | None:

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.facts import Fact, PulseReported
-from cluster.faults import ORDERS, late_ms_of, percent_of
+from cluster.faults import ORDERS, parse_delay_ms, parse_loss_percent
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
@@ -33,10 +33,10 @@ FACTS_MAX: Final = 200_000
 """Maximum number of buffered facts. When the buffer is full, the oldest facts are dropped."""
 LAG_US: Final = 20_000
 """Event loop lag up to which timeouts aren't extended, in microseconds."""
-LAG_WHOLE_US: Final = 250_000
+LAG_DOUBLING_US: Final = 250_000
 """Additional lag that doubles a timeout, in microseconds. It equals one probe period."""
 STRETCH_MAX: Final = 4.0
-EASE: Final = 0.9
+LAG_DECAY: Final = 0.9
 """Decay factor of the measured lag per quarter of a second."""
 COUNTED_S: Final = 0.6
 AUDITED_MAX: Final = 1_000
@@ -74,7 +74,7 @@ class LiveBackend:
     def label(self) -> str:
         if self._demo is None:
             return "no cluster"
-        count = len(self._demo.windows())
+        count = len(self._demo.http_addresses_by_node())
         return f"live cluster, {count} process{'' if count == 1 else 'es'}"
 
     @property
@@ -85,7 +85,7 @@ class LiveBackend:
     @property
     def stretch(self) -> float:
         """The slowdown factor, derived from the event loop lag of this process and the nodes."""
-        extra = max(0.0, self._lag_us - LAG_US) / LAG_WHOLE_US
+        extra = max(0.0, self._lag_us - LAG_US) / LAG_DOUBLING_US
         return min(STRETCH_MAX, 1.0 + extra)
 
     def take(self) -> list[Fact]:
@@ -134,9 +134,9 @@ class LiveBackend:
                 await demo.undo()
         except LabError:
             return False
-        if len(demo.windows()) != need.nodes:
+        if len(demo.http_addresses_by_node()) != need.nodes:
             return False
-        return await demo.lab.serving() and await demo.lab.hints_home()
+        return await demo.lab.wait_until_serving() and await demo.lab.wait_for_hint_delivery()
 
     async def _start_cluster(self, need: Need) -> None:
         live = LiveSource()
@@ -160,7 +160,7 @@ class LiveBackend:
         except LabError as error:
             await self._stop_cluster()
             raise TalkBackendError(str(error)) from None
-        if not await demo.lab.serving():
+        if not await demo.lab.wait_until_serving():
             raise TalkBackendError(
                 "the nodes started but do not agree on the ring; press N to try again"
             )
@@ -180,7 +180,7 @@ class LiveBackend:
         self._facts.append(fact)
         payload = fact.payload
         # Ignore very large values, because a paused node reports its whole pause as lag.
-        if isinstance(payload, PulseReported) and payload.lag_us < 4 * LAG_WHOLE_US:
+        if isinstance(payload, PulseReported) and payload.lag_us < 4 * LAG_DOUBLING_US:
             self._lag_us = max(self._lag_us, float(payload.lag_us))
 
     async def _measure_lag(self) -> None:
@@ -189,7 +189,7 @@ class LiveBackend:
             before = monotonic_ns()
             await asyncio.sleep(TICK_S)
             lag_us = (monotonic_ns() - before) / 1_000 - TICK_S * 1e6
-            self._lag_us = max(self._lag_us * EASE ** (TICK_S / 0.25), lag_us)
+            self._lag_us = max(self._lag_us * LAG_DECAY ** (TICK_S / 0.25), lag_us)
 
     # --- actions ---------------------------------------------------------------------------------
 
@@ -229,9 +229,9 @@ class LiveBackend:
     async def _perform_cluster_action(self, demo: Demo, act: Act) -> str:
         match act.verb, act.args:
             case "lose", (share,):
-                return await demo.lab.links.lose(percent_of(share))
+                return await demo.lab.links.lose(parse_loss_percent(share))
             case "slow", (name, time):
-                return await demo.lab.links.slow(NodeId(name), late_ms_of(time))
+                return await demo.lab.links.slow(NodeId(name), parse_delay_ms(time))
             case "drain", (name,):
                 return await self._drain(demo, NodeId(name))
             case "put", (count,):
@@ -239,8 +239,8 @@ class LiveBackend:
                 await demo.workload.answer(int(count))
                 return f"{demo.workload.acknowledged - before:,} answers acknowledged"
             case "audit", ():
-                await demo.lab.serving()
-                await demo.lab.hints_home()
+                await demo.lab.wait_until_serving()
+                await demo.lab.wait_for_hint_delivery()
                 audit = await demo.audit(AUDITED_MAX)
                 await asyncio.sleep(COUNTED_S)  # The result arrives with the next workload report.
                 return f"read {audit.asked:,} acknowledged answers back"
@@ -260,7 +260,7 @@ class LiveBackend:
     async def _drain(self, demo: Demo, name: NodeId) -> str:
         from cluster.api.http_client import HttpApiClient, HttpApiError
 
-        api = demo.windows().get(name)
+        api = demo.http_addresses_by_node().get(name)
         if api is None:
             raise LabError(f"{name} is not running.")
         try:

@@ -50,7 +50,7 @@ class PairWorkers:
         self._prefetch_tasks: dict[str, asyncio.Task[PairRecord]] = {}
         self._preloaded: dict[str, PairRecord] = {}
 
-    def know(self, records: Iterable[PairRecord]) -> None:
+    def preload(self, records: Iterable[PairRecord]) -> None:
         """Preload saved results that have the same seed.
 
         Each result is returned immediately on its first request. A second request runs the
@@ -73,7 +73,7 @@ class PairWorkers:
             self._records[name] = await self._run_in_worker(name, progress)
         return self._records[name]
 
-    def ahead(self, names: list[str], at_once: int = 2) -> None:
+    def prefetch(self, names: list[str], at_once: int = 2) -> None:
         """Start experiments in the background before cues request them. Their progress isn't
         reported.
         """

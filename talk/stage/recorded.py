@@ -26,7 +26,7 @@ from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
 from talk.deck.model import Act, Deck, Need
 from talk.deck.vocabulary import BEAM
-from talk.rehearsal import KIND, LEFT, RENEWED, beside, names
+from talk.rehearsal import KIND, LEFT, RENEWED, experiment_results_path, slide_names
 from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import RecordedMark
@@ -122,7 +122,7 @@ class _MarkReader:
                 pass
 
 
-def visits(notes: Iterable[RecordedMark]) -> list[SlideVisit]:
+def read_visits(notes: Iterable[RecordedMark]) -> list[SlideVisit]:
     """Return the slide visits in a recording's marks, in order. If the recording is truncated, the
     last visit has no end time.
     """
@@ -141,9 +141,9 @@ def _parse_stretch(text: str) -> float:
 
 
 TICK_S: Final = 0.05
-BEHIND_US: Final = 250_000
+CATCH_UP_MAX_US: Final = 250_000
 """Maximum playback advance per call, in microseconds. A larger step would be visible as a jump."""
-MENDS: Final = "record the talk again with --rehearse FILE.rec"
+REHEARSE_HINT: Final = "record the talk again with --rehearse FILE.rec"
 PAIRS_BYTES_MAX: Final = 16 * 1_048_576
 
 
@@ -169,8 +169,8 @@ class RecordedBackend:
         self._real = real
         self._clock_ns = clock_ns
         self._last_ns = clock_ns()
-        self._slide_names = names(deck.slides)
-        all_visits = visits(recording.marks)
+        self._slide_names = slide_names(deck.slides)
+        all_visits = read_visits(recording.marks)
         if all_visits and not all_visits[-1].end_t:  # The recording is truncated.
             all_visits[-1].end_t, all_visits[-1].end_seq = recording.end_us, recording.count
         self._visits: dict[str, SlideVisit] = {}
@@ -212,12 +212,12 @@ class RecordedBackend:
         if absent:
             problems.append(f"{absent} of the deck's {shown} slides are missing")
         if names - set(records):
-            results_name = beside(self.recording.path).name
+            results_name = experiment_results_path(self.recording.path).name
             count = len(names - set(records))
             problems.append(
                 f"{count} of {len(names)} experiment results are missing from {results_name}"
             )
-        return f"{self.recording.path}: {'; '.join(problems)}: {MENDS}" if problems else ""
+        return f"{self.recording.path}: {'; '.join(problems)}: {REHEARSE_HINT}" if problems else ""
 
     @property
     def simulated(self) -> bool:
@@ -271,13 +271,13 @@ class RecordedBackend:
         now = self._clock_ns()
         passed_us, self._last_ns = (now - self._last_ns) // 1_000, now
         if self._real:
-            self._play(min(passed_us, BEHIND_US))
+            self._play(min(passed_us, CATCH_UP_MAX_US))
 
     def take(self) -> list[Fact]:
         self._catch_up()
         ahead = [recorded.seq for recorded in self._pending_actions if recorded.t >= self._t]
         limit = min(ahead, default=self._visit.end_seq)
-        position = max(self._position, min(self.recording.place_at(self._t), limit))
+        position = max(self._position, min(self.recording.position_at(self._t), limit))
         facts = self.recording.between(self._position, position)
         self._position = position
         return facts
@@ -374,15 +374,17 @@ def open_recording(path: Path, deck: Deck, *, real: bool = True) -> RecordedBack
     try:
         recording = Recording(path)
     except NotARecordingError as error:
-        raise TalkBackendError(f"{error}; {MENDS}") from None
+        raise TalkBackendError(f"{error}; {REHEARSE_HINT}") from None
     except OSError as error:
-        raise TalkBackendError(f"{path}: {error.strerror or error}; {MENDS}") from None
+        raise TalkBackendError(f"{path}: {error.strerror or error}; {REHEARSE_HINT}") from None
     try:
         if not any(note.kind == KIND for note in recording.marks):
             raise TalkBackendError(
-                f"{path} is not a rehearsal recording, because it contains no slides; {MENDS}"
+                f"{path} is not a rehearsal recording, because it contains no slides; {REHEARSE_HINT}"
             )
-        backend = RecordedBackend(recording, deck, records(beside(path)), real=real)
+        backend = RecordedBackend(
+            recording, deck, load_experiment_results(experiment_results_path(path)), real=real
+        )
         if not backend.slides:
             raise TalkBackendError(
                 f"{path} is a rehearsal of another deck; it contains none of this deck's slides"
@@ -394,7 +396,7 @@ def open_recording(path: Path, deck: Deck, *, real: bool = True) -> RecordedBack
         raise
 
 
-def records(path: Path) -> dict[str, PairRecord]:
+def load_experiment_results(path: Path) -> dict[str, PairRecord]:
     """Load saved experiment results, or return an empty dictionary if the file is missing. Raise
     `TalkBackendError` if it's invalid.
     """
@@ -407,4 +409,6 @@ def records(path: Path) -> dict[str, PairRecord]:
         raise TalkBackendError(f"{path}: {error.strerror or error}") from None
     except UNDECODABLE as error:
         message = f"{path} does not contain valid experiment results: {error}"
-        raise TalkBackendError(f"{message}; restore the original file, or {MENDS}") from None
+        raise TalkBackendError(
+            f"{message}; restore the original file, or {REHEARSE_HINT}"
+        ) from None

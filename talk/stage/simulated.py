@@ -16,12 +16,12 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.facts import Fact
-from cluster.faults import ORDERS, FaultOrder, late_ms_of, percent_of
+from cluster.faults import ORDERS, FaultOrder, parse_delay_ms, parse_loss_percent
 from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import Keep
-from cluster.sim.watch import STANDS_US, FaultRefusedError, ManualFault, Setup, WatchedWorld
+from cluster.sim.watch import WORKLOAD_START_US, FaultRefusedError, ManualFault, Setup, WatchedWorld
 from cluster.sim.world import START
-from cluster.store.ring import lay_out
+from cluster.store.ring import build_layout
 from talk.deck.model import Act, Need
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError
@@ -96,7 +96,7 @@ class SimulatedBackend:
         )
         self._watched = watched = WatchedWorld(setup)
         progress(f"{need.nodes} simulated nodes")
-        watched.world.run(START + STANDS_US)
+        watched.world.run(START + WORKLOAD_START_US)
         description = "the nodes to agree"
         self._run_until(lambda: self._has_converged(watched), AGREES_WITHIN_US, description)
         if need.rooms and need.architecture in ("masterless", "single"):
@@ -112,7 +112,7 @@ class SimulatedBackend:
             return False
         config = watched.world.config
         names = tuple(sorted(map(NodeId, watched.faults.expected)))
-        members = lay_out(config.architecture, config.ring, names).members
+        members = build_layout(config.architecture, config.ring, names).members
         views = {node.members.digest() for node in nodes if node is not None}
         return len(views) == 1 and all(
             node is not None and node.placement.ring.members == members for node in nodes
@@ -139,10 +139,14 @@ class SimulatedBackend:
                 watched.players.crash(act.args[0])
                 return ActResult(f"crashed {act.args[0]}")
             case "lose":
-                return ActResult(self._inject_fault(watched, "lose", str(percent_of(act.args[0]))))
+                return ActResult(
+                    self._inject_fault(watched, "lose", str(parse_loss_percent(act.args[0])))
+                )
             case "slow":
                 name, time = act.args
-                return ActResult(self._inject_fault(watched, "slow", f"{name},{late_ms_of(time)}"))
+                return ActResult(
+                    self._inject_fault(watched, "slow", f"{name},{parse_delay_ms(time)}")
+                )
             case verb if verb in ORDERS:
                 return ActResult(self._inject_fault(watched, ORDERS[verb], ",".join(act.args)))
             case verb:
@@ -238,7 +242,7 @@ class SimulatedBackend:
         await self.players.stop()
 
 
-BEHIND_US: int = 250_000
+CATCH_UP_MAX_US: int = 250_000
 """Maximum virtual time to simulate per call, in microseconds. More would delay the next frame."""
 
 
@@ -270,7 +274,7 @@ class PacedBackend:
     def take(self) -> list[Fact]:
         now = monotonic_ns()
         passed_us, self._last_ns = (now - self._last_ns) // 1_000, now
-        self._world.play(min(passed_us, BEHIND_US))
+        self._world.play(min(passed_us, CATCH_UP_MAX_US))
         return self._world.take()
 
     async def prepare(self, need: Need, *, fresh: bool, progress: Progress, slide: int = 0) -> bool:

@@ -11,7 +11,14 @@ from typing import Any
 
 import pytest
 
-from cluster.analysis.exports import ElleFile, JepsenOp, OpInterval, elle_files, history_of, pairs
+from cluster.analysis.exports import (
+    ElleFile,
+    JepsenOp,
+    OpInterval,
+    elle_files,
+    history_of,
+    pair_with_completions,
+)
 
 
 def span(f: str, asked: object, told: object = None, **more: Any) -> OpInterval:
@@ -160,5 +167,5 @@ def test_no_process_does_two_things_at_once_and_no_order_is_invented(seed: int) 
 
 def test_the_end_of_each_operation_is_found_again() -> None:
     spans = [span("write", i, begun=i, ended=i + 5) for i in range(10)]
-    told: list[tuple[JepsenOp, JepsenOp | None]] = pairs(history_of(spans))
+    told: list[tuple[JepsenOp, JepsenOp | None]] = pair_with_completions(history_of(spans))
     assert all(end is not None and end.value == begun.value for begun, end in told)

@@ -15,9 +15,9 @@ from cluster.analysis.linearizable import (
     KeyVerdict,
     check_key,
     check_linearizable,
-    contradiction,
+    find_contradiction,
     find_order,
-    shrunk,
+    shrink_counterexample,
     steps_of,
     with_final_reads,
 )
@@ -257,7 +257,7 @@ def test_what_one_register_did_is_always_linearizable(deletes: float) -> None:
         operations = sequential(Random(seed), 120, 5, deletes)
         verdict = check_key("k", list(operations))
         assert verdict.linearizable == "yes", verdict
-        assert not contradiction(operations)
+        assert not find_contradiction(operations)
 
 
 @pytest.mark.slow
@@ -321,7 +321,7 @@ def test_the_verdict_is_that_of_trying_every_order(operations: tuple[ClientOpera
     verdict = check_key("k", list(operations))
     assert verdict.linearizable == ("yes" if truth else "no")
     assert find_order(steps_of(operations), 10_000).answer == verdict.linearizable
-    if contradiction(operations):
+    if find_contradiction(operations):
         assert not truth
     if verdict.anomaly is not None:
         assert not has_an_order(verdict.anomaly.operations)
@@ -348,13 +348,13 @@ def unique(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
 def test_with_unique_values_two_clusters_contradict_each_other_exactly_if_there_is_no_order(
     operations: tuple[ClientOperation, ...],
 ) -> None:
-    core = contradiction(operations)
+    core = find_contradiction(operations)
     answer = find_order(steps_of(operations), 10_000).answer
     assert answer == ("no" if core else "yes")
     if core:
         assert len(core) <= 6
         assert find_order(steps_of(core), 10_000).answer == "no"
-        less = shrunk(operations, 10_000, 100)
+        less = shrink_counterexample(operations, 10_000, 100)
         assert find_order(steps_of(less), 10_000).answer == "no"
         assert len(less) <= len(operations)
 

@@ -29,8 +29,8 @@ def stale(*operations: ClientOperation, siblings: bool = False) -> list[tuple[in
 
 def test_a_key_of_which_nobody_ever_got_an_answer_shows_values_from_nowhere_all_the_same() -> None:
     asked = book(read(0, 0, key="mute"))
-    assert asked.nowhere(()) == []
-    assert [(each.key, each.value) for each in asked.nowhere(("x",))] == [("mute", "x")]
+    assert asked.unexplained_values(()) == []
+    assert [(each.key, each.value) for each in asked.unexplained_values(("x",))] == [("mute", "x")]
 
 
 # --- lost, the last write wins -----------------------------------------------------------------
@@ -175,7 +175,7 @@ def test_a_read_that_failed_is_not_judged() -> None:
 
 def test_a_value_that_nobody_wrote_or_that_was_refused_is_from_nowhere() -> None:
     made = book(refused(write("a", 0, 10)), read(20, 30, "a"), read(20, 30, "x"))
-    assert [(n.value, n.code) for n in made.nowhere(("y",))] == [
+    assert [(n.value, n.code) for n in made.unexplained_values(("y",))] == [
         ("a", "write-rejected"),
         ("x", "never-written"),
         ("y", "never-written"),
@@ -184,12 +184,12 @@ def test_a_value_that_nobody_wrote_or_that_was_refused_is_from_nowhere() -> None
 
 def test_a_value_that_is_read_before_its_write_begins_is_from_nowhere() -> None:
     made = book(read(0, 10, "a"), write("a", 20, 30))
-    assert [n.code for n in made.nowhere(None)] == ["written-later"]
+    assert [n.code for n in made.unexplained_values(None)] == ["written-later"]
 
 
 def test_an_incomplete_history_accuses_nobody_for_what_it_did_not_hear() -> None:
     ops = write("a", 0, 10), read(20, 30, "older")
-    assert not book(*ops, complete=False).nowhere(("older",))
+    assert not book(*ops, complete=False).unexplained_values(("older",))
     assert not book(*ops, complete=False).stale()
     assert not book(*ops, complete=False).lost(("older",))
     assert book(*ops).stale()
@@ -288,7 +288,7 @@ def test_lost_and_stale_agree_with_the_definition_looked_up_pair_by_pair(
 @pytest.mark.wording
 def test_wording_of_unexplained_values() -> None:
     history = book(refused(write("a", 0, 10)), read(20, 30, "a", "b", "x"), write("b", 40, 50))
-    assert {value.code: value.why for value in history.nowhere(None)} == {
+    assert {value.code: value.why for value in history.unexplained_values(None)} == {
         "write-rejected": "its write was rejected",
         "written-later": "its write began later",
         "never-written": "no client wrote it",

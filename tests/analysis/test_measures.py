@@ -148,7 +148,7 @@ def test_a_term_with_two_masters_is_told_even_when_they_never_met() -> None:
 
 def hear(masters: MasterHistory, *told: tuple[int, NodeId, Payload]) -> None:
     for seq, (at, node, payload) in enumerate(told):
-        masters.hear(Fact(node, 1, seq, at, at, payload))
+        masters.apply_fact(Fact(node, 1, seq, at, at, payload))
 
 
 def seen(node: NodeId, state: Literal["running", "paused", "gone"]) -> ProcessObserved:

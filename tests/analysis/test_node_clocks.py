@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import fields as inspected
 from msgspec.structs import replace
 
-from cluster.analysis.node_clocks import NodeClocks, in_our_time
+from cluster.analysis.node_clocks import NodeClocks, to_local_time
 from cluster.facts import Fact, SuspicionRaised
 from cluster.membership.members import NodeId
 from tests.tui.every_fact import EVERY
@@ -54,12 +54,12 @@ def test_a_clock_that_stops_with_its_machine_is_followed_and_so_is_its_correctio
 
 def test_all_moments_that_a_fact_names_are_moved_and_never_stays_never() -> None:
     raised = SuspicionRaised(NodeId("n2"), 1, 0, N1, "silent", START + DAY)
-    (fact,) = in_our_time([Fact(N1, 1, 1, START, START, raised)], DAY)
+    (fact,) = to_local_time([Fact(N1, 1, 1, START, START, raised)], DAY)
     assert (fact.at, fact.hlc, fact.id) == (START - DAY, START - DAY, (N1, 1, 1))
     assert isinstance(fact.payload, SuspicionRaised)
     assert fact.payload.deadline == START
     never = replace(raised, deadline=0)
-    assert in_our_time([Fact(N1, 1, 2, START, START, never)], DAY)[0].payload == never
+    assert to_local_time([Fact(N1, 1, 2, START, START, never)], DAY)[0].payload == never
 
 
 def test_no_fact_that_names_a_moment_is_forgotten() -> None:
@@ -67,5 +67,5 @@ def test_no_fact_that_names_a_moment_is_forgotten() -> None:
     moments = ("at", "since", "heard", "deadline", "started_at", "oldest_at")
     for payload in EVERY:
         named = {f.name for f in inspected(payload) if f.name in moments}
-        (fact,) = in_our_time([Fact(N1, 1, 1, START, START, payload)], DAY)
+        (fact,) = to_local_time([Fact(N1, 1, 1, START, START, payload)], DAY)
         assert not named or fact.payload != payload, payload

@@ -13,7 +13,7 @@ from cryptography import x509
 
 from cluster.api import http_client
 from cluster.api.access import Tokens
-from cluster.api.certificate import PATIENCE, Certificate
+from cluster.api.certificate import FAILURES_BEFORE_WARNING, Certificate
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.store.versions import EMPTY
 from cluster.text_files import SecretError
@@ -100,9 +100,9 @@ def test_commands_take_their_token_from_the_environment_or_a_file(
         monkeypatch.setenv("MASTERLESS_TOKEN_FILE", str(tmp_path / name))
         assert http_client.token_header() == {"Authorization": f"Bearer {token}"}
     monkeypatch.setenv("MASTERLESS_TOKEN", WRITE)
-    assert http_client.own_token() == WRITE
+    assert http_client.read_env_token() == WRITE
     monkeypatch.setenv("MASTERLESS_TOKEN", f"{WRITE}\r\n")  # as a container is given it
-    assert http_client.own_token() == WRITE
+    assert http_client.read_env_token() == WRITE
 
 
 @pytest.mark.parametrize("typed", ["“a-token”", "a token\nX-Header: of ours"])
@@ -150,13 +150,15 @@ async def test_a_window_uses_a_renewed_certificate_without_a_restart(
 
     async with window(FakeNode(), tls=held.context) as address:
         assert await ends(address) == first
-        said = held.look(first - timedelta(days=2))
+        said = held.check_files(first - timedelta(days=2))
         assert "2030-01-01" in said
-        assert held.look(first - timedelta(days=1, hours=2)) == "", "once a day"
+        assert held.check_files(first - timedelta(days=1, hours=2)) == "", "once a day"
         files[0].write_bytes(new[0].read_bytes())
-        said = "".join(held.look(first - timedelta(days=30)) for _ in range(PATIENCE))
+        said = "".join(
+            held.check_files(first - timedelta(days=30)) for _ in range(FAILURES_BEFORE_WARNING)
+        )
         assert said.count(str(files[1])) == 1
         assert await ends(address) == first
         files[1].write_bytes(new[1].read_bytes())
-        assert held.look(first) == ""
+        assert held.check_files(first) == ""
         assert await ends(address) == later

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.api.client import Answer
-from cluster.api.routes_kv import context_from, context_header
+from cluster.api.routes_kv import context_header, parse_context_header
 from cluster.config import ArchitectureConfig
 from cluster.effects import Response
 from cluster.inputs import Request
@@ -65,7 +65,7 @@ async def test_a_put_passes_everything_on_and_says_what_was_proved() -> None:
     assert said == {"outcome": "ok", "replicas": ["n1", "n2"], "primaries": 2, "siblings": 1}
     proof = msgspec.json.decode(headers["x-masterless-proof"])
     assert proof == {"outcome": "ok", "replicas": ["n1", "n2"], "primaries": 2}
-    assert context_from(headers["x-masterless-context"]) == CONTEXT
+    assert parse_context_header(headers["x-masterless-context"]) == CONTEXT
 
 
 async def test_the_first_write_of_a_key_is_201() -> None:
@@ -127,7 +127,7 @@ async def test_one_value_comes_back_raw() -> None:
     status, headers, body = await ask(node, answer, http("GET", "/kv/a?r=2&pr=1"))
     assert node.asked == [GetRequest(b"a", 2, 1)]
     assert (status, body, headers["content-type"]) == (200, b"\x00raw\xff", "image/png")
-    assert context_from(headers["x-masterless-context"]) == CONTEXT
+    assert parse_context_header(headers["x-masterless-context"]) == CONTEXT
     assert headers["x-content-type-options"] == "nosniff"
 
 
@@ -145,7 +145,7 @@ async def test_siblings_are_all_shown_with_the_context_that_resolves_them() -> N
     assert [s["value"] for s in said["siblings"]] == ["/w==", "Yg=="]
     assert b64decode(said["siblings"][0]["value"]) == b"\xff"
     assert [s["replica"] for s in said["siblings"]] == ["n1", "n2"]
-    assert context_from(said["context"]) == CONTEXT
+    assert parse_context_header(said["context"]) == CONTEXT
 
 
 @pytest.mark.parametrize("other", [None, b"v"], ids=["a deletion", "the same value"])
@@ -154,7 +154,7 @@ async def test_what_leaves_nothing_to_choose_is_no_sibling(other: bytes | None) 
     for siblings in ((live(b"v"), beside), (beside, live(b"v"))):
         status, headers, body = await ask(FakeNode(), read(*siblings), http("GET", "/kv/a"))
         assert (status, body) == (200, b"v")
-        assert context_from(headers["x-masterless-context"]) == CONTEXT
+        assert parse_context_header(headers["x-masterless-context"]) == CONTEXT
 
 
 async def test_what_was_never_written_is_404() -> None:
@@ -167,7 +167,7 @@ async def test_what_was_deleted_is_404_with_the_context_to_write_again() -> None
     gone = read(Sibling("n1.1f.1", 1, None, "", 5))
     status, headers, _ = await ask(FakeNode(), gone, http("GET", "/kv/a"))
     assert status == 404
-    assert context_from(headers["x-masterless-context"]) == CONTEXT
+    assert parse_context_header(headers["x-masterless-context"]) == CONTEXT
 
 
 async def test_a_context_that_no_write_could_follow_is_refused() -> None:

@@ -36,7 +36,7 @@ def watched() -> tuple[World, FakeNode]:
     node.answer = lambda request: world.call("n1", request)
     for fact in world.facts:
         if fact.node == "n1":
-            node.totals.take(fact)
+            node.totals.apply_fact(fact)
     return world, node
 
 

@@ -53,7 +53,7 @@ async def test_removing_a_token_ends_its_feeds_and_no_others(token_file: Path) -
                 pass
             assert socket.closed
         assert [await stream.read() for stream in streams] == [b"", b""]
-        node.listeners.hand(BroadcastItem("news", NodeId("n3"), 1, 1, b"later", 1), 0)
+        node.listeners.deliver(BroadcastItem("news", NodeId("n3"), 1, 1, b"later", 1), 0)
         assert (await kept.receive_json())["payload"] == "later"
         await kept.close()
 

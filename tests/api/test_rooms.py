@@ -221,8 +221,8 @@ async def test_a_feed_tells_what_the_room_publishes_wherever_it_runs() -> None:
         listener(address, "/topics/room%2Froom-7") as topic,
     ):
         for payload in (b'{"closed": {"number": 4}}', b"\xff", b""):
-            node.listeners.hand(told(payload), 0)
-        node.listeners.hand(told(b'"not mine"', "room-8"), 0)
+            node.listeners.deliver(told(payload), 0)
+        node.listeners.deliver(told(b'"not mine"', "room-8"), 0)
         assert await heard(feed) == {
             "room": "room-7",
             "node": "n3",

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.api.access import Tokens
-from cluster.api.certificate import PATIENCE, Certificate
+from cluster.api.certificate import FAILURES_BEFORE_WARNING, Certificate
 from cluster.api.routes_kv import _surviving_versions_note
 from cluster.text_files import SecretError
 from tests.api.certificates import certificate
@@ -29,7 +29,7 @@ def test_server_messages(tmp_path: Path) -> None:
     expiry = datetime(2030, 1, 1, tzinfo=UTC)
     chain, key = certificate(tmp_path, expiry)
     loaded = Certificate(chain, key)
-    messages += [loaded.look(expiry + timedelta(days=days)) for days in (-2, 2)]
+    messages += [loaded.check_files(expiry + timedelta(days=days)) for days in (-2, 2)]
     key.unlink()
-    messages.append("".join(loaded.look(expiry) for _ in range(PATIENCE)))
+    messages.append("".join(loaded.check_files(expiry) for _ in range(FAILURES_BEFORE_WARNING)))
     assert_wording(Path(__file__).with_name("server_wording.txt"), messages, tmp_path)

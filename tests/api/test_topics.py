@@ -55,8 +55,8 @@ async def asked(address: Address, method: str, path: str, body: bytes = b"") -> 
 async def test_each_message_is_one_frame_with_its_origin_and_its_way() -> None:
     node = FakeNode()
     async with window(node) as address, listener(address) as one, listener(address) as two:
-        node.listeners.hand(item(1), 0)
-        node.listeners.hand(item(2, b"\xff\x00"), 0)
+        node.listeners.deliver(item(1), 0)
+        node.listeners.deliver(item(2, b"\xff\x00"), 0)
         for socket in (one, two):
             assert await heard(socket) == {
                 "topic": "news",
@@ -74,7 +74,7 @@ async def test_each_message_is_one_frame_with_its_origin_and_its_way() -> None:
 async def test_a_topic_may_have_any_characters() -> None:
     node = FakeNode()
     async with window(node) as address, listener(address, "/topics/room%2F%C3%BCber") as socket:
-        node.listeners.hand(item(1, topic="room/über"), 0)
+        node.listeners.deliver(item(1, topic="room/über"), 0)
         assert (await heard(socket))["topic"] == "room/über"
 
 
@@ -89,7 +89,7 @@ async def test_one_who_reads_slowly_is_told_how_many_it_missed_and_slows_nobody(
             number = missed = 0
             while not missed:  # until the sockets of the slow one are full, and its queue too
                 number += 1
-                node.listeners.hand(item(number, b"x" * 50_000), 0)
+                node.listeners.deliver(item(number, b"x" * 50_000), 0)
                 assert (await heard(quick))["number"] == number
                 missed = node.listeners.take_missed()
         node.listeners.end()
@@ -108,7 +108,7 @@ async def test_without_a_websocket_each_message_is_a_line_until_one_hangs_up() -
         async with session.get("/topics/news") as answer:
             assert answer.content_type == "application/x-ndjson"
             for payload in (b"a\nb", b"\xff"):
-                node.listeners.hand(item(1, payload), 0)
+                node.listeners.deliver(item(1, payload), 0)
                 line = await asyncio.wait_for(answer.content.readline(), 5)
                 assert msgspec.json.decode(line) == await heard(socket)
             answer.close()
@@ -122,13 +122,13 @@ async def test_who_comes_from_another_node_gets_what_this_one_keeps_and_nothing_
 
     def history(_request: Request) -> Response:
         for number in (2, 0, 3):  # they come while it is asked for; one was sent apart
-            node.listeners.hand(item(number), 0)
+            node.listeners.deliver(item(number), 0)
         return TopicHistory((item(1), item(2), item(3)))
 
     node.answer = history
     async with window(node) as address, listener(address, "/topics/news?kept=1") as socket:
         found = [await heard(socket) for _ in range(4)]
-        node.listeners.hand(item(4), 0)
+        node.listeners.deliver(item(4), 0)
         found.append(await heard(socket))
     assert [each["number"] for each in found] == [1, 2, 3, 0, 4]
 
@@ -145,7 +145,7 @@ async def test_who_hangs_up_listens_no_more() -> None:
 async def test_the_end_of_the_node_ends_the_stream() -> None:
     node = FakeNode()
     async with window(node) as address, listener(address) as socket:
-        node.listeners.hand(item(1), 0)
+        node.listeners.deliver(item(1), 0)
         await heard(socket)
         node.listeners.end()
         ending = await asyncio.wait_for(socket.receive(), 5)
@@ -159,13 +159,13 @@ async def test_who_may_not_listen_is_told_why(monkeypatch: pytest.MonkeyPatch) -
             assert (await heard(socket))["error"] == "too many topics"
         monkeypatch.setattr(topics_module, "LISTENERS_MAX", 1)
         async with listener(address) as one:
-            node.listeners.hand(item(1), 0)
+            node.listeners.deliver(item(1), 0)
             await heard(one)
             status, _, _ = parse(await exchange(address, http("GET", "/topics/b", b"", **UPGRADE)))
             assert status == 503
         await soon(lambda: ("news", 0) in node.listening)
         async with listener(address) as again:
-            node.listeners.hand(item(2), 0)
+            node.listeners.deliver(item(2), 0)
             assert (await heard(again))["number"] == 2
 
 

@@ -21,7 +21,7 @@ from cluster.store.crdt import (
     SetAdd,
     SetRemove,
     Update,
-    updated,
+    update_versions,
 )
 from cluster.store.versions import EMPTY, Versions, merge, put
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
@@ -42,7 +42,7 @@ async def ask(node: FakeNode, answer: Response, sent: bytes) -> tuple[int, dict[
 def made(*updates: Update, actor: str = "n1.1.1") -> Versions:
     held = EMPTY
     for update in updates:
-        after = updated(held, actor, update, 1, DataConfig())
+        after = update_versions(held, actor, update, 1, DataConfig())
         assert isinstance(after, Versions)
         held = after
     return held

@@ -40,9 +40,9 @@ from cluster.messages import (
 )
 from cluster.runtime.transport import COMPOUNDED, Datagrams
 from cluster.runtime.transport_faults import TransportFaults
-from cluster.sealing import Keyring, Place
+from cluster.sealing import Keyring, SocketAddress
 from cluster.sim.clients import KeyLog
-from cluster.sim.invariants import Judged, QueueInvariant
+from cluster.sim.invariants import InvariantContext, QueueInvariant
 from cluster.sim.world import START, World
 from cluster.store.crdt import CounterAdd, SetAdd
 from cluster.wire import DATAGRAM_MARK, SealError, encode
@@ -57,7 +57,7 @@ SAMPLES: Final = 12
 GROWTH_MB_MAX: Final = 8.0
 """From the end of the first fifth on."""
 NAMES: Final = ("n1", "n2", "n3")
-SENDER: Final[Place] = ("10.0.0.9", 7_000)
+SENDER: Final[SocketAddress] = ("10.0.0.9", 7_000)
 
 
 def formed(seed: int) -> World:
@@ -185,7 +185,7 @@ class Fuzz:
 
     def _begin(self) -> None:
         self._world = formed(next(self._seeds))
-        judged = Judged(self._world, KeyLog(), NoDiskLost(), DEMO.data.write_quorum)
+        judged = InvariantContext(self._world, KeyLog(), NoDiskLost(), DEMO.data.write_quorum)
         self._queues = QueueInvariant(judged)
 
     # --- what the handler tells --------------------------------------------------------------------
@@ -212,7 +212,7 @@ class Fuzz:
 
     # --- sending -----------------------------------------------------------------------------------
 
-    def _put(self, data: bytes, _place: Place) -> None:
+    def _put(self, data: bytes, _place: SocketAddress) -> None:
         self._datagrams.datagram_received(data, SENDER)
 
     def _send(self) -> None:

@@ -34,7 +34,7 @@ from cluster.facts import Fact, MessageReceived, MessageSent
 from cluster.runtime import clock
 from tests.bench.dashboard import ROOT, drain, spawn
 from tests.bench.figures import figure
-from tui.dashboard import FactSource, MasterlessApp, Take, calm_collector
+from tui.dashboard import FactSink, FactSource, MasterlessApp, configure_collector
 from tui.names import TAB_DIGITS
 from tui.recording.reader import Recording
 
@@ -82,7 +82,7 @@ def seconds_of_facts(path: Path) -> Iterator[list[Fact]]:
     """Yield one second of facts at a time, without end. Every fact is a newly decoded object."""
     recording = Recording(path)
     begin = recording.begin_us + STARTUP_S * SECOND
-    first, last = recording.place_at(begin), recording.place_at(begin + ROUND_S * SECOND)
+    first, last = recording.position_at(begin), recording.position_at(begin + ROUND_S * SECOND)
     startup, repeated = recording.between(0, first), recording.between(first, last)
     del recording
     yield startup
@@ -107,11 +107,11 @@ def run_dashboard(recording: Path, minutes: int, report: Path) -> None:
     seconds, tabs = seconds_of_facts(recording), cycle(TAB_DIGITS)
 
     class Idle:
-        async def run(self, take: Take) -> None:
+        async def run(self, take: FactSink) -> None:
             await asyncio.Event().wait()
 
-    async def begin(_take: Take) -> tuple[FactSource, None]:
-        calm_collector()
+    async def begin(_take: FactSink) -> tuple[FactSource, None]:
+        configure_collector()
         return Idle(), None
 
     class Accelerated(MasterlessApp):

@@ -26,7 +26,7 @@ from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFacts
 from cluster.lab.processes import ANY_PORT, NodeStart, start_node
 from cluster.membership.members import Address, NodeId
-from cluster.runtime.process import end_child
+from cluster.runtime.process import kill_child
 from tests.bench.figures import figure
 
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
@@ -119,7 +119,7 @@ async def _memory(nodes: int, seconds: float) -> list[tuple[str, list[float], st
         resident = [resident_mb(node.pid) for node in ready]
     finally:
         await lab.stop()
-        await end_child(server)
+        await kill_child(server)
     ratios = [each / least for each in resident]
     return [
         ("a bare aiohttp server with LMDB: resident", [least], "MB"),

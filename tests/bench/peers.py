@@ -23,7 +23,7 @@ from time import monotonic
 
 import aiohttp
 
-from cluster.runtime.process import end_child
+from cluster.runtime.process import kill_child
 from tests.bench.figures import figure
 
 AGENTS = 5
@@ -80,7 +80,7 @@ class Agent:
 
     async def kill(self) -> None:
         if self.process is not None and self._reading is not None:
-            await end_child(self.process)
+            await kill_child(self.process)
             await self._reading
 
 
@@ -205,7 +205,7 @@ async def etcd(repeats: int) -> None:
                     gaps.append(await outage(cluster))
                 finally:
                     for node in cluster.nodes:
-                        await end_child(node)
+                        await kill_child(node)
     figure("etcd: no acknowledged write after kill -9 of the leader", gaps, "s")
 
 

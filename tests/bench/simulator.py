@@ -27,7 +27,7 @@ from cluster.messages import GetRequest, PutRequest
 from cluster.node import SavedState
 from cluster.sim.options import draw_options
 from cluster.sim.trial import run_trial
-from cluster.sim.workers import collect_rarely
+from cluster.sim.workers import reduce_gc_frequency
 from cluster.sim.world import EPOCH_US, START, World
 from tests.bench.figures import figure
 
@@ -118,7 +118,7 @@ def main() -> int:
     parser.add_argument("--only", default=",".join(PARTS), metavar="PARTS")
     args = parser.parse_args()
     parts = args.only.split(",")
-    collect_rarely()
+    reduce_gc_frequency()
     fine = True
     if "clients" in parts:
         pairs = [(with_clients(seed), bare_heap()) for seed in range(args.runs)]

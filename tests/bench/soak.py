@@ -39,7 +39,7 @@ from cluster.api.client import Call, PeerClient
 from cluster.config import DEMO, SECOND
 from cluster.effects import Response
 from cluster.experiments.compare_real import SLACK_S, ProcessNodes
-from cluster.experiments.compare_schedules import PATIENCE_US
+from cluster.experiments.compare_schedules import CLIENT_TIMEOUT_US
 from cluster.membership.members import Address, NodeId
 from cluster.messages import GetRequest, ReadResponse, WriteResponse
 from cluster.sealing import Keyring
@@ -48,7 +48,7 @@ from cluster.sim.faults import Episode
 from cluster.sim.invariants import (
     AnswerInvariant,
     InvariantBrokenError,
-    Judged,
+    InvariantContext,
     SurvivalInvariant,
     TypedValueInvariant,
 )
@@ -214,7 +214,7 @@ class HostNodes(ProcessNodes):
         super().__init__("")
         self.random = RandomStreams(seed)
         self._cluster = cluster
-        timeout_s = PATIENCE_US / SECOND + SLACK_S
+        timeout_s = CLIENT_TIMEOUT_US / SECOND + SLACK_S
         self._clients = {
             name: PeerClient(cluster.address(name), timeout_s=timeout_s, ring=keyring)
             for name in cluster.names
@@ -251,7 +251,7 @@ class Judges:
     def __init__(self, clients: MixedClients) -> None:
         self._log = clients.history
         idle = World(0, DEMO)  # they look at no node
-        judged = Judged(idle, clients.history, NoDiskLost(), DEMO.data.write_quorum)
+        judged = InvariantContext(idle, clients.history, NoDiskLost(), DEMO.data.write_quorum)
         self._answers = AnswerInvariant(judged)
         self._typed = TypedValueInvariant(judged)
         self._survival = SurvivalInvariant(judged)

@@ -10,7 +10,7 @@ from unittest.mock import patch
 import msgspec
 
 import masterless
-from cluster.api.routes_rooms import rooms_shown
+from cluster.api.routes_rooms import describe_rooms
 from cluster.effects import ClusterRooms
 from cluster.facts import Fact
 from cluster.inputs import SnapshotQuery
@@ -21,7 +21,7 @@ from cluster.streams.pipeline import FlowSpec
 from tests.tui.story import story
 from tests.world import World
 from tui.cli.errors import CommandError, CommandErrorKind
-from tui.cli.flow import declared
+from tui.cli.flow import pipeline_request
 from tui.cli.incidents_text import IncidentsDocument, incidents
 from tui.cli.rooms_text import (
     RoomsReport,
@@ -44,13 +44,13 @@ def place(
 
 
 def judged(*places: Place, silent: tuple[NodeId, ...] = ()) -> RoomsReport:
-    return rooms(rooms_shown(ClusterRooms(places, silent)))
+    return rooms(describe_rooms(ClusterRooms(places, silent)))
 
 
 def missing(
     *places: Place, dead: tuple[NodeId, ...], removed: tuple[NodeId, ...] = ()
 ) -> RoomsReport:
-    return rooms(rooms_shown(ClusterRooms(places, (), dead, removed)))
+    return rooms(describe_rooms(ClusterRooms(places, (), dead, removed)))
 
 
 def called(*words: str) -> argparse.Namespace:
@@ -70,7 +70,7 @@ def stage_reply(spec: FlowSpec, node: str, index: int, **row: int) -> dict[str, 
 
 def quiz(*words: str) -> FlowSpec:
     args = called("start", "quiz", "--on", "n1", "n2", "n3", *words)
-    return msgspec.convert(declared(args), FlowSpec)
+    return msgspec.convert(pipeline_request(args), FlowSpec)
 
 
 FIVE = [NodeId(f"n{i}") for i in range(1, 6)]

@@ -14,13 +14,13 @@ from msgspec.structs import replace
 
 import masterless
 from cluster.api import http_client
-from cluster.api.routes_kv import update_from
+from cluster.api.routes_kv import parse_update
 from cluster.membership.members import NodeId
 from tests.cli.scenarios import run_failing
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, removed_story, view_at
 from tui.cli import asking
 from tui.cli.argument_types import address
-from tui.cli.kv import KvAnswer, change, kv_notes, kv_value
+from tui.cli.kv import KvResponse, kv_notes, kv_value, update_body
 from tui.cli.output import show, warn
 from tui.cli.status_text import status, status_text, to_json
 from tui.view.model import NodeView
@@ -55,7 +55,7 @@ def _stranger() -> Generator[str]:
         server.shutdown()
 
 
-HELLO = KvAnswer("get", 200, '{"outcome":"ok"}', "ga1u", b"hello")
+HELLO = KvResponse("get", 200, '{"outcome":"ok"}', "ga1u", b"hello")
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ def test_values_side_by_side_are_text_for_people_and_json_for_programs() -> None
         }
         for text in ("cmVk", "Ymx1ZQ==", None)
     ]
-    both = KvAnswer("get", 300, "", "ga1u", json.dumps({"siblings": shown}).encode())
+    both = KvResponse("get", 300, "", "ga1u", json.dumps({"siblings": shown}).encode())
     lines = kv_value(both, for_eyes=True).decode().splitlines()
     assert [line.split("  ")[1:] for line in lines] == [
         ["n1", "red"],
@@ -135,7 +135,7 @@ def test_values_side_by_side_are_text_for_people_and_json_for_programs() -> None
     ],
 )
 def test_a_write_that_replaced_nothing_says_so(verb: str, values: int, has_note: bool) -> None:
-    notes = kv_notes(KvAnswer(verb, 200, "", "", json.dumps({"siblings": values}).encode()))
+    notes = kv_notes(KvResponse(verb, 200, "", "", json.dumps({"siblings": values}).encode()))
     assert bool(notes) == has_note
 
 
@@ -159,9 +159,9 @@ def test_what_is_typed_as_a_number_is_the_number_that_the_window_takes(
     words: list[str], body: str
 ) -> None:
     called = update(*words)
-    sent = change(masterless.parser(called, "masterless").parse_args(called))
+    sent = update_body(masterless.parser(called, "masterless").parse_args(called))
     assert sent.decode() == body
-    assert update_from(words[1], sent)
+    assert parse_update(words[1], sent)
 
 
 @pytest.mark.parametrize(
@@ -239,7 +239,7 @@ def test_a_server_that_is_no_node_is_said_to_be_none(
 def test_a_status_of_nobody_says_why_in_a_document_too(
     stranger: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(asking, "PATIENCE_S", 0.5)
+    monkeypatch.setattr(asking, "REQUEST_TIMEOUT_S", 0.5)
     with socket.socket() as closed, socket.create_server(("127.0.0.1", 0)) as mute:
         closed.bind(("127.0.0.1", 0))
         addresses = [f"127.0.0.1:{each.getsockname()[1]}" for each in (closed, mute)]

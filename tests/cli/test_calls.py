@@ -18,7 +18,7 @@ import pytest
 import masterless
 from cluster.client import transport
 from tui.cli import asking
-from tui.cli.asking import ask
+from tui.cli.asking import send_request
 from tui.cli.errors import CommandError
 
 ROOT = Path(__file__).parents[2]
@@ -196,7 +196,7 @@ def test_a_change_that_was_sent_and_not_answered_may_still_take_effect() -> None
 
     def told(method: str, at: str) -> str:
         with pytest.raises(CommandError) as refused:
-            ask(at, method, "/kv/k", b"v", patience_s=0.1)
+            send_request(at, method, "/kv/k", b"v", patience_s=0.1)
         assert refused.value.code == 3
         assert at in str(refused.value)
         return refused.value.kind
@@ -223,7 +223,7 @@ def test_an_answer_that_trickles_in_is_given_up_like_silence(begun: bytes) -> No
         watchdog = threading.Timer(10, given_up.set)
         watchdog.start()
         with pytest.raises(CommandError) as failure:
-            ask(f"127.0.0.1:{server.getsockname()[1]}", "GET", "/snapshot", patience_s=0.2)
+            send_request(f"127.0.0.1:{server.getsockname()[1]}", "GET", "/snapshot", patience_s=0.2)
         assert failure.value.kind == "hangs"
         assert not given_up.is_set()
         given_up.set()
@@ -247,7 +247,7 @@ def test_an_answer_is_read_for_as_long_as_it_comes_quickly(
 
     sock = SimpleNamespace(makefile=lambda *_, **__: Parts(), settimeout=lambda _: None)
     monkeypatch.setattr(transport, "monotonic", lambda: clock[0])
-    answer = transport.AnswerInTime(cast("socket.socket", sock), 5.0)
+    answer = transport.DeadlineReader(cast("socket.socket", sock), 5.0)
     with suppress(TimeoutError):
         while answer.read(size):
             pass
@@ -274,7 +274,7 @@ def test_an_answer_without_end_is_given_up_however_quickly_it_comes(
         streaming = threading.Thread(target=stream, daemon=True)
         streaming.start()
         with pytest.raises(CommandError) as refused:
-            ask(f"127.0.0.1:{server.getsockname()[1]}", "GET", "/snapshot")
+            send_request(f"127.0.0.1:{server.getsockname()[1]}", "GET", "/snapshot")
         streaming.join(10)
     assert (refused.value.code, refused.value.kind) == (3, "no-answer")
 
@@ -323,12 +323,12 @@ def test_who_sits_at_a_terminal_is_told_whom_a_command_waits_for(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(asking, "can_draw", lambda _stream: True)
-    monkeypatch.setattr(asking, "MOMENT_S", 0.01)
+    monkeypatch.setattr(asking, "SHORT_TIMEOUT_S", 0.01)
     with socket.create_server(("127.0.0.1", 0)) as deaf:
         where = f"127.0.0.1:{deaf.getsockname()[1]}"
-        with asking.announcing_a_wait(where), pytest.raises(CommandError):
-            ask(where, "GET", "/rooms", patience_s=0.3)
+        with asking.wait_notice(where), pytest.raises(CommandError):
+            send_request(where, "GET", "/rooms", patience_s=0.3)
         assert capsys.readouterr().err.count(where) == 1
         with pytest.raises(CommandError):
-            ask(where, "GET", "/rooms", patience_s=0.3)
+            send_request(where, "GET", "/rooms", patience_s=0.3)
         assert capsys.readouterr().err.count(where) == 1

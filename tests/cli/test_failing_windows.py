@@ -15,7 +15,7 @@ from tests.tui.story import DEAD, QUIET, table, view_at
 from tui.cli import windows
 from tui.cli.errors import CommandError, NoAnswerError
 from tui.cli.status_text import status, status_text
-from tui.cli.windows import look_around
+from tui.cli.windows import fetch_cluster_view
 from tui.status.checks import api_failure_text
 from tui.status.verdict import verdict
 
@@ -57,7 +57,7 @@ def test_windows_that_fail_are_asked_again_before_that_is_said(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """n2 is only slow, n3 hangs, and n1 knows both alive."""
-    monkeypatch.setattr(windows, "AGAIN_S", 0.0)
+    monkeypatch.setattr(windows, "RETRY_DELAY_S", 0.0)
     asked: list[tuple[str, bool]] = []
 
     def answer(at: str, patient: bool) -> tuple[int, dict[str, str], bytes]:
@@ -92,7 +92,7 @@ def test_windows_that_fail_are_asked_again_before_that_is_said(
     def places(n: int) -> tuple[Address, Address]:
         return Address(f"127.0.0.1:1{n}"), Address(f"127.0.0.1:{n}")
 
-    view, at = look_around(
+    view, at = fetch_cluster_view(
         lambda at, *_: answer(at, patient=False), "127.0.0.1:1", CommandError,
         lambda at, *_: answer(at, patient=True),
     )  # fmt: skip
@@ -100,7 +100,7 @@ def test_windows_that_fail_are_asked_again_before_that_is_said(
         "n1": "", "n2": "", "n3": HANGS,
     }  # fmt: skip
     assert ("member-away", ["n3"]) in [(r.word, r.nodes) for r in status(view, at).reasons]
-    view, at = look_around(
+    view, at = fetch_cluster_view(
         lambda at, *_: answer("127.0.0.1:1" if at == "127.0.0.1:9000" else at, patient=False),
         "127.0.0.1:9000", CommandError, lambda at, *_: answer(at, patient=True),
     )  # fmt: skip

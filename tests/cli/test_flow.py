@@ -11,8 +11,8 @@ import masterless
 from cluster.config import DEMO
 from cluster.streams.pipeline import FlowSpec, invalid_reason
 from tests.cli.scenarios import called, quiz, stage_reply
-from tui.cli.flow import declared
-from tui.cli.flow_text import PipelineWatch, flows, held, stalled
+from tui.cli.flow import pipeline_request
+from tui.cli.flow_text import PipelineWatch, merge_flows, queued_items, stalled_pipelines
 
 
 def test_what_is_declared_is_a_pipeline_that_nodes_take() -> None:
@@ -29,7 +29,7 @@ def test_what_is_declared_is_a_pipeline_that_nodes_take() -> None:
 
 def test_of_two_stages_the_last_one_does_the_work() -> None:
     args = called("start", "quiz", "--on", "n1", "n2")
-    spec = msgspec.convert(declared(args), FlowSpec)
+    spec = msgspec.convert(pipeline_request(args), FlowSpec)
     assert invalid_reason(spec, DEMO.flow) == ""
     assert spec.stages[-1].cost_us == 5_000
 
@@ -48,7 +48,7 @@ def test_a_wrong_call_is_one_sentence(
 
 def test_each_stage_is_read_from_the_node_that_runs_it_and_silence_is_said() -> None:
     spec = quiz("--max-demand", "100")
-    found = flows({
+    found = merge_flows({
         "n1": stage_reply(spec, "n1", 0, waiting=1_234, waited_us=2_000_000),
         "n2": stage_reply(spec, "n2", 1, queue=57, limit=100, left=200, p99_us=440_000),
         "n3": None,
@@ -59,8 +59,8 @@ def test_each_stage_is_read_from_the_node_that_runs_it_and_silence_is_said() -> 
     lines = PipelineWatch().text(found, 1_000_000)
     assert lines[0].startswith("n3 ")
     assert "n3" in lines[1]
-    assert (flow["stalled_at"], stalled(found)) == (["n3"], ["quiz"])
-    assert held(found, "quiz") == 57
+    assert (flow["stalled_at"], stalled_pipelines(found)) == (["n3"], ["quiz"])
+    assert queued_items(found, "quiz") == 57
     assert {"1,234", "2.0"} <= set(lines[2].split())
     assert {"57", "100"} <= set(lines[3].split())
     assert "p99 0.44 s" in lines[3]
@@ -71,16 +71,16 @@ def test_a_stage_that_was_not_told_yet_is_no_stall_and_a_node_that_is_gone_is_on
     spec = quiz()
     untold: dict[str, Any] = {"node": "n3", "flows": [], "stages": []}
     known = {"n1": stage_reply(spec, "n1", 0), "n2": stage_reply(spec, "n2", 1)}
-    found = flows({**known, "n3": untold})
-    assert stalled(found) == []
-    assert stalled(flows({**known})) == ["quiz"]
+    found = merge_flows({**known, "n3": untold})
+    assert stalled_pipelines(found) == []
+    assert stalled_pipelines(merge_flows({**known})) == ["quiz"]
 
 
 def test_a_pipeline_past_its_time_has_ended_once_nothing_waits_and_says_what_was_done() -> None:
     spec = quiz("--way", "shed", "--lasting-s", "2")
 
     def ended(queued: int) -> dict[str, int] | None:
-        found = flows({
+        found = merge_flows({
             "n1": stage_reply(spec, "n1", 0, entered=2_000, left=2_000),
             "n2": stage_reply(spec, "n2", 1, queue=queued, entered=900, left=800, refused=1_100),
             "n3": stage_reply(spec, "n3", 2, entered=800, left=800),
@@ -94,10 +94,12 @@ def test_a_pipeline_past_its_time_has_ended_once_nothing_waits_and_says_what_was
 def test_two_looks_know_a_rate_and_draw_the_queue() -> None:
     spec, looks = quiz("--way", "unbounded"), PipelineWatch()
     looks.text(
-        flows({"n2": stage_reply(spec, "n2", 1, queue=800, limit=200_000, left=200)}), 1_000_000
+        merge_flows({"n2": stage_reply(spec, "n2", 1, queue=800, limit=200_000, left=200)}),
+        1_000_000,
     )
     lines = looks.text(
-        flows({"n2": stage_reply(spec, "n2", 1, queue=1_600, limit=200_000, left=400)}), 2_000_000
+        merge_flows({"n2": stage_reply(spec, "n2", 1, queue=1_600, limit=200_000, left=400)}),
+        2_000_000,
     )
     assert {"1,600", "200,000"} <= set(lines[2].split())
     assert "200/s" in lines[2]
@@ -106,5 +108,5 @@ def test_two_looks_know_a_rate_and_draw_the_queue() -> None:
 def test_a_stopped_pipeline_is_not_shown_as_running() -> None:
     answer = stage_reply(quiz(), "n1", 0)
     answer["flows"][0]["stopped"] = True
-    (line,) = PipelineWatch().text(flows({"n1": answer}), 1)
-    assert [line] == PipelineWatch().text(flows({}), 1)
+    (line,) = PipelineWatch().text(merge_flows({"n1": answer}), 1)
+    assert [line] == PipelineWatch().text(merge_flows({}), 1)

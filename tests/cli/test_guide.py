@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import masterless
-from cluster.lab.directory import tell_windows
+from cluster.lab.directory import write_http_addresses
 from tui.cli import manual_pages
 from tui.cli.guide import as_called
 
@@ -128,7 +128,7 @@ def test_addresses_of_running_clusters_are_completed(
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     lab = tmp_path / "masterless-1-2"
     lab.mkdir()
-    tell_windows(lab, ["127.0.0.1:7400", "127.0.0.1:7401"])
+    write_http_addresses(lab, ["127.0.0.1:7400", "127.0.0.1:7401"])
     assert run(capsys, "completion", "addresses").split()[-2:] == [
         "127.0.0.1:7400",
         "127.0.0.1:7401",

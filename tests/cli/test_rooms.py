@@ -8,7 +8,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.api.routes_rooms import rooms_shown
+from cluster.api.routes_rooms import describe_rooms
 from cluster.effects import ClusterRooms
 from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import ROOM_NAME_PATTERN, Token
@@ -19,13 +19,13 @@ from tui.cli.argument_types import ROOM_NAME
 from tui.cli.rooms import ROOM_ENDS
 from tui.cli.rooms_text import (
     RoomReply,
+    explain_missing_rooms,
+    find_duplicate_rooms,
     read_rooms,
     reply_json,
     reply_note,
     rooms,
     rooms_text,
-    running_twice,
-    why_no_rooms,
 )
 from tui.cli.status_text import to_json
 
@@ -67,8 +67,8 @@ def test_a_name_that_somebody_asks_for_is_no_room_yet() -> None:
 
 
 def test_what_ran_twice_for_a_moment_only_is_not_twice() -> None:
-    roll = rooms_shown(ClusterRooms((place("b", N1), place("b", N2)), ()))
-    assert running_twice(roll) == ["b"]
+    roll = describe_rooms(ClusterRooms((place("b", N1), place("b", N2)), ()))
+    assert find_duplicate_rooms(roll) == ["b"]
     assert rooms(roll, doubled=[]).fine
 
 
@@ -128,7 +128,7 @@ def test_the_table_has_a_row_for_each_node_in_order_and_for_each_room() -> None:
 
 
 def test_one_nodes_rooms_are_listed_and_all_are_judged() -> None:
-    roll = rooms_shown(ClusterRooms((place("a", N1), place("b", N1), place("b", N2)), ()))
+    roll = describe_rooms(ClusterRooms((place("a", N1), place("b", N1), place("b", N2)), ()))
     said = rooms(roll, node="n1")
     assert [row.room for row in said.rooms] == ["a", "b"]
     assert (said.twice, said.names, len(said.nodes)) == (["b"], 2, 1)
@@ -137,11 +137,11 @@ def test_one_nodes_rooms_are_listed_and_all_are_judged() -> None:
 def test_a_node_without_rooms_has_a_row_and_one_that_is_none_is_refused_with_those_there_are() -> (
     None
 ):
-    roll = rooms_shown(ClusterRooms((place("a", N1),), (), (NodeId("n3"),), (), (N1, N2)))
+    roll = describe_rooms(ClusterRooms((place("a", N1),), (), (NodeId("n3"),), (), (N1, N2)))
     assert [(node.node, node.rooms) for node in rooms(roll).nodes] == [("n1", 1), ("n2", 0)]
-    assert why_no_rooms(roll, "n2") == ""
-    assert re.findall(r"n\d+", why_no_rooms(roll, "n99")) == ["n99", "n1", "n2"]
-    assert re.findall(r"n\d+", why_no_rooms(roll, "n3")) == ["n3"]
+    assert explain_missing_rooms(roll, "n2") == ""
+    assert re.findall(r"n\d+", explain_missing_rooms(roll, "n99")) == ["n99", "n1", "n2"]
+    assert re.findall(r"n\d+", explain_missing_rooms(roll, "n3")) == ["n3"]
 
 
 def test_a_room_that_can_write_nothing_is_said_to_wait_for_disks() -> None:

@@ -13,7 +13,7 @@ from cluster.client.protocol import HttpReply
 from cluster.client.transport import Transport
 from tests.tui.story import DEAD, QUIET, view_at
 from tui.cli import look, operate
-from tui.cli.errors import NO_ANSWER, WRONG_CALL, CommandError
+from tui.cli.errors import EXIT_UNREACHABLE, EXIT_USAGE, CommandError
 
 
 def unread(monkeypatch: pytest.MonkeyPatch, *words: str) -> int:
@@ -44,11 +44,11 @@ def test_an_unread_error_keeps_its_exit_code(
     monkeypatch: pytest.MonkeyPatch, how: tuple[str, ...]
 ) -> None:
     def nobody(_: str) -> None:
-        raise CommandError("no node answers there", NO_ANSWER)
+        raise CommandError("no node answers there", EXIT_UNREACHABLE)
 
     monkeypatch.setattr(look, "cluster_view", nobody)
-    assert unread(monkeypatch, "status", "7400", *how) == NO_ANSWER
-    assert unread(monkeypatch, "status", "7400", "--bogus") == WRONG_CALL
+    assert unread(monkeypatch, "status", "7400", *how) == EXIT_UNREACHABLE
+    assert unread(monkeypatch, "status", "7400", "--bogus") == EXIT_USAGE
 
 
 def test_an_unread_look_for_an_absent_key_exits_with_1(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -66,6 +66,6 @@ def test_an_unread_forget_without_yes_says_that_nobody_agreed(
     monkeypatch: pytest.MonkeyPatch, terminal: bool
 ) -> None:
     monkeypatch.setattr(operate, "cluster_view", lambda _: (view_at(DEAD), DEAD))
-    monkeypatch.setattr(operate, "order", lambda *_: pytest.fail("it was done unasked"))
+    monkeypatch.setattr(operate, "send_command", lambda *_: pytest.fail("it was done unasked"))
     monkeypatch.setattr(sys.stdin, "isatty", lambda: terminal, raising=False)
-    assert unread(monkeypatch, "forget", "n4", "--at", "7400") == WRONG_CALL
+    assert unread(monkeypatch, "forget", "n4", "--at", "7400") == EXIT_USAGE

@@ -10,13 +10,13 @@ from msgspec.structs import replace
 
 from tests.tui.story import DEAD, QUIET, view_at
 from tui.cli import look
-from tui.cli.asking import Watched
-from tui.cli.errors import NO_ANSWER, CommandError, NoAnswerError
+from tui.cli.asking import FailoverAddresses
+from tui.cli.errors import EXIT_UNREACHABLE, CommandError, NoAnswerError
 from tui.cli.status_text import status
 
 
 def test_another_node_is_asked_when_the_named_one_is_silent() -> None:
-    watched, up = Watched("n1"), {"n1", "n2"}
+    watched, up = FailoverAddresses("n1"), {"n1", "n2"}
     asked: list[str] = []
 
     def one(window: str) -> str:
@@ -25,19 +25,19 @@ def test_another_node_is_asked_when_the_named_one_is_silent() -> None:
             raise NoAnswerError(f"nobody at {window}")
         return window
 
-    watched.learn(["n1", "n2", "", "n3"])
-    assert watched.look(one) == "n1"
+    watched.add(["n1", "n2", "", "n3"])
+    assert watched.poll(one) == "n1"
     up.remove("n1")
-    assert watched.look(one) == "n2"
+    assert watched.poll(one) == "n2"
     asked.clear()
-    assert watched.look(one) == "n2"
+    assert watched.poll(one) == "n2"
     assert asked == ["n2"], "who hangs is not waited for each time"
     up.clear()
-    silent = watched.look(one)
+    silent = watched.poll(one)
     assert isinstance(silent, CommandError)
-    assert silent.code == NO_ANSWER
+    assert silent.code == EXIT_UNREACHABLE
     up.add("n1")
-    assert watched.look(one) == "n1"
+    assert watched.poll(one) == "n1"
 
 
 def test_the_watch_ends_with_ctrl_c_and_not_with_the_nodes(
@@ -59,7 +59,7 @@ def test_the_watch_ends_with_ctrl_c_and_not_with_the_nodes(
 
     monkeypatch.setattr(look, "cluster_view", cluster_view)
     monkeypatch.setattr(look, "wait_a_second", wait)
-    monkeypatch.setattr(Watched, "learn", lambda *_: None)
+    monkeypatch.setattr(FailoverAddresses, "add", lambda *_: None)
     with pytest.raises(KeyboardInterrupt):
         look.status(argparse.Namespace(address="n1", json=False, watch=True, wait=None))
     said = capsys.readouterr().out

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.api.http_client import HANGS, REFUSES
-from cluster.api.routes_rooms import rooms_shown
+from cluster.api.routes_rooms import describe_rooms
 from cluster.effects import ClusterRooms
 from cluster.inputs import DrainCommand
 from cluster.membership.members import NodeId
@@ -35,11 +35,11 @@ from tests.tui.story import (
     story,
     view_at,
 )
-from tui.cli.asking import ask
+from tui.cli.asking import send_request
 from tui.cli.errors import CommandError
-from tui.cli.flow_text import PipelineWatch, flows
+from tui.cli.flow_text import PipelineWatch, merge_flows
 from tui.cli.incidents_text import incidents, incidents_text
-from tui.cli.kv import KvAnswer, kv_notes
+from tui.cli.kv import KvResponse, kv_notes
 from tui.cli.places_text import (
     farewell_for,
     plan_for,
@@ -48,8 +48,8 @@ from tui.cli.places_text import (
     transfers_text,
 )
 from tui.cli.rooms_text import (
+    explain_missing_rooms,
     rooms_text,
-    why_no_rooms,
 )
 from tui.cli.status_text import status, status_text
 from tui.cli.windows import NodeRecords
@@ -67,8 +67,8 @@ def blocked_room() -> list[str]:
 
 
 def nodes_without_rooms() -> list[str]:
-    roll = rooms_shown(ClusterRooms((place("a"),), (), (N3,), (), (N1, N2)))
-    return [why_no_rooms(roll, "n99"), why_no_rooms(roll, "n3")]
+    roll = describe_rooms(ClusterRooms((place("a"),), (), (N3,), (), (N1, N2)))
+    return [explain_missing_rooms(roll, "n99"), explain_missing_rooms(roll, "n3")]
 
 
 def flow_text(last_stage: dict[str, Any] | None) -> list[str]:
@@ -78,7 +78,7 @@ def flow_text(last_stage: dict[str, Any] | None) -> list[str]:
         "n2": stage_reply(spec, "n2", 1, queue=57, limit=100),
         "n3": last_stage,
     }
-    return PipelineWatch().text(flows(replies), 1_000_000)
+    return PipelineWatch().text(merge_flows(replies), 1_000_000)
 
 
 def ended_flow() -> list[str]:
@@ -88,7 +88,7 @@ def ended_flow() -> list[str]:
         "n2": stage_reply(spec, "n2", 1, entered=900, left=800, refused=1_100),
         "n3": stage_reply(spec, "n3", 2, entered=800, left=800),
     }
-    return PipelineWatch().text(flows(replies), 1)
+    return PipelineWatch().text(merge_flows(replies), 1)
 
 
 def status_with(at: int, name: NodeId, **changes: Any) -> list[str]:
@@ -104,7 +104,7 @@ def restart_wait() -> list[str]:
 
 
 def write_notes(verb: str, siblings: int) -> list[str]:
-    return kv_notes(KvAnswer(verb, 200, "", "", json.dumps({"siblings": siblings}).encode()))
+    return kv_notes(KvResponse(verb, 200, "", "", json.dumps({"siblings": siblings}).encode()))
 
 
 def request_errors() -> list[str]:
@@ -113,10 +113,10 @@ def request_errors() -> list[str]:
         address = f"127.0.0.1:{stopped.getsockname()[1]}"
         for method in ("PUT", "GET"):
             with pytest.raises(CommandError) as failure:
-                ask(address, method, "/kv/k", b"v", patience_s=0.05)
+                send_request(address, method, "/kv/k", b"v", patience_s=0.05)
             messages.append(str(failure.value))
     with pytest.raises(CommandError) as failure:
-        ask(address, "GET", "/kv/k")
+        send_request(address, "GET", "/kv/k")
     return [*messages, str(failure.value)]
 
 
@@ -202,7 +202,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         ended_flow,
         ["quiz  shed: full queues refuse  FINISHED: 800 of 2,000 items processed, 1,100 refused"],
     ),
-    "flow-none": (lambda: PipelineWatch().text(flows({}), 1), ["No pipelines are running."]),
+    "flow-none": (lambda: PipelineWatch().text(merge_flows({}), 1), ["No pipelines are running."]),
     "incidents-none": (lambda: incidents_text(incidents_at(QUIET)), ["No incidents recorded."]),
     "incidents-open": (
         lambda: incidents_text(incidents_at(DEAD)),

@@ -38,7 +38,7 @@ async def subscribe(
 
 
 def publish(node: FakeNode, number: int) -> None:
-    node.listeners.hand(BroadcastItem("t", N1, 1, number, b"%d" % number, 0), 0)
+    node.listeners.deliver(BroadcastItem("t", N1, 1, number, b"%d" % number, 0), 0)
 
 
 def tls_settings(secure: bool, directory: Path) -> tuple[ssl.SSLContext | None, Any]:

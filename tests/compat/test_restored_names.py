@@ -24,7 +24,7 @@ from cluster.store import crdt
 from tests.compat.names import HERE, old
 from tests.compat.support import run_python
 from tui.commands import InjectFault, ShowNode
-from tui.fold.fold import fold, sentence
+from tui.fold.fold import describe_fact, fold
 from tui.scene import Scene
 from tui.view.model import ClusterView, NodeView
 
@@ -281,8 +281,8 @@ def test_old_commands_are_current_commands_and_still_match() -> None:
 def test_facts_are_folded_and_described_by_the_old_functions() -> None:
     began, lost = facts.TermBegan(4), facts.FactsLost(3)
     assert old("tui.folding.row:reigning")(NodeView("n1"), began).rule.term == 4
-    assert old("tui.judge.court.reigns:of_reigns")(began, "n1") == sentence(fact(began))
-    assert old("tui.judge.phrases:of_itself")(lost) == sentence(fact(lost))
+    assert old("tui.judge.court.reigns:of_reigns")(began, "n1") == describe_fact(fact(began))
+    assert old("tui.judge.phrases:of_itself")(lost) == describe_fact(fact(lost))
     court = old("tui.folding.court:attend")(ClusterView().court, fact(began), {})
     assert [reign.term for reign in court.reigns] == [4]
     draft = old("tui.folding.draft:Draft")(ClusterView())

@@ -21,7 +21,7 @@ from cluster.membership.members import NodeId
 from cluster.sim.manual_requests import ManualRequest, ReplicaQuery
 from cluster.sim.watch import ManualFault, Play, Setup, WatchAnswer, WatchOrder, WatchSession
 from tui.draw.frame import Frame
-from tui.export.files import moving_svg
+from tui.export.files import render_animated_svg
 from tui.fold.fold import fold
 from tui.key_operations import choose_node
 from tui.names import ScreenName
@@ -107,7 +107,7 @@ def comparison() -> CompareState:
     schedule = CompareState().chosen
     orders = (compare.ComparisonOrder(schedule, SEED, kind, 0) for kind in ARCHITECTURES)
     rows = [compare.play(order) for order in orders]
-    return CompareState(found={schedule: compare.gathered(schedule, SEED, 0, rows)})
+    return CompareState(found={schedule: compare.build_comparison(schedule, SEED, 0, rows)})
 
 
 def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
@@ -148,7 +148,7 @@ def screenshots() -> dict[str, Frame]:
 def main() -> None:
     for name, frame in screenshots().items():
         path = IMAGES / f"{name}.svg"
-        path.write_text(moving_svg([(0.0, frame)], "dark"), "utf-8")
+        path.write_text(render_animated_svg([(0.0, frame)], "dark"), "utf-8")
         print(f"Wrote {path.name}")
 
 

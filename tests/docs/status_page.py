@@ -78,10 +78,10 @@ If a node isn't reporting, the fields that only the node itself can supply are n
 
 def render() -> str:
     statuses = (
-        errors.FINE,
-        errors.NOT_FINE,
-        errors.WRONG_CALL,
-        errors.NO_ANSWER,
+        errors.EXIT_OK,
+        errors.EXIT_FAILURE,
+        errors.EXIT_USAGE,
+        errors.EXIT_UNREACHABLE,
         errors.INTERRUPTED,
     )
     return page(

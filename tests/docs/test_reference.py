@@ -26,7 +26,7 @@ from tests.docs.configuration_page import (
 from tests.docs.generate import GENERATORS, REFERENCE
 from tests.docs.http_errors import ERRORS
 from tests.docs.openapi import TEXT, served_operations
-from tui.cli.settings import OF_A_CLUSTER
+from tui.cli.settings import CLUSTER_KEYS
 
 ROOT = REFERENCE.parents[1]
 
@@ -105,7 +105,7 @@ def test_every_setting_and_environment_variable_is_documented() -> None:
     used = set(re.findall(r'"(MASTERLESS_[A-Z_]+)"', text))
     assert "MASTERLESS_TOKEN" in used
     assert used - {*VARIABLES, *INTERNAL_VARIABLES} == set()
-    assert set(CLUSTER_SETTINGS) == set(OF_A_CLUSTER)
+    assert set(CLUSTER_SETTINGS) == set(CLUSTER_KEYS)
 
 
 @pytest.mark.parametrize(

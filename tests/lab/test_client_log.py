@@ -16,7 +16,7 @@ async def test_a_load_that_lost_nothing_is_judged_to_have_lost_nothing() -> None
     await workload.pause()
     await workload.audit()
     await workload.stop()
-    evidence = workload.history.judged(
+    evidence = workload.history.to_run_history(
         siblings=False, until=max(op.ended for op in workload.history.operations.values())
     )
     found = measure(evidence)
@@ -39,7 +39,7 @@ async def test_what_the_audit_finds_missing_the_judge_calls_lost() -> None:
     board.values[hidden] = b"junk"
     audit = await workload.audit()
     await workload.stop()
-    found = measure(workload.history.judged(siblings=True, until=0))
+    found = measure(workload.history.to_run_history(siblings=True, until=0))
     assert sorted(loss.write.key for loss in found.lost) == sorted(audit.missing) == [lost, hidden]
     assert [(n.key, n.value) for n in found.nowhere] == [(hidden, "junk")]
 
@@ -56,7 +56,7 @@ async def test_refusals_fail_and_outcomes_nobody_knows_are_maybes() -> None:
     await workload.stop()
     total = workload.history.running.total
     assert (total.ok, total.maybe, total.failed) == (0, workload.maybe, workload.failed)
-    assert measure(workload.history.judged(siblings=True, until=0)).availability == 0
+    assert measure(workload.history.to_run_history(siblings=True, until=0)).availability == 0
 
 
 async def test_a_write_that_one_node_took_in_silence_and_another_acknowledged_may_happen_again() -> (
@@ -94,7 +94,7 @@ def test_past_its_bound_the_oldest_are_forgotten_and_nobody_is_accused_for_it() 
     log.end(log.ask("read", "k", 40), "ok", 45, ("a",))
     log.final = {"k": ("a",)}
     assert [op.value for op in log.operations.values()] == ["c", ""]
-    found = measure(log.judged(siblings=False, until=50))
+    found = measure(log.to_run_history(siblings=False, until=50))
     assert (found.lost_count, found.stale_count, found.nowhere_count) == (0, 0, 0)
     assert log.running.total.ok == 4
 

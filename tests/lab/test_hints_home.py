@@ -21,8 +21,8 @@ async def test_the_audit_waits_for_the_last_hint(monkeypatch: pytest.MonkeyPatch
         asked.append(window)
         return window == "n1:1" or asked.count(window) == 3
 
-    monkeypatch.setattr(cluster, "keeps_no_hints", keeps_no_hints)
-    assert await show.lab.hints_home()
+    monkeypatch.setattr(cluster, "has_no_hints", keeps_no_hints)
+    assert await show.lab.wait_for_hint_delivery()
     assert asked.count(Address("n2:1")) == 3
 
 
@@ -31,4 +31,4 @@ async def test_it_does_not_wait_for_ever(monkeypatch: pytest.MonkeyPatch) -> Non
     monkeypatch.setattr(cluster, "HINTS_WITHIN_NS", 100_000_000)
     monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.present)
     show.lab.nodes.new().window = Address("127.0.0.1:1")  # nobody is there
-    assert not await show.lab.hints_home()
+    assert not await show.lab.wait_for_hint_delivery()

@@ -26,14 +26,14 @@ def test_an_answer_of_unknown_outcome_may_be_there_and_an_acknowledged_one_must(
     ledger = AnswerLedger()
     ledger.attempted("k", b"A")
     ledger.acknowledged("k", b"A")
-    assert ledger.right("k") == {b"A"}
+    assert ledger.acceptable_values("k") == {b"A"}
     ledger.attempted("k", b"B")
-    assert ledger.right("k") == {b"A", b"B"}
+    assert ledger.acceptable_values("k") == {b"A", b"B"}
     ledger.attempted("k", b"C")
     ledger.acknowledged("k", b"C")
-    assert ledger.right("k") == {b"B", b"C"}
+    assert ledger.acceptable_values("k") == {b"B", b"C"}
     ledger.refused("k", b"B")
-    assert ledger.right("k") == {b"C"}
+    assert ledger.acceptable_values("k") == {b"C"}
     assert ledger.keys() == ["k"]
 
 

@@ -11,7 +11,7 @@ import pytest
 from cluster.lab.room_load import RoomPlayers, RoomsOptions
 from cluster.membership.members import NodeId
 from tests.real.stage import Stage, now, stage
-from tui.cli.asking import ask
+from tui.cli.asking import send_request
 from tui.status.rooms import check_rooms, home_of
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
@@ -44,8 +44,8 @@ def seen(on: Stage) -> dict[str, tuple[str, int]]:
 
 async def told(on: Stage) -> dict[str, tuple[str, int]]:
     """The same, as a node finds by asking all others now."""
-    window = next(iter(on.lab.windows().values()))
-    _, _, body = await asyncio.to_thread(ask, window, "GET", "/rooms")
+    window = next(iter(on.lab.http_addresses_by_node().values()))
+    _, _, body = await asyncio.to_thread(send_request, window, "GET", "/rooms")
     rows = json.loads(body)["rooms"]
     return {row["room"]: (row["node"], row["token"]["number"]) for row in rows}
 

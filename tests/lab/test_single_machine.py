@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.lab.cluster import copies_for
+from cluster.lab.cluster import replicas_for
 from cluster.lab.processes import NodeStart
 from cluster.membership.members import Address, NodeId
 
@@ -15,7 +15,7 @@ def test_one_node_is_told_to_keep_one_copy_so_that_it_confirms_its_writes_alone(
 ) -> None:
     here = Address("127.0.0.1:1")
     start = NodeStart(
-        NodeId("n1"), "data", "lab", "demo", here, here, replicas=copies_for(nodes)
+        NodeId("n1"), "data", "lab", "demo", here, here, replicas=replicas_for(nodes)
     ).command()
     told = int(start[start.index("--replicas") + 1]) if "--replicas" in start else 3
     assert told == copies

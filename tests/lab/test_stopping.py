@@ -26,5 +26,5 @@ async def test_a_lab_that_was_stopped_starts_nothing_any_more() -> None:
     await lab.stop()
     with raises_kind(LabError, "lab-stopped"):
         await lab.start()
-    assert not lab.windows()
+    assert not lab.http_addresses_by_node()
     assert not lab.root.exists()

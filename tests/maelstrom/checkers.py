@@ -11,7 +11,7 @@ from typing import cast
 
 from msgspec import Struct, field
 
-from cluster.analysis.exports import JepsenOp, pairs
+from cluster.analysis.exports import JepsenOp, pair_with_completions
 
 
 class Verdict(Struct):
@@ -57,7 +57,7 @@ def set_full(history: list[JepsenOp], add: str = "add") -> Verdict:
     elements: dict[object, Element] = {}
     duplicated: Counter[object] = Counter()
     unexpected: set[object] = set()
-    for begun, ended in sorted(pairs(history), key=lambda pair: _end(pair[1])):
+    for begun, ended in sorted(pair_with_completions(history), key=lambda pair: _end(pair[1])):
         if begun.f == add:
             element = elements.setdefault(frozen(begun.value), Element())
             if ended is not None and ended.kind == "ok" and element.known is None:
@@ -123,7 +123,11 @@ def _judged(
 
 def everywhere(history: list[JepsenOp], add: str = "add") -> Verdict:
     """Every acknowledged element is in every final read (stricter than `set_full` needs to be)."""
-    done = {frozen(b.value) for b, e in pairs(history) if b.f == add and e and e.kind == "ok"}
+    done = {
+        frozen(b.value)
+        for b, e in pair_with_completions(history)
+        if b.f == add and e and e.kind == "ok"
+    }
     reads = [op for op in history if op.f == "read" and op.final and op.kind == "ok"]
     missing = {
         op.process: sorted(map(str, done - set(map(frozen, cast("list[object]", op.value)))))
@@ -146,7 +150,7 @@ def echo(history: list[JepsenOp]) -> Verdict:
     """Everybody got back what they sent."""
     wrong = [
         (begun.value, ended.value)
-        for begun, ended in pairs(history)
+        for begun, ended in pair_with_completions(history)
         if begun.f == "echo" and ended and ended.kind == "ok" and begun.value != ended.value
     ]
     done = sum(1 for op in history if op.f == "echo" and op.kind == "ok")
@@ -162,7 +166,7 @@ def counter(history: list[JepsenOp]) -> Verdict:
     acceptable = {known}
     errors: list[object] = []
     low = high = 0
-    for begun, ended in pairs(history):
+    for begun, ended in pair_with_completions(history):
         if begun.f == "add" and (ended is None or ended.kind == "info"):
             acceptable |= {total + cast("int", begun.value) for total in acceptable}
     for op in history:
@@ -186,7 +190,7 @@ def counter(history: list[JepsenOp]) -> Verdict:
 
 def availability(history: list[JepsenOp]) -> Verdict:
     """Total availability: every operation on a running node succeeded."""
-    ends = Counter(ended.kind if ended else "open" for _, ended in pairs(history))
+    ends = Counter(ended.kind if ended else "open" for _, ended in pair_with_completions(history))
     failed = [
         (op.f, op.kind, op.value) for op in history if op.kind in ("fail", "info") and not op.final
     ]

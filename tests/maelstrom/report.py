@@ -7,7 +7,7 @@ from typing import cast
 
 from msgspec import Struct
 
-from cluster.analysis.exports import pairs
+from cluster.analysis.exports import pair_with_completions
 from tests.maelstrom import checkers
 from tests.maelstrom.checkers import Verdict
 from tests.maelstrom.runner import Options, Runner
@@ -65,7 +65,7 @@ def lines(runner: Runner, result: Result, options: Options, given: bool) -> list
     told = [f"seed {options.seed}: {options.nodes} nodes, {options.rate:g} operations/s"]
     told[0] += f" for {options.seconds:g} s, {options.latency_ms} ms {options.distribution}"
     told[0] += f", {runner.partitions} partitions" if options.partition else ""
-    by = Counter((b.f, e.kind if e else "open") for b, e in pairs(runner.history))
+    by = Counter((b.f, e.kind if e else "open") for b, e in pair_with_completions(runner.history))
     told += [f"  {f:<10} {kind:<5} {count:>6,}" for (f, kind), count in sorted(by.items())]
     told.append(
         f"  messages between nodes {runner.server_messages:,}"

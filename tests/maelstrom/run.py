@@ -24,7 +24,7 @@ from tests.maelstrom.report import judge, lines
 from tests.maelstrom.runner import Options
 from tests.maelstrom.topologies import KINDS
 from tests.maelstrom.virtual import run
-from tui.cli.argument_types import milliseconds, new_file, new_folder
+from tui.cli.argument_types import milliseconds, writable_directory, writable_file
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -86,13 +86,13 @@ def arguments() -> argparse.ArgumentParser:
     add("--real", action="store_true", help="real processes instead of virtual time")
     add(
         "--elle",
-        type=new_folder,
+        type=writable_directory,
         metavar="DIR",
         help="write the history there, as elle-cli reads it",
     )
     add(
         "--shiviz",
-        type=new_file,
+        type=writable_file,
         metavar="FILE",
         help="write the traced messages, as ShiViz reads them",
     )

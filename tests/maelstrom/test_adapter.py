@@ -24,7 +24,7 @@ class Talk:
         self.msg_id = 0
 
     def raw(self, data: bytes) -> list[dict[str, Any]]:
-        return [msgspec.json.decode(line) for line in self.adapter.take(data, self.now)]
+        return [msgspec.json.decode(line) for line in self.adapter.handle_line(data, self.now)]
 
     def ask(self, **body: object) -> dict[str, Any]:
         self.msg_id += 1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-from cluster.analysis.exports import JepsenOp, pairs
+from cluster.analysis.exports import JepsenOp, pair_with_completions
 from tests.maelstrom import checkers
 from tests.maelstrom.checkers import Verdict
 
@@ -33,7 +33,7 @@ def note(verdict: Verdict, name: str) -> Any:
 def test_an_operation_is_paired_with_its_end_and_the_unended_with_none() -> None:
     told = history((0, "invoke", "read", None, 0), (1, "invoke", "read", None, 1))
     told += [JepsenOp(2, 0, "ok", "read", [], 2_000)]
-    assert pairs(told) == [(told[0], told[2]), (told[1], None)]
+    assert pair_with_completions(told) == [(told[0], told[2]), (told[1], None)]
 
 
 def test_an_element_seen_by_every_later_read_is_stable_at_once() -> None:

@@ -46,7 +46,7 @@ class VirtualNode:
         self._due = 0
 
     def take(self, line: bytes) -> None:
-        self._wrote(self._adapter.take(line, self._clock.now()))
+        self._wrote(self._adapter.handle_line(line, self._clock.now()))
 
     def _tick(self, due: int) -> None:
         if due == self._due:

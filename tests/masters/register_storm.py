@@ -129,9 +129,9 @@ class Storm:
     def run(self) -> None:
         """The storm, the heal, and what is left."""
         world = self.world
-        self.faults.found(list(FOUNDERS))
+        self.faults.start_initial_nodes(list(FOUNDERS))
         world.run(world.now + 3 * SECOND)
-        self.faults.play()
+        self.faults.schedule_episodes()
         for client in range(CLIENTS):
             self._next(client, world.random.stream(f"client/{client}"))
         world.run(world.now + self.lasting_us)

@@ -91,7 +91,7 @@ class Mastered:
         """What is on a node's disk."""
         disk = self.world.host(name).disk
         found: dict[bytes, str] = {}
-        for partition, key in disk.places():
+        for partition, key in disk.record_keys():
             record = disk.record(partition, key)
             if record is not None:
                 found[key] = repr(record.versions)

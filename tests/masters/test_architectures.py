@@ -421,7 +421,7 @@ def test_a_damaged_record_is_never_answered_as_absent_and_comes_back(name: str) 
     for number in range(6):
         assert them.put("n2", f"k{number}", "v") == "ok"
     disk = them.world.host(name).disk
-    for partition, key in disk.places():
+    for partition, key in disk.record_keys():
         disk.rot(partition, key)
     answers = [them.get("n4", f"k{number}") for number in range(6)]
     assert set(answers) <= {"v", "!no master", "!not the master", "!no answer"}

@@ -95,8 +95,8 @@ def test_a_master_that_commits_alone_is_found(monkeypatch: pytest.MonkeyPatch) -
         self._enough = bool
         stored(self, number, holder)
 
-    stored = MasterWrites.stored
-    monkeypatch.setattr(MasterWrites, "stored", alone)
+    stored = MasterWrites.on_persisted
+    monkeypatch.setattr(MasterWrites, "on_persisted", alone)
     assert seen_within(5, first=2)
 
 

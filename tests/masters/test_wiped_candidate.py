@@ -22,8 +22,10 @@ def test_a_master_with_an_empty_disk_asks_a_majority_of_others(
     them.heal()
     them.start(old)
     candidate = getattr(them.node(old).policy, "_election")  # noqa: B009
-    rehearse = Election.rehearse
-    monkeypatch.setattr(Election, "rehearse", lambda self: self is candidate and rehearse(self))
+    rehearse = Election.start_pre_vote
+    monkeypatch.setattr(
+        Election, "start_pre_vote", lambda self: self is candidate and rehearse(self)
+    )
     assert them.until(lambda: them.rule(old).master == old), "it is elected"
     for name in (has, also_has):
         them.world.network.cut(name, old, both=False)
@@ -48,8 +50,8 @@ def test_a_new_disk_whose_vote_comes_late_is_no_part_of_the_majority(
     them.heal()
     them.start(wiped)
     stands = getattr(them.node(candidate).policy, "_election")  # noqa: B009
-    rehearse = Election.rehearse
-    monkeypatch.setattr(Election, "rehearse", lambda self: self is stands and rehearse(self))
+    rehearse = Election.start_pre_vote
+    monkeypatch.setattr(Election, "start_pre_vote", lambda self: self is stands and rehearse(self))
     them.world.network.slow(wiped, candidate, 50_000)
     assert them.until(lambda: them.rule(candidate).master == candidate), "it is elected"
     them.world.network.cut(has, candidate, both=False)

@@ -198,7 +198,7 @@ def test_newcomers_take_the_place_of_members_that_have_left(
     one.hear(packet("n2", Gossip(), replace(claim("n3", MemberState.LEFT), draining=True)))
     one.hear(packet("n2", Gossip(), claim("n4", MemberState.LEFT)))
     assert not met("n6"), "somebody may not have heard yet that n3 has left"
-    one.now += membership.LEFT_FOR_US
+    one.now += membership.LEFT_RETENTION_US
     assert met("n6")
     assert not met("n7"), "n4 may still hold what nobody else has"
     assert NodeId("n3") not in one.node.members.claims

@@ -34,9 +34,9 @@ def test_every_list_is_what_counting_afresh_gives(changes: list[Claim]) -> None:
         for worst in MemberState:
             assert roster.others(worst) == tuple(n for n in others if held[n].state <= worst)
         gone = (MemberState.DEAD, MemberState.REMOVED)
-        assert roster.gone() == tuple(n for n in others if held[n].state in gone)
+        assert roster.dead_members() == tuple(n for n in others if held[n].state in gone)
         assert roster.ring_members() == tuple(n for n in sorted(held) if held[n].on_ring)
-        assert roster.whole() == tuple(held[n] for n in sorted(held))
+        assert roster.all_claims() == tuple(held[n] for n in sorted(held))
 
 
 @given(st.lists(claims, max_size=20), st.lists(claims, max_size=20))
@@ -46,7 +46,7 @@ def test_digests_are_equal_exactly_when_beliefs_are(a: list[Claim], b: list[Clai
         one.put(change)
     for change in b + a:
         two.put(change)
-    same = [c.order for c in one.whole()] == [c.order for c in two.whole()]
+    same = [c.order for c in one.all_claims()] == [c.order for c in two.all_claims()]
     assert (one.digest() == two.digest()) is (same and len(one.claims) == len(two.claims))
 
 

@@ -10,7 +10,7 @@ from cluster.sim.world import World
 
 def test_older_copy_is_detected_after_its_count_has_overtaken_the_original() -> None:
     world = World(1, DEMO)
-    SimulatedCluster(world).found(3)
+    SimulatedCluster(world).start_initial_nodes(3)
 
     def write(count: int) -> None:
         for number in range(count):

@@ -20,7 +20,7 @@ async def test_a_node_that_joins_later_asks_the_same_master(kind: ArchitectureNa
         await show.lab.add()
         await show.until(lambda: len(masters(show)) == 4, "the fourth knows a master")
         assert masters(show) == dict.fromkeys(show.lab.nodes.names(), "n1")
-        assert await show.lab.serving()
+        assert await show.lab.wait_until_serving()
         await show.answers(40)
         assert not (await show.quiz.audit(50)).unreadable
 
@@ -35,7 +35,7 @@ async def test_without_its_fixed_master_nothing_is_acknowledged(kind: Architectu
         assert len(show.lab.nodes.running()) == 2
         await show.lab.undo()
         await show.answers(20)
-        await show.lab.serving()
+        await show.lab.wait_until_serving()
         assert not (await show.quiz.audit(50)).unreadable
 
 
@@ -52,7 +52,7 @@ async def test_failover_hands_over_and_majority_elects_when_the_master_dies() ->
             )
             await show.answers(40)
             await show.lab.undo()
-            assert await show.lab.serving()
+            assert await show.lab.wait_until_serving()
             if kind == "majority":
                 assert not (await show.quiz.audit(50)).unreadable
 

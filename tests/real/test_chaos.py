@@ -111,7 +111,7 @@ async def _whole(on: Stage, after: str, since: int) -> None:
 async def _unequal(on: Stage, since: int) -> list[str]:
     """Pairs whose hash trees were not found equal since then, as each says itself."""
     found: list[str] = []
-    for name, window in on.lab.windows().items():
+    for name, window in on.lab.http_addresses_by_node().items():
         async with HttpApiClient(window) as client:
             _, said = await client.snapshot()
         found += [
@@ -147,7 +147,7 @@ async def _judge(on: Stage, counting: Counting) -> None:
 async def _hints(on: Stage) -> int:
     """Writes kept for others, as each node says when asked."""
     kept = 0
-    for window in on.lab.windows().values():
+    for window in on.lab.http_addresses_by_node().values():
         async with HttpApiClient(window) as client:
             _, said = await client.snapshot()
         kept += sum(depth.count for depth in said.hints)

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from cluster.config import SECOND, ArchitectureName
 from cluster.experiments.compare import ComparisonOrder
 from cluster.experiments.compare_real import RealComparison
-from cluster.experiments.compare_record import ArchitectureResult, broken_by
+from cluster.experiments.compare_record import ArchitectureResult, result_violations
 from cluster.experiments.compare_schedules import plan
 from cluster.lab.lab_facts import LabError
 from cluster.sim.faults import Episode
@@ -58,7 +58,7 @@ async def test_a_real_split_costs_majority_its_answers_and_neither_of_them_a_wri
     architecture: ArchitectureName,
 ) -> None:
     found = await row(ComparisonOrder("split-2-3", 1, architecture))
-    assert broken_by(found) == []
+    assert result_violations(found) == []
     mute = [each.node for each in found.asked if not each.ok]
     assert len(mute) == (2 if architecture == "majority" else 0)
 

@@ -26,7 +26,7 @@ async def nothing_lost(on: Stage) -> None:
     answers, and two owners that do not have it yet are a quorum too.
     """
     await on.quiz.pause()
-    assert await on.lab.hints_home(), "hints drain to zero"
+    assert await on.lab.wait_for_hint_delivery(), "hints drain to zero"
     audit = await on.quiz.audit()
     assert audit.unreadable == ()
     assert audit.asked == on.quiz.acknowledged >= 40

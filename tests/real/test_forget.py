@@ -15,7 +15,7 @@ N1, N4 = NodeId("n1"), NodeId("n4")
 
 @pytest.mark.slow
 async def test_a_forgotten_node_leaves_the_screen_and_returns_only_as_new() -> None:
-    async with stage(4) as play, HttpApiClient(play.lab.windows()[N1]) as n1:
+    async with stage(4) as play, HttpApiClient(play.lab.http_addresses_by_node()[N1]) as n1:
         with pytest.raises(HttpApiError, match="n4") as rejected:
             await n1.forget(N4)
         assert rejected.value.status == 409

@@ -17,7 +17,7 @@ from shutil import which
 import pytest
 import yaml
 
-from cluster.__main__ import NodeOptions, add_arguments, options_from
+from cluster.__main__ import NodeOptions, add_arguments, options_from_args
 from cluster.membership.members import Address
 from tests.real.hosts import STARTED_WITHIN_S, Clients, Hosts, needs_hosts, until_whole
 
@@ -178,7 +178,7 @@ def options(command: str) -> NodeOptions:
     add_arguments(parser)
     program, _, words = command.partition(" node ")
     assert program.endswith("masterless")
-    return options_from(parser.parse_args(words.split()))
+    return options_from_args(parser.parse_args(words.split()))
 
 
 def test_nodes_understand_what_compose_and_kubernetes_start_them_with() -> None:

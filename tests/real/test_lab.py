@@ -58,7 +58,7 @@ async def test_undo_brings_a_killed_node_back_as_itself(rig: Rig) -> None:
     slot = rig.lab.nodes.get(N2)
     before = rig.lab.nodes.process(N2).ready
     assert str(before.pid) in await rig.lab.kill(N2)
-    assert rig.lab.windows().keys() == {N1}
+    assert rig.lab.http_addresses_by_node().keys() == {N1}
     assert N2 in rig.lab.can_undo()
     await rig.lab.undo()
     after = rig.lab.nodes.process(N2).ready
@@ -157,7 +157,7 @@ async def test_a_show_can_be_stopped_before_while_and_after_it_starts() -> None:
     await show.start()
     await show.stop()
     await show.stop()
-    assert show.windows() == {}
+    assert show.http_addresses_by_node() == {}
     assert not show.lab.root.exists()
     running = [f.payload.pid for f in facts if isinstance(f.payload, ProcessObserved)]
     assert all(is_gone(pid) for pid in running if pid)

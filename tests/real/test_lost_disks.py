@@ -27,19 +27,19 @@ async def start(on: Stage) -> None:
 
 
 async def found(on: Stage) -> int:
-    async with HttpApiClient(on.lab.windows()[N1]) as client:
+    async with HttpApiClient(on.lab.http_addresses_by_node()[N1]) as client:
         return sum([(await client.get(key)).status == 200 for key in KEYS])
 
 
 async def test_keys_return_with_the_disks_that_were_not_mounted() -> None:
     async with stage(3) as on:
-        async with HttpApiClient(on.lab.windows()[N1]) as client:
+        async with HttpApiClient(on.lab.http_addresses_by_node()[N1]) as client:
             assert {(await client.put(key, b"v")).status for key in KEYS} == {201}
         await on.quiz.stop()
         places = [on.lab.nodes.get(name).data for name in (N2, N3)]
         for place in places:
             place.rename(place.with_name(f"{place.name}-away"))
-        async with HttpApiClient(on.lab.windows()[N1]) as client:
+        async with HttpApiClient(on.lab.http_addresses_by_node()[N1]) as client:
             assert (await client.put("late", b"v")).status == 503, "two of three disks are gone"
         await on.until(
             lambda: str(places[1]) in on.view.nodes[N3].refusal, "n3 to say why it refuses"

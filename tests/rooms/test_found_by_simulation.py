@@ -139,7 +139,7 @@ def test_a_claim_is_above_the_token_that_its_asker_has_seen() -> None:
     assert home is not None
     seen = Token(7, NodeId("n9"), 1)
     open_it = RoomRequest("room-7", "open")
-    show.world.node(home).rooms.heard(RoomAsk(1, open_it, seen), NodeId(asker))
+    show.world.node(home).rooms.on_message(RoomAsk(1, open_it, seen), NodeId(asker))
     show.world.until(lambda: show.settled("room-7"), 5, "it serves")
     assert show.token("room-7") > seen
 
@@ -158,7 +158,7 @@ def test_a_call_sent_twice_is_not_called_undone_because_one_copy_was() -> None:
     ((number, call),) = getattr(rooms.router, "_calls").items()  # noqa: B009
     show.world.until(lambda: call.doubted, 5, "its home is given up, and it is asked again")
     full = Refusal(503, "mailbox full", "not done: 4 messages wait in room-7, try again later")
-    rooms.heard(RoomAnswer(number, full), home)
+    rooms.on_message(RoomAnswer(number, full), home)
     show.world.until(lambda: asked in show.world.replies, 1, "it is answered")
     answer = show.world.replies[asked]
     assert isinstance(answer, Refusal)

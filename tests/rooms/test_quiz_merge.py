@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from msgspec import Struct
 
 from cluster.rooms.behaviour import CallbackContext
-from cluster.rooms.quiz import REMEMBERED, Quiz, QuizBehaviour
+from cluster.rooms.quiz import REMEMBERED_QUESTIONS, Quiz, QuizBehaviour
 
 QUIZ = QuizBehaviour()
 SIDES = 3
@@ -125,7 +125,7 @@ def test_a_quiz_comes_back_from_its_bytes_as_it_was(
 ) -> None:
     for state in play(history).states:
         assert QUIZ.restored(QUIZ.checkpoint(state)) == state
-        assert len(state.given) <= REMEMBERED
+        assert len(state.given) <= REMEMBERED_QUESTIONS
 
 
 @given(histories)

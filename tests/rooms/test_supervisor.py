@@ -157,33 +157,33 @@ def test_nobody_is_given_up_while_another_has_crashed_more_often_in_the_window(
 
 def test_an_heir_hands_over_what_a_crashed_process_left_and_keeps_nothing() -> None:
     heirs = StateHeirs[str](CONFIG)
-    assert heirs.handed("room-7") is None
-    assert heirs.left("room-7", FIRST, "state")
-    assert heirs.handed("room-7") == InheritedState(FIRST, "state")
-    assert heirs.handed("room-7") is None
+    assert heirs.take_state("room-7") is None
+    assert heirs.store_state("room-7", FIRST, "state")
+    assert heirs.take_state("room-7") == InheritedState(FIRST, "state")
+    assert heirs.take_state("room-7") is None
 
 
 def test_an_heir_takes_the_table_of_the_later_process_only() -> None:
     heirs = StateHeirs[str](CONFIG)
-    assert heirs.left("room-7", SECOND_LIFE, "later")
-    assert not heirs.left("room-7", FIRST, "earlier")
-    assert heirs.left("room-7", SECOND_LIFE, "same process, crashed again")
-    assert heirs.handed("room-7") == InheritedState(SECOND_LIFE, "same process, crashed again")
+    assert heirs.store_state("room-7", SECOND_LIFE, "later")
+    assert not heirs.store_state("room-7", FIRST, "earlier")
+    assert heirs.store_state("room-7", SECOND_LIFE, "same process, crashed again")
+    assert heirs.take_state("room-7") == InheritedState(SECOND_LIFE, "same process, crashed again")
 
 
 def test_an_heir_forgets_a_room_that_lives_elsewhere() -> None:
     heirs = StateHeirs[str](CONFIG)
-    heirs.left("room-7", FIRST, "state")
+    heirs.store_state("room-7", FIRST, "state")
     heirs.forget("room-7")
     heirs.forget("room-8")
-    assert heirs.handed("room-7") is None
+    assert heirs.take_state("room-7") is None
     assert len(heirs) == 0
 
 
 def test_an_heir_has_place_for_as_many_rooms_as_the_node() -> None:
     heirs = StateHeirs[str](replace(CONFIG, rooms_max=2))
-    assert heirs.left("a", FIRST, "a")
-    assert heirs.left("b", FIRST, "b")
-    assert not heirs.left("c", FIRST, "c")
-    assert heirs.left("a", SECOND_LIFE, "a again")
+    assert heirs.store_state("a", FIRST, "a")
+    assert heirs.store_state("b", FIRST, "b")
+    assert not heirs.store_state("c", FIRST, "c")
+    assert heirs.store_state("a", SECOND_LIFE, "a again")
     assert len(heirs) == 2

@@ -54,7 +54,7 @@ class Exchange:
         self.bytes_in += sum(each.size for each in packets)
 
     def datagram_from(self, name: NodeId, source: Address) -> None:
-        self.links.heard_beside(name, source)
+        self.links.on_peer_datagram(name, source)
 
     def rejected(self, reason: DropReason, peer: str, detail: str) -> None:
         assert detail

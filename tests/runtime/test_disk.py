@@ -19,7 +19,7 @@ from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, P
 from cluster.membership.members import NodeId
 from cluster.runtime import clock
 from cluster.runtime import disk as store_module
-from cluster.runtime.datadir import StoreError, in_use, may_grow
+from cluster.runtime.datadir import StoreError, can_file_grow, describe_lock_conflict
 from cluster.runtime.disk import Later, Store
 from cluster.store.versions import Record, Sibling, Versions, position
 from tests.runtime.failures import raises_kind
@@ -129,8 +129,8 @@ async def test_after_a_crowded_commit_more_writes_gather_for_the_next(disk: Disk
 async def test_reads_show_the_last_write_whether_it_is_kept_in_memory_or_not(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(store_module, "KEPT_MAX", 2)
-    monkeypatch.setattr(store_module, "KEPT_BYTES_MAX", 5)
+    monkeypatch.setattr(store_module, "CACHE_RECORDS_MAX", 2)
+    monkeypatch.setattr(store_module, "CACHE_VALUE_BYTES_MAX", 5)
     disk.start()
     for token, value in enumerate((b"short", b"a long one", b"last"), 1):
         await disk.write(token, *(put(b"%d" % number, value) for number in range(5)))
@@ -299,7 +299,7 @@ async def test_nothing_is_written_to_a_directory_that_is_gone_until_it_is_back(
 ) -> None:
     disk.start()
     await disk.write(1, put(b"k", b"old"))
-    monkeypatch.setattr(store_module, "LOOK_US", -1)
+    monkeypatch.setattr(store_module, "FILE_CHECK_INTERVAL_US", -1)
     away = disk.path.with_name("away")
     disk.path.rename(away)
     assert str(disk.path) in disk.store.trouble
@@ -326,7 +326,7 @@ async def test_a_disk_that_refused_a_write_is_asked_again_though_nobody_writes(
     with no_room(disk):
         disk.store.persist(2, (put(b"big", b"x" * 900_000),))
         await soon(lambda: disk.refused)
-        assert not may_grow(disk.path / "data.mdb", 900_000)
+        assert not can_file_grow(disk.path / "data.mdb", 900_000)
         assert disk.store.trouble
     monkeypatch.setattr(store_module, "PROBE_US", -1)
     await soon(lambda: not disk.store.trouble)
@@ -350,7 +350,7 @@ async def test_a_disk_that_refused_a_write_is_well_again_once_it_takes_one_as_la
     await disk.write(4, put(b"big", b"x" * 900_000))
     assert disk.store.trouble == ""
     await refuse(5)
-    monkeypatch.setattr(store_module, "QUIET_US", -1)
+    monkeypatch.setattr(store_module, "WRITE_ERROR_EXPIRY_US", -1)
     await disk.write(6, put(b"k", b"newer"))
     assert disk.store.trouble == ""
 
@@ -414,7 +414,7 @@ def test_a_directory_known_as_an_older_copy_is_refused_until_somebody_decides(
     tmp_path: Path,
 ) -> None:
     store = Store(tmp_path, "n1", "test", 64)
-    store.retire()
+    store.mark_stale()
     store.close()
     with raises_kind(StoreError, "older-copy", "n1", "--data"):
         Store(tmp_path, "n1", "test", 64)
@@ -434,7 +434,7 @@ def test_epochs_rise_from_boot_to_boot(tmp_path: Path) -> None:
 def test_who_had_a_later_life_elsewhere_begins_after_it_next_time(tmp_path: Path) -> None:
     store = Store(tmp_path, "n1", "test", 64)
     later = store.epoch + 30 * 86_400_000
-    store.begin_after(later)
+    store.raise_epoch(later)
     store.close()
     again = Store(tmp_path, "n1", "test", 64)
     assert again.epoch == later + 1
@@ -481,9 +481,9 @@ def test_a_directory_in_use_is_refused_and_says_by_whom(tmp_path: Path) -> None:
     store = Store(tmp_path, "n1", "test", 64)
     with raises_kind(StoreError, "directory-in-use", os.getpid()):
         Store(tmp_path, "n1", "test", 64)
-    assert f" {os.getpid()};" in in_use(tmp_path)
+    assert f" {os.getpid()};" in describe_lock_conflict(tmp_path)
     store.close()
-    assert in_use(tmp_path) == in_use(tmp_path / "new") == ""
+    assert describe_lock_conflict(tmp_path) == describe_lock_conflict(tmp_path / "new") == ""
 
 
 def test_a_path_that_cannot_be_a_directory_is_one_sentence(tmp_path: Path) -> None:
@@ -605,7 +605,7 @@ async def test_a_record_kept_in_memory_is_read_anew_once_damage_is_found(disk: D
 async def test_a_damaged_page_takes_only_its_own_records(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(store_module, "KEPT_BYTES_MAX", -1)  # nothing is kept in memory
+    monkeypatch.setattr(store_module, "CACHE_VALUE_BYTES_MAX", -1)  # nothing is kept in memory
     disk.start()
     await disk.write(1, *(put(b"%d" % number, b"value %d." % number) for number in range(500)))
     file = disk.path / "data.mdb"

@@ -150,7 +150,7 @@ async def test_many_cancelled_timers_are_forgotten(tmp_path: Path) -> None:
         for number in range(10_000):
             timers.set((str(number),), clock.now() + 10**9)
             timers.cancel((str(number),))
-        assert timers.held < 1_000
+        assert timers.heap_size < 1_000
 
 
 async def test_the_process_is_measured_just_before_each_pulse(tmp_path: Path) -> None:

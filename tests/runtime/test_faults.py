@@ -135,7 +135,7 @@ def test_loss_takes_the_asked_share_and_the_same_one_for_the_same_seed() -> None
     for _ in range(2):
         faults = TransportFaults(Random(3))
         faults.apply(TransportFault("loss", (N2,), fraction=0.25))
-        lots.append([faults.loses(N2, NOWHERE) for _ in range(2_000)])
+        lots.append([faults.should_drop(N2, NOWHERE) for _ in range(2_000)])
     assert lots[0] == lots[1]
     assert 0.2 < sum(lots[0]) / 2_000 < 0.3
 
@@ -143,8 +143,8 @@ def test_loss_takes_the_asked_share_and_the_same_one_for_the_same_seed() -> None
 def test_loss_only_delays_a_stream() -> None:
     faults = TransportFaults(Random(3))
     faults.apply(TransportFault("loss", fraction=1.0))
-    assert faults.hold_up_us(N2, NOWHERE, stream=True) == 200_000 * (2**6 - 1)
-    assert faults.hold_up_us(N2, NOWHERE, stream=False) == 0
+    assert faults.delay_for_packet_us(N2, NOWHERE, stream=True) == 200_000 * (2**6 - 1)
+    assert faults.delay_for_packet_us(N2, NOWHERE, stream=False) == 0
 
 
 def test_healing_says_what_ended_and_for_whom() -> None:

@@ -228,7 +228,7 @@ async def test_a_stranger_that_does_not_introduce_itself_is_hung_up_on(
 
 
 async def test_a_silent_stranger_is_hung_up_on(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(transport, "STRANGER_S", 0.05)
+    monkeypatch.setattr(transport, "IDENTIFY_TIMEOUT_S", 0.05)
     async with exchanges("n1") as (a,):
         reader, writer = await raw(a.address)
         assert await reader.read() == b""
@@ -291,8 +291,8 @@ def test_both_ports_have_the_same_number() -> None:
 @pytest.fixture
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     """Answers are due, and missed, in hundredths of a second."""
-    monkeypatch.setattr(transport, "ANSWER_S", 0.02)
-    monkeypatch.setattr(transport, "SILENT_US", 200_000)
+    monkeypatch.setattr(transport, "KEEPALIVE_INTERVAL_S", 0.02)
+    monkeypatch.setattr(transport, "RESPONSE_TIMEOUT_US", 200_000)
 
 
 class SilentPeer:

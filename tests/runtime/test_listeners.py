@@ -25,7 +25,7 @@ class Hall:
 
     def say(self, *numbers: int, to: int = 0) -> None:
         for number in numbers:
-            self.listeners.hand(item(number), to)
+            self.listeners.deliver(item(number), to)
 
 
 async def numbers(listener: TopicListener) -> list[int]:
@@ -44,7 +44,7 @@ async def test_everybody_who_listens_to_a_topic_gets_its_messages_in_order() -> 
     reading = asyncio.create_task(other.read())
     await asyncio.sleep(0)
     assert not reading.done()
-    hall.listeners.hand(item(9, "else"), 0)
+    hall.listeners.deliver(item(9, "else"), 0)
     assert (await reading)[1] == [item(9, "else")]
 
 
@@ -90,8 +90,8 @@ async def test_what_waits_is_bounded_in_bytes_too_and_the_newest_always_stays() 
     hall = Hall(listener_bytes_max=100, listener_patience_us=0)
     slow, _ = hall.listeners.open("news")
     for number in range(1, 6):
-        hall.listeners.hand(item(number, size=40), 0)
-    hall.listeners.hand(item(6, size=1_000), 0)
+        hall.listeners.deliver(item(number, size=40), 0)
+    hall.listeners.deliver(item(6, size=1_000), 0)
     assert await slow.read() == (5, [item(6, size=1_000)])
 
 
@@ -114,7 +114,7 @@ async def test_the_end_of_the_node_ends_all_reading_after_what_waits() -> None:
     idle, _ = hall.listeners.open("news")
     reading = asyncio.create_task(idle.read())
     await asyncio.sleep(0)
-    hall.listeners.hand(item(1), 1)
+    hall.listeners.deliver(item(1), 1)
     hall.listeners.end()
     assert await reading == (0, [])
     assert await numbers(listener) == [1]

@@ -11,7 +11,7 @@ from cluster.inputs import NamesChanged
 from cluster.membership.members import Address
 from cluster.runtime import names
 from cluster.runtime.addresses import BindError, format_address
-from cluster.runtime.names import follow_names, own_addresses, told_names
+from cluster.runtime.names import advertised_names, follow_names, resolve_own_addresses
 from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
 
@@ -33,7 +33,7 @@ INSIDE, WINDOW = Address("10.0.0.2:7400"), Address("10.0.0.2:7500")
 def test_others_are_told_where_they_reach_a_node(
     gossip: Address, window: Address, advertise: str, advertise_window: str, told: tuple[str, str]
 ) -> None:
-    found = told_names(gossip, window, advertise, advertise_window, ())
+    found = advertised_names(gossip, window, advertise, advertise_window, ())
     assert (found.gossip, found.window) == told
 
 
@@ -57,7 +57,7 @@ async def test_a_name_that_stands_for_other_addresses_is_news_and_one_that_is_lo
 ) -> None:
     service = NameService(monkeypatch, me=("10.0.0.1",), all=("10.0.0.2", "10.0.0.1"))
     told = names.Names("me:1", "me:2", ("all:1",))
-    first = await own_addresses(told, pytest.fail)
+    first = await resolve_own_addresses(told, pytest.fail)
     assert first == NamesChanged(
         (Address("10.0.0.1:1"), Address("10.0.0.2:1")), Address("10.0.0.1:1"), Address("10.0.0.1:2")
     )
@@ -79,7 +79,9 @@ async def test_a_node_waits_for_its_own_name_and_says_so_once(
 ) -> None:
     service = NameService(monkeypatch)
     said: list[str] = []
-    waiting = asyncio.create_task(own_addresses(names.Names("me:1", "me:2", ()), said.append))
+    waiting = asyncio.create_task(
+        resolve_own_addresses(names.Names("me:1", "me:2", ()), said.append)
+    )
     await soon(lambda: said)
     service.hosts["me"] = ("10.0.0.1",)
     assert (await waiting).gossip == "10.0.0.1:1"
@@ -99,7 +101,9 @@ def test_a_node_ends_at_once_while_a_name_service_keeps_silent(
     monkeypatch.setattr(names, "resolve_all", silent)
 
     async def end_early() -> None:
-        waiting = asyncio.create_task(own_addresses(names.Names("me:1", "me:2", ()), pytest.fail))
+        waiting = asyncio.create_task(
+            resolve_own_addresses(names.Names("me:1", "me:2", ()), pytest.fail)
+        )
         await soon(asked.is_set)
         waiting.cancel()
 
@@ -117,20 +121,20 @@ async def test_the_name_of_a_computer_that_stands_for_loopback_too_is_told_as_it
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     NameService(monkeypatch, n1=("127.0.1.1", "10.0.0.1"), n2=("127.0.1.1",), localhost=("::1",))
-    here = told_names(ANY4, ANY6, "n1:7400", "", ())
-    found = await own_addresses(here, pytest.fail)
+    here = advertised_names(ANY4, ANY6, "n1:7400", "", ())
+    found = await resolve_own_addresses(here, pytest.fail)
     assert (found.gossip, found.window) == ("10.0.0.1:7400", "10.0.0.1:7500")
     with raises_kind(BindError, "local-address", "n2", "127.0.1.1"):
-        await own_addresses(told_names(ANY4, ANY6, "n2:7400", "", ()), pytest.fail)
+        await resolve_own_addresses(advertised_names(ANY4, ANY6, "n2:7400", "", ()), pytest.fail)
     everywhere = ("fe80::1", "2001:db8::1", "192.0.2.1")
     NameService(monkeypatch, n3=everywhere, n4=everywhere[:1], localhost=("::1",))
-    both = await own_addresses(
-        told_names(Address("[::]:7400"), ANY6, "n3:7400", "", ()), pytest.fail
+    both = await resolve_own_addresses(
+        advertised_names(Address("[::]:7400"), ANY6, "n3:7400", "", ()), pytest.fail
     )
     assert both.gossip == "[2001:db8::1]:7400"
-    one = await own_addresses(told_names(ANY4, ANY6, "n3:7400", "", ()), pytest.fail)
+    one = await resolve_own_addresses(advertised_names(ANY4, ANY6, "n3:7400", "", ()), pytest.fail)
     assert one.gossip == "192.0.2.1:7400"
     with raises_kind(BindError, "local-address", "n4", "fe80::1"):
-        await own_addresses(told_names(ANY4, ANY6, "n4:7400", "", ()), pytest.fail)
-    alone = told_names(ANY4, ANY6, "localhost:7400", "", ())
-    assert (await own_addresses(alone, pytest.fail)).gossip == "[::1]:7400"
+        await resolve_own_addresses(advertised_names(ANY4, ANY6, "n4:7400", "", ()), pytest.fail)
+    alone = advertised_names(ANY4, ANY6, "localhost:7400", "", ())
+    assert (await resolve_own_addresses(alone, pytest.fail)).gossip == "[::1]:7400"

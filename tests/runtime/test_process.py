@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cluster.__main__ import NodeOptions, run_node, warn_if_open
+from cluster.__main__ import NodeOptions, run_node, warn_if_unauthenticated
 from cluster.runtime.node_log import node_log
 from cluster.runtime.process import NodeFailure, run
 from tests.runtime.failures import INVALID_OPTIONS
@@ -228,7 +228,7 @@ def test_a_node_that_is_open_to_others_says_once_what_that_means(
     capsys: pytest.CaptureFixture[str], options: dict[str, Any], says: list[str]
 ) -> None:
     with node_log("n1", None):
-        warn_if_open(replace(NodeOptions(name="n1", data="d", public=True), **options))
+        warn_if_unauthenticated(replace(NodeOptions(name="n1", data="d", public=True), **options))
     said = capsys.readouterr().err
     assert sorted(re.findall(r"--[\w-]+|[\d.]+:\d+", said)) == sorted(says)
     assert said.count("\n") == bool(says)

@@ -19,13 +19,13 @@ from cluster.runtime.transport import FramedStream
 from cluster.sealing import (
     DATAGRAM_OVERHEAD,
     RECORD_BYTES_MAX,
-    WINDOW,
+    REPLAY_WINDOW,
     DatagramSeal,
     Keyring,
     LinkSeal,
-    Place,
     SecretError,
     Session,
+    SocketAddress,
 )
 from cluster.wire import SealError
 from tests.runtime.failures import raises_kind
@@ -52,7 +52,7 @@ class Wire:
             self.boot(number, each)
 
     def boot(self, number: int, secrets: Keyring) -> None:
-        def send(data: bytes, place: Place) -> None:
+        def send(data: bytes, place: SocketAddress) -> None:
             self.carry(number, place[1], data)
 
         self.seals[number] = secrets.datagrams(send)
@@ -109,7 +109,7 @@ def test_a_counter_is_new_once_whatever_the_order(order: list[int], base: int) -
     session = Session(cipher=None)  # pyrefly: ignore[bad-argument-type]
     assert all(session.is_new(base + counter) for counter in order)
     assert not any(session.is_new(base + counter) for counter in order)
-    assert session.is_new(base + 39 + WINDOW)
+    assert session.is_new(base + 39 + REPLAY_WINDOW)
     assert not session.is_new(base + 39)
     assert session.is_new(base + 40)
 
@@ -270,7 +270,7 @@ async def test_a_client_under_an_old_secret_is_hung_up_on_once_that_is_gone(tmp_
         await soon(lambda: node.chunks)
         ring(tmp_path / "node", NEW)
         assert secrets.refresh()
-        node.links.hang_up_revoked()
+        node.links.close_revoked()
         await soon(lambda: reader.ends == 1)
         assert isinstance(await asking, Refusal)
         await client.close()

@@ -16,13 +16,13 @@ from typing import Never
 import pytest
 from msgspec.structs import replace
 
-from cluster.__main__ import NodeOptions, run_node, warn_if_open
+from cluster.__main__ import NodeOptions, run_node, warn_if_unauthenticated
 from cluster.inputs import NamesChanged
 from cluster.membership.members import Address, NodeId
 from cluster.runtime import addresses, node_log
 from cluster.runtime.datadir import StoreError, explain_os_error
 from cluster.runtime.disk import Store
-from cluster.runtime.names import told_names
+from cluster.runtime.names import advertised_names
 from cluster.runtime.transport import NO_SECRET_HERE
 from cluster.runtime.transport_faults import TransportFault, TransportFaults
 from cluster.sealing import Keyring
@@ -52,15 +52,18 @@ def test_start_up_messages(
     finally:
         gc.enable()
     with node_log.node_log("n1", None):
-        warn_if_open(public)
-        warn_if_open(replace(public, window="192.0.2.1:2"))
+        warn_if_unauthenticated(public)
+        warn_if_unauthenticated(replace(public, window="192.0.2.1:2"))
     messages = capsys.readouterr().err.splitlines()
     with socket.create_server(("127.0.0.1", 0)) as other:
         taken = addresses.bound_address(other)
         text = error_text(addresses.BindError, addresses.bind_listener, taken)
     everywhere, loopback = Address("0.0.0.0:7400"), Address("127.0.1.1:7400")
-    names = told_names(everywhere, everywhere, "n2:7400", "", ())
-    messages += [text.replace(taken, "ADDRESS"), names.hidden(NamesChanged((), loopback, loopback))]
+    names = advertised_names(everywhere, everywhere, "n2:7400", "", ())
+    messages += [
+        text.replace(taken, "ADDRESS"),
+        names.describe_unreachable(NamesChanged((), loopback, loopback)),
+    ]
     assert_wording(GOLDEN / "start_up.txt", messages, tmp_path)
 
 
@@ -77,7 +80,7 @@ def store_messages(path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]
     moved = path.rename(path.with_name("moved"))
     yield store._check_data_file()
     moved.rename(path)
-    store.retire()
+    store.mark_stale()
     store.close()
     yield rejection()
     (path / "older-copy").unlink()

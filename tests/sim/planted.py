@@ -105,7 +105,7 @@ def refused_connection_means_nothing() -> Generator[None]:
         return None
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Suspicions, "refused", deaf)
+        patch.setattr(Suspicions, "on_connection_refused", deaf)
         yield
 
 

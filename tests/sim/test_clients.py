@@ -6,7 +6,7 @@ from cluster.analysis.history import ClientOperation
 from cluster.analysis.linearizable import check_linearizable
 from cluster.config import DEMO, MS, SECOND
 from cluster.messages import PutRequest
-from cluster.sim.clients import PATIENCE_US, KeyClients, KeyLog
+from cluster.sim.clients import CLIENT_TIMEOUT_US, KeyClients, KeyLog
 from cluster.sim.invariants import HistoryInvariant
 from cluster.sim.options import draw_options
 from cluster.sim.trial import Trial
@@ -40,12 +40,12 @@ def test_an_acknowledgement_after_the_client_gave_up_ends_the_operation_when_it_
     for name in ("n1", "n2", "n3"):
         world.start(name, () if name == "n1" else ("n1",))
     world.run(world.now + 3 * SECOND)
-    clients = KeyClients(world, ["n1"], PATIENCE_US)
+    clients = KeyClients(world, ["n1"], CLIENT_TIMEOUT_US)
     op = clients.history.ask(1, "write", "r1", world.now)
     world.pause("n1")
     request = PutRequest(b"r1", op.value.encode(), "text/plain", {})
     clients.ask("n1", op, request, clients.give_up)
-    world.run(world.now + PATIENCE_US + 100 * MS)
+    world.run(world.now + CLIENT_TIMEOUT_US + 100 * MS)
     gave_up = op.ended
     assert (op.outcome, op.possible) == ("maybe", True)
     world.resume("n1")

@@ -12,7 +12,7 @@ from cluster.sim.world import Host, World
 
 def _cluster(world: World, size: int = 3) -> SimulatedCluster:
     cluster = SimulatedCluster(world)
-    cluster.found(size)
+    cluster.start_initial_nodes(size)
     cluster.wait(cluster.settled, 30 * SECOND, "the nodes agree")
     return cluster
 

@@ -23,9 +23,9 @@ from cluster.sim.trial import (
     Sweep,
     Trial,
     TrialOrder,
+    execute_trial_order,
     first_difference,
     options_of,
-    play_trial,
 )
 from tests.message_data import extract_data
 from tui.cli.errors import CommandError
@@ -163,14 +163,21 @@ def test_two_processes_with_different_hash_seeds_play_the_same_world() -> None:
 
 @pytest.mark.slow
 def test_the_input_at_which_two_runs_part_is_named() -> None:
-    first = play_trial(SHORT)
-    assert first_difference(SHORT, first, play_trial(SHORT), (play_trial, play_trial)) is None
+    first = execute_trial_order(SHORT)
+    assert (
+        first_difference(
+            SHORT, first, execute_trial_order(SHORT), (execute_trial_order, execute_trial_order)
+        )
+        is None
+    )
     other = replace(SHORT, seed=2)
 
     def another(order: TrialOrder) -> object:
-        return play_trial(replace(order, seed=2))
+        return execute_trial_order(replace(order, seed=2))
 
-    differ = first_difference(SHORT, first, play_trial(other), (play_trial, another))
+    differ = first_difference(
+        SHORT, first, execute_trial_order(other), (execute_trial_order, another)
+    )
     assert differ is not None
     assert differ.index >= 1
     assert differ.lines[0] != differ.lines[1]
@@ -179,7 +186,7 @@ def test_the_input_at_which_two_runs_part_is_named() -> None:
 @pytest.mark.slow
 def test_shrinking_keeps_only_the_episodes_that_break_the_promise() -> None:
     order = TrialOrder(4, "hell", 40 * SECOND, nodes=6)
-    whole = play_trial(replace(order, lasting_us=SECOND)).result
+    whole = execute_trial_order(replace(order, lasting_us=SECOND)).result
 
     def run_it(tried: TrialOrder) -> Result:
         """A world that breaks whenever episodes 3 and 7 are both played for 10 s."""
@@ -191,7 +198,7 @@ def test_shrinking_keeps_only_the_episodes_that_break_the_promise() -> None:
         options = replace(whole.options, only=tried.only, lasting_us=tried.lasting_us)
         return replace(whole, options=options, episodes=episodes, broken=broken)
 
-    first_episode = play_trial(replace(order, lasting_us=20 * SECOND)).result.episodes[0]
+    first_episode = execute_trial_order(replace(order, lasting_us=20 * SECOND)).result.episodes[0]
     tries: list[int] = []
     search = Shrink(order, run_it(order), run_it, lambda count, _best: tries.append(count))
     found, result = search.search()

@@ -12,7 +12,7 @@ from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse
 from cluster.sim.clients import KeyLog, KeyOperation
 from cluster.sim.invariants import InvariantBrokenError, TypedValueInvariant, ViolationCode
-from cluster.store.crdt import CounterAdd, SetAdd, SetRemove, Update, updated
+from cluster.store.crdt import CounterAdd, SetAdd, SetRemove, Update, update_versions
 from cluster.store.versions import EMPTY, Context, Versions
 from tests.message_data import extract_data
 from tests.sim.test_judges import judged
@@ -25,7 +25,7 @@ def made(*updates: Update) -> Versions:
     """What a key holds after these updates."""
     held = EMPTY
     for update in updates:
-        after = updated(held, "n1.1.1", update, 0, DataConfig())
+        after = update_versions(held, "n1.1.1", update, 0, DataConfig())
         assert isinstance(after, Versions)
         held = after
     return held

@@ -111,7 +111,7 @@ def test_a_hint_for_a_member_that_has_left_meanwhile_goes_to_the_owners_of_today
     ring = node.placement.ring
     partition = next(p for p, names in enumerate(ring.owners) if "n1" not in names)
     record = Record(put(EMPTY, {}, "n4.1.1", b"v", "", 0))
-    note = node.hints.keep(NodeId("n4"), partition, b"late")
+    note = node.hints.add(NodeId("n4"), partition, b"late")
     assert note is not None
     host.disk.persist(Persist(999, (PutRecord(partition, b"late", record), note)))
     host.disk.begin()
@@ -131,15 +131,15 @@ def test_who_drained_and_has_places_again_is_not_waited_for_as_one_that_still_dr
     out = Outbox(N2, node.epoch, DEMO)
     choice = SourceChoice(out, DEMO.data, node.members, node.placement)
     transfer = PartitionTransfer(0, drainers={NodeId("n4")}, only_drainers=True)
-    assert choice.enough(transfer)
+    assert choice.is_complete(transfer)
     assert choice.next_source(transfer) is None
     world.ask("n4", DrainCommand(on=True), lambda _answer: None)
     assert world.until(lambda: "n4" not in node.placement.ring.members, 10 * SECOND)
-    assert not choice.enough(transfer)
+    assert not choice.is_complete(transfer)
     assert choice.next_source(transfer) == "n4"
     world.ask("n4", DrainCommand(on=False), lambda _answer: None)
     assert world.until(lambda: "n4" in node.placement.ring.members, 10 * SECOND)
-    assert choice.enough(transfer)
+    assert choice.is_complete(transfer)
 
 
 def test_an_answer_to_an_earlier_life_answers_nothing_that_this_life_asked() -> None:
@@ -160,7 +160,7 @@ def test_an_answer_to_an_earlier_life_answers_nothing_that_this_life_asked() -> 
         world.ask("n2", GetRequest(key), lambda _answer: None)
     world.kill("n2")
     for owner in owners:
-        world.network.mend(N2, NodeId(owner))
+        world.network.heal_link(N2, NodeId(owner))
     world.start("n2", ("n1",))
     world.run(world.now + SECOND)
     answers: dict[bytes, Response | None] = {}

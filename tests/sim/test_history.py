@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from cluster.analysis.exports import elle_files, pairs
+from cluster.analysis.exports import elle_files, pair_with_completions
 from cluster.analysis.history import OperationKind
 from cluster.config import SECOND, DataConfig
 from cluster.sim.clients import KeyLog, jepsen_history
 from cluster.sim.options import draw_options
 from cluster.sim.trial import Trial
-from cluster.store.crdt import CounterAdd, SetAdd, Update, updated
+from cluster.store.crdt import CounterAdd, SetAdd, Update, update_versions
 from cluster.store.versions import EMPTY, Versions, put
 
 SEED = 11
@@ -22,7 +22,7 @@ def test_the_history_of_a_world_is_exported_whole() -> None:
     trial = Trial(draw_options(SEED, "partitions", 8 * SECOND, 5))
     trial.run()
     history = jepsen_history(trial.history)
-    asked = pairs(history)
+    asked = pair_with_completions(history)
     assert len(asked) == len(trial.history.operations) > 50
     files = elle_files(history)
     assert files[0].model == "rw-register"
@@ -41,7 +41,7 @@ def test_reads_of_typed_values_show_what_people_see() -> None:
         ("add", "s", SetAdd(("x",))),
     ]
     for kind, key, update in changes:
-        held = updated(EMPTY, "n1", update, 1, DataConfig())
+        held = update_versions(EMPTY, "n1", update, 1, DataConfig())
         assert isinstance(held, Versions)
         write = history.ask(1, kind, key, 10, amount=3)
         write.value = "x"

@@ -31,7 +31,7 @@ from cluster.sim.invariants import (
     HistoryInvariant,
     IncidentInvariant,
     InvariantBrokenError,
-    Judged,
+    InvariantContext,
     OwnerInvariant,
     QueueInvariant,
     SurvivalInvariant,
@@ -58,8 +58,10 @@ class Injected:
         return []
 
 
-def judged(made: World | None = None, log: KeyLog | None = None, *, lost: bool = False) -> Judged:
-    return Judged(made or World(1, DEMO), log or KeyLog(), Injected(lost), 2, gentle=True)
+def judged(
+    made: World | None = None, log: KeyLog | None = None, *, lost: bool = False
+) -> InvariantContext:
+    return InvariantContext(made or World(1, DEMO), log or KeyLog(), Injected(lost), 2, gentle=True)
 
 
 def finds(judge: str, act: Callable[[], object]) -> InvariantBrokenError:
@@ -378,11 +380,11 @@ def test_a_crash_without_an_incident_or_an_incident_that_stays_open_is_found() -
     made = world(3)
     judge = IncidentInvariant(judged(made))
     made.watchers.append(judge.on_fact)
-    finds("detection", lambda: judge.noticed("n3", made.now, SECOND))
+    finds("detection", lambda: judge.check_detection("n3", made.now, SECOND))
     killed_at = made.now
-    made.tell(FaultInjected("kill", N3))
+    made.emit(FaultInjected("kill", N3))
     made.run(made.now + 2 * SECOND)  # told of, but nobody was killed: nobody will notice
-    finds("detection", lambda: judge.noticed("n3", killed_at, SECOND))
+    finds("detection", lambda: judge.check_detection("n3", killed_at, SECOND))
 
 
 @cache

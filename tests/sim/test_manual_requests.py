@@ -11,7 +11,7 @@ from cluster.facts import Fact, MessageReceived, OperationFinished
 from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.manual_requests import TIMEOUT_US, ManualRequest, ReplicaQuery, RequestResult
-from cluster.sim.watch import STANDS_US, ManualFault, Play, Rewind, Setup, WatchSession
+from cluster.sim.watch import WORKLOAD_START_US, ManualFault, Play, Rewind, Setup, WatchSession
 from cluster.sim.world import START
 
 
@@ -21,7 +21,7 @@ class User:
         self.facts: list[Fact] = []
         self.results: list[RequestResult] = []
         self._number = 0
-        self.play_until(START + STANDS_US)
+        self.play_until(START + WORKLOAD_START_US)
 
     @property
     def now(self) -> int:

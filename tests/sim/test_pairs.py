@@ -16,9 +16,9 @@ from cluster.config import SECOND
 from cluster.experiments import PAIR_NAMES, pairs_detection
 from cluster.experiments.pair_cluster import QUIET
 from cluster.experiments.pair_record import PAIRS, PairOutcome, PairRecord, PairRun, check, play
-from cluster.experiments.pairs_broadcast import play_full_mesh
-from cluster.experiments.pairs_overload import play_one_queue, play_three_queues, slope
-from cluster.experiments.pairs_placement import play_modulo
+from cluster.experiments.pairs_broadcast import run_full_mesh
+from cluster.experiments.pairs_overload import run_one_queue, run_three_queues, slope
+from cluster.experiments.pairs_placement import run_modulo
 from cluster.rooms.quiz import BEHAVIOURS
 from tui.cli.compare_text import pair_document, pair_text
 
@@ -104,7 +104,7 @@ def test_asking_all_doubles_with_the_nodes_and_asking_one_hardly_grows() -> None
 def test_the_naive_ways_differ_from_the_demo_in_their_judgement_alone() -> None:
     demo = QUIET.membership
     probing = {"probe_period_us": demo.probe_period_us, "health_max": demo.health_max}
-    unasked = pairs_detection.UNASKED
+    unasked = pairs_detection.NO_PROBES
     assert replace(unasked, membership=replace(unasked.membership, **probing)) == QUIET
     naive = pairs_detection.HEARTBEAT.membership
     assert naive.probe_period_us == demo.probe_period_us < pairs_detection.PAUSE_US
@@ -133,7 +133,7 @@ def test_a_timer_makes_two_masters_and_loses_writes_and_a_majority_does_neither(
 
 @pytest.mark.slow
 def test_an_unbounded_queue_ends_service_and_a_bounded_one_keeps_it() -> None:
-    outcome = judged(play_one_queue(PairRun(SEED), lasting_us=3 * SECOND))
+    outcome = judged(run_one_queue(PairRun(SEED), lasting_us=3 * SECOND))
     wrong, right = values(outcome, "acknowledged-late")
     assert wrong == 0
     assert right > 15  # what one process gets done, a fifth of what arrives
@@ -149,7 +149,7 @@ def test_the_slope_of_a_line_is_found() -> None:
 
 @pytest.mark.slow
 def test_a_queue_without_a_bound_grows_and_stages_that_ask_keep_theirs() -> None:
-    outcome = judged(play_three_queues(PairRun(SEED), lasting_us=2 * SECOND))
+    outcome = judged(run_three_queues(PairRun(SEED), lasting_us=2 * SECOND))
     wrong, right = values(outcome, "longest-queue")
     assert wrong > 20 * right > 0
     wrong, right = values(outcome, "oldest")
@@ -165,7 +165,7 @@ def test_grouping_by_node_sends_4_messages_where_one_a_subscriber_sends_240() ->
 
 @pytest.mark.slow
 def test_peers_with_few_links_reach_all_in_order() -> None:
-    outcome = judged(play_full_mesh(PairRun(SEED), peers=200))
+    outcome = judged(run_full_mesh(PairRun(SEED), peers=200))
     mesh, few = values(outcome, "links")
     assert mesh == 200 * 199 / 2
     assert 200 < few <= 600
@@ -181,7 +181,7 @@ def test_peers_with_few_links_reach_all_in_order() -> None:
 
 @pytest.mark.slow
 def test_a_sixth_node_moves_most_keys_by_modulo_and_a_sixth_of_the_copies_on_the_ring() -> None:
-    outcome = judged(play_modulo(PairRun(SEED), keys=1_000))
+    outcome = judged(run_modulo(PairRun(SEED), keys=1_000))
     wrong, right = values(outcome, "moved-share")
     assert wrong > 4 * right > 4 * 14
 
@@ -285,7 +285,7 @@ def record_with_broken_claim() -> PairRecord:
 
 def test_a_broken_claim_makes_the_record_not_fine() -> None:
     record = record_with_broken_claim()
-    assert not record.fine
+    assert not record.passed
     assert not pair_document([record])["fine"]
 
 

@@ -9,8 +9,8 @@ import pytest
 from cluster.experiments.pair_record import play
 from cluster.experiments.three_ways import (
     ANSWERS,
-    LOOKS,
     PLAYERS,
+    SPECTATOR_READS,
     TEAMS,
     WAYS,
     ActorRoom,
@@ -22,9 +22,9 @@ from cluster.experiments.three_ways import (
     TransactionRoom,
     UnguardedRoom,
     VersionedNumber,
-    drawn_answers,
     go,
-    play_room,
+    random_answers,
+    run_room,
 )
 
 SEEDS = range(20)
@@ -33,36 +33,36 @@ SEEDS = range(20)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_every_seed_s_claims_hold(seed: int) -> None:
     record = play("three-ways", seed)
-    assert record.fine, [claim.text for claim in record.claims if not claim.held]
+    assert record.passed, [claim.text for claim in record.claims if not claim.held]
 
 
 @pytest.mark.parametrize("make", WAYS)
 def test_scores_are_those_of_the_answers_in_any_order(make: type[ActorRoom]) -> None:
     for seed in SEEDS:
-        told = play_room(make, seed)
+        told = run_room(make, seed)
         scores = [0] * TEAMS
-        for answer in (answer for mine in drawn_answers(seed) for answer in mine):
+        for answer in (answer for mine in random_answers(seed) for answer in mine):
             scores[answer.team] += answer.points
         assert told.last.board.scores == tuple(scores), f"seed {seed}"
         assert told.last.board.total == told.given == sum(scores)
-        assert (told.answers, told.looks) == (PLAYERS * ANSWERS, LOOKS)
+        assert (told.answers, told.looks) == (PLAYERS * ANSWERS, SPECTATOR_READS)
         assert told.last.torn == 0
 
 
 def test_with_nothing_between_them_some_orders_are_worse_than_others_and_none_is_good() -> None:
-    lost = [play_room(UnguardedRoom, seed).lost for seed in SEEDS]
+    lost = [run_room(UnguardedRoom, seed).lost for seed in SEEDS]
     assert min(lost) > 0
     assert len(set(lost)) > 10
 
 
 def test_equal_seeds_give_equal_histories() -> None:
-    assert play_room(TransactionRoom, 5) == play_room(TransactionRoom, 5)
-    assert play_room(TransactionRoom, 5) != play_room(TransactionRoom, 6)
+    assert run_room(TransactionRoom, 5) == run_room(TransactionRoom, 5)
+    assert run_room(TransactionRoom, 5) != run_room(TransactionRoom, 6)
 
 
 def test_each_waits_where_it_says() -> None:
     actor, channels, memory = (
-        play_room(make, 7) for make in (ActorRoom, ChannelRoom, TransactionRoom)
+        run_room(make, 7) for make in (ActorRoom, ChannelRoom, TransactionRoom)
     )
     assert actor.held > channels.held == memory.held == 0
     assert channels.blocked == PLAYERS + 1, "at some moment everybody stands at the door"

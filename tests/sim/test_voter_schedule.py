@@ -66,7 +66,7 @@ def read_only_a_majority(patch: pytest.MonkeyPatch) -> None:
 
 
 def ignore_commit_counts(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(DiskCommits, "told", lambda *_: None)
+    patch.setattr(DiskCommits, "record_commits", lambda *_: None)
 
 
 def ignore_founders(patch: pytest.MonkeyPatch) -> None:

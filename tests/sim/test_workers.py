@@ -13,7 +13,7 @@ from cluster.sim.workers import (
     ORPHANED,
     ROOT,
     SERVE,
-    Tell,
+    ProgressCallback,
     WorkerDiedError,
     WorkerPool,
     WorkerProcess,
@@ -27,7 +27,7 @@ class Sum(Struct):
     terms: list[int]
 
 
-def add(order: Sum, tell: Tell) -> int:
+def add(order: Sum, tell: ProgressCallback) -> int:
     if not order.terms:
         raise WorkFailedError("there is nothing to add")
     for term in order.terms:

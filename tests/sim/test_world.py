@@ -194,7 +194,7 @@ def test_a_rotten_record_reads_as_absent_until_it_is_written_again() -> None:
     assert disk.load(0, b"a") is not None
     disk.begin()
     disk.end()
-    assert disk.rotten() == []
+    assert disk.corrupt_keys() == []
 
 
 def test_a_busy_stream_that_loses_packets_goes_on() -> None:

@@ -70,7 +70,7 @@ def equal(world: World, keys: int) -> bool:
 
 def clean(world: World) -> bool:
     """Every node has found its trees equal to those of every other owner."""
-    likenesses = [like for node in world.live() for like in node.antientropy.table()]
+    likenesses = [like for node in world.live() for like in node.antientropy.comparisons()]
     return bool(likenesses) and all(like.clean and not like.moving for like in likenesses)
 
 
@@ -246,7 +246,7 @@ def test_a_peer_that_falls_silent_does_not_hold_up_the_comparison_with_others(
     world.pause("n5")
     since = world.now
     world.run(3 * PERIOD)
-    fresh = [like for like in world.node("n1").antientropy.table() if like.at > since]
+    fresh = [like for like in world.node("n1").antientropy.comparisons() if like.at > since]
     assert {like.peer for like in fresh} == {"n2", "n3", "n4"}
 
 
@@ -268,11 +268,11 @@ def test_a_partition_being_filled_does_not_count_as_equal(world: World) -> None:
     node.transfers.filling.add(partition)
     world.run(2 * PERIOD)
     peers = [o for o in node.placement.ring.owners[partition] if o != "n3"]
-    for like in node.antientropy.table():
+    for like in node.antientropy.comparisons():
         assert like.unready == (1 if like.peer in peers else 0)
         assert like.clean == (like.peer not in peers)
     for peer in peers:
-        like = next(x for x in world.node(peer).antientropy.table() if x.peer == "n3")
+        like = next(x for x in world.node(peer).antientropy.comparisons() if x.peer == "n3")
         assert not like.clean
 
 
@@ -291,7 +291,7 @@ def test_a_comparison_under_another_ring_is_refused(world: World) -> None:
     answer = compare_under_another_ring(world)
     assert "n1" in answer.refused
     assert answer == TreeLeaves(5, answer.refused)
-    assert world.node("n1").antientropy.table()
+    assert world.node("n1").antientropy.comparisons()
 
 
 def compare_a_leaf_out_of_range(world: World) -> LeafRecords:

@@ -25,20 +25,20 @@ from cluster.store.crdt import (
     LwwSet,
     MapRemove,
     MapUpdate,
-    Misfit,
     RegisterSet,
     SeenDots,
     SetAdd,
     SetRemove,
     State,
     Update,
+    UpdateRejection,
     apply,
     join,
     join_seen,
     plain,
     seen_dots,
     typed,
-    updated,
+    update_versions,
 )
 from cluster.store.versions import EMPTY, TypeName, Versions, merge, put
 from tests.message_data import extract_data
@@ -169,7 +169,7 @@ class Key(RuleBasedStateMachine):
 
     @rule(at=replicas, amount=amounts)
     def add(self, at: int, amount: int) -> None:
-        after = updated(self.held[at], self._actor(at), CounterAdd(amount), 1, LIMITS)
+        after = update_versions(self.held[at], self._actor(at), CounterAdd(amount), 1, LIMITS)
         assert isinstance(after, Versions)
         self.held[at] = after
         number = len(self.added)
@@ -278,7 +278,7 @@ class SetKey(RuleBasedStateMachine):
         self.adds[to] = {n: e for n, e in both.items() if n not in self.gone[to]}
 
     def _change(self, at: int, update: SetAdd | SetRemove) -> None:
-        after = updated(self.held[at], f"n{at}.1.1", update, 1, LIMITS)
+        after = update_versions(self.held[at], f"n{at}.1.1", update, 1, LIMITS)
         assert isinstance(after, Versions)
         self.held[at] = after
 
@@ -331,19 +331,21 @@ def test_a_later_setting_wins_over_what_it_saw_however_wrong_the_clocks_are() ->
 
 
 def update(held: Versions, change: Update, actor: str = "n1.1.1") -> Versions:
-    after = updated(held, actor, change, 1, LIMITS)
+    after = update_versions(held, actor, change, 1, LIMITS)
     assert isinstance(after, Versions), after
     return after
 
 
 def test_one_key_holds_one_type_until_a_put_with_its_context_replaces_it() -> None:
     counted = update(EMPTY, CounterAdd(2))
-    refused = updated(counted, "n1.1.1", SetAdd(("x",)), 1, LIMITS)
-    assert isinstance(refused, Misfit)
+    refused = update_versions(counted, "n1.1.1", SetAdd(("x",)), 1, LIMITS)
+    assert isinstance(refused, UpdateRejection)
     assert refused.code == "wrong-type"
     replaced = put(counted, counted.context, "n1.1.1", b"plain", "text/plain", 1)
     assert typed(replaced) is None
-    assert isinstance(updated(replaced, "n1.1.1", CounterAdd(1), 1, LIMITS), Misfit)
+    assert isinstance(
+        update_versions(replaced, "n1.1.1", CounterAdd(1), 1, LIMITS), UpdateRejection
+    )
     deleted = put(replaced, replaced.context, "n1.1.1", None, "", 1)
     assert typed(update(deleted, SetAdd(("x",)))) == ("set", ["x"])
 
@@ -351,8 +353,8 @@ def test_one_key_holds_one_type_until_a_put_with_its_context_replaces_it() -> No
 def test_two_types_made_apart_are_a_conflict_and_not_one_of_them() -> None:
     both = merge(update(EMPTY, CounterAdd(1)), update(EMPTY, SetAdd(("x",)), "n2.1.1"))
     assert typed(both) is None
-    refused = updated(both, "n1.1.1", CounterAdd(1), 1, LIMITS)
-    assert isinstance(refused, Misfit)
+    refused = update_versions(both, "n1.1.1", CounterAdd(1), 1, LIMITS)
+    assert isinstance(refused, UpdateRejection)
     assert refused.code == "type-conflict"
 
 
@@ -365,29 +367,31 @@ def test_bytes_under_a_type_of_ours_that_are_no_state_are_no_typed_value() -> No
 def test_what_would_grow_past_its_limits_is_refused_and_taking_away_never_is() -> None:
     limits = DataConfig(set_elements_max=3, map_fields_max=2, value_bytes_max=400)
     full = update(EMPTY, SetAdd((1, 2, 3)))
-    refused = updated(full, "n1.1.1", SetAdd((4,)), 1, limits)
-    assert isinstance(refused, Misfit)
+    refused = update_versions(full, "n1.1.1", SetAdd((4,)), 1, limits)
+    assert isinstance(refused, UpdateRejection)
     assert (refused.code, extract_data(refused.why)) == ("limit-exceeded", ["3"])
     fatter = merge(full, update(EMPTY, SetAdd((7, 8)), "n2.1.1"))
-    assert isinstance(updated(fatter, "n1.1.1", SetRemove((1,)), 1, limits), Versions)
+    assert isinstance(update_versions(fatter, "n1.1.1", SetRemove((1,)), 1, limits), Versions)
     fields_full = update(
         update(EMPTY, MapUpdate("a", CounterAdd(1))), MapUpdate("b", CounterAdd(1))
     )
-    third = updated(fields_full, "n1.1.1", MapUpdate("c", CounterAdd(1)), 1, limits)
-    assert isinstance(third, Misfit)
+    third = update_versions(fields_full, "n1.1.1", MapUpdate("c", CounterAdd(1)), 1, limits)
+    assert isinstance(third, UpdateRejection)
     assert (third.code, extract_data(third.why)) == ("limit-exceeded", ["2"])
-    long = updated(EMPTY, "n1.1.1", RegisterSet("x" * 500), 1, limits)
-    assert isinstance(long, Misfit)
+    long = update_versions(EMPTY, "n1.1.1", RegisterSet("x" * 500), 1, limits)
+    assert isinstance(long, UpdateRejection)
     assert (long.code, extract_data(long.why)[0]) == ("value-too-long", "400")
 
 
 def test_a_counter_that_would_not_fit_the_wire_is_refused() -> None:
     held = EMPTY
     for _ in range(512):
-        after = updated(held, "n1.1.1", CounterAdd(2**53), 1, LIMITS)
+        after = update_versions(held, "n1.1.1", CounterAdd(2**53), 1, LIMITS)
         assert isinstance(after, Versions)
         held = after
-    assert isinstance(updated(held, "n1.1.1", CounterAdd(2**53), 1, LIMITS), Misfit)
+    assert isinstance(
+        update_versions(held, "n1.1.1", CounterAdd(2**53), 1, LIMITS), UpdateRejection
+    )
 
 
 @given(st.binary(max_size=12) | st.binary(max_size=6).map(lambda blob: b"\x91\xa4" + blob))
@@ -395,4 +399,4 @@ def test_any_bytes_that_claim_to_be_a_typed_value_are_one_or_a_plain_value(blob:
     for name in TYPES:
         held = put(EMPTY, {}, "n1.1.1", blob, PREFIX + name, 0)
         typed(held)
-        updated(held, "n2.1.1", CounterAdd(1), 0, LIMITS)
+        update_versions(held, "n2.1.1", CounterAdd(1), 0, LIMITS)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.api.routes_monitoring import unready
+from cluster.api.routes_monitoring import not_ready_reason
 from cluster.config import DEMO, SECOND
 from cluster.facts import DrainEnded, DrainProgressed, Fact, HintsHandedOver, SnapshotTaken
 from cluster.inputs import DrainCommand, LeaveCommand, RequestId, SnapshotQuery, TransferCommand
@@ -164,7 +164,7 @@ def test_a_drained_node_stays_as_a_coordinator_without_places(world: World) -> N
     assert all(n.members.alive(NodeId("n3")) for n in world.live() if n.name != "n3")
     put(world, "n3", b"through n3", b"v")
     assert read(world, "n3", b"through n3") == {b"v"}
-    row = node.drain.row()
+    row = node.drain.progress()
     assert row is not None
     assert (row.done, row.leaving, row.partitions, row.waiting_on) == (True, False, 0, "")
 
@@ -237,7 +237,7 @@ def test_who_returns_with_an_empty_disk_is_not_ready_before_it_is_filled(world: 
         said = world.call("n3", SnapshotQuery())
         assert isinstance(said, Fact)
         assert isinstance(said.payload, SnapshotTaken)
-        return not unready(said.payload)
+        return not not_ready_reason(said.payload)
 
     world.until(ready, 5, "n3 to be ready")
     assert world.node("n3").placement.owned()
@@ -262,7 +262,7 @@ def test_a_leaver_says_whose_cancelled_transfer_it_waits_for() -> None:
     partition = next(iter(sorted(world.node(name).transfers.filling)))
     assert world.call(name, TransferCommand(partition, "cancel")) is None
     world.run(20)
-    row = world.node("n3").drain.row()
+    row = world.node("n3").drain.progress()
     assert row is not None
     assert extract_data(row.waiting_on) == [name, str(partition)]
     answer = world.call("n3", SnapshotQuery())

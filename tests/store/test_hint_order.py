@@ -67,9 +67,9 @@ async def test_hints_from_lmdb_expire_oldest_first(lone: World, tmp_path: Path) 
 
 def test_rewriting_a_key_keeps_the_stored_age_of_its_hint(lone: World) -> None:
     hints = lone.node("n1").hints
-    first = hints.keep(ABSENT, 3, b"key")
+    first = hints.add(ABSENT, 3, b"key")
     lone.run(2)
-    assert hints.keep(ABSENT, 3, b"key") == first
+    assert hints.add(ABSENT, 3, b"key") == first
 
 
 def test_hint_from_the_future_does_not_hide_newer_hints(lone: World) -> None:

@@ -69,7 +69,9 @@ def test_a_copy_goes_only_when_every_owner_has_it() -> None:
     world.start("n5", ("n1",))
     world.until(lambda: world.agreed() and len(world.live()) == 5, 20)
     world.until(
-        lambda: not any(node.misplaced.held for node in world.live()), 60, "misplaced copies to go"
+        lambda: not any(node.misplaced.partitions for node in world.live()),
+        60,
+        "misplaced copies to go",
     )
     assert world.told(CopiesDropped)
     ring = world.node("n1").placement.ring

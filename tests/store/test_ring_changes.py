@@ -118,12 +118,12 @@ def test_a_former_owner_vouches_only_for_those_who_own_since_it_ceased_to() -> N
     mine = [p for p, owners in enumerate(old.owners) if "n1" in owners]
     assert mine
     for p in mine:
-        assert all(source.whole_for(p, heir) for heir in between.owners[p])
-        assert not source.whole_for(p, NodeId("n6"))
+        assert all(source.is_complete_for(p, heir) for heir in between.owners[p])
+        assert not source.is_complete_for(p, NodeId("n6"))
     source.ring_changed(between, after)
     late = [(p, o) for p in mine for o in after.owners[p] if o not in between.owners[p]]
     still = [(p, o) for p in mine for o in after.owners[p] if o in between.owners[p]]
     assert late
     assert still
-    assert not any(source.whole_for(p, owner) for p, owner in late)
-    assert all(source.whole_for(p, owner) for p, owner in still)
+    assert not any(source.is_complete_for(p, owner) for p, owner in late)
+    assert all(source.is_complete_for(p, owner) for p, owner in still)

@@ -42,11 +42,11 @@ def test_rotten_records_are_told_counted_and_healed_without_any_read_by_a_client
     facts: list[Fact] = []
     world = grown(facts)
     disk = world.host("n2").disk
-    spoiled = disk.places()[:10]
+    spoiled = disk.record_keys()[:10]
     for place in spoiled:
         assert disk.rot(*place)
     period = DEMO.repair.rebuild_period_us + 2 * DEMO.repair.exchange_period_us
-    assert world.until(lambda: not disk.rotten(), period + 5 * SECOND), "never healed"
+    assert world.until(lambda: not disk.corrupt_keys(), period + 5 * SECOND), "never healed"
     told = [f.payload for f in facts if isinstance(f.payload, RecordCorrupted)]
     assert sum(t.count for t in told) == 10
     assert {t.partition for t in told} == {partition for partition, _ in spoiled}
@@ -74,7 +74,7 @@ def test_a_read_that_meets_rot_answers_from_the_others_and_the_record_is_healed(
     assert world.until(lambda: bool(answers), 2 * SECOND)
     assert isinstance(answers[0], ReadResponse)
     assert {s.value for s in answers[0].versions.siblings} == {key[3:]}
-    assert world.until(lambda: not disk.rotten(), 2 * DEMO.repair.exchange_period_us)
+    assert world.until(lambda: not disk.corrupt_keys(), 2 * DEMO.repair.exchange_period_us)
 
 
 def test_a_node_whose_memory_rotted_starts_as_if_it_knew_nothing_and_doubts_all() -> None:

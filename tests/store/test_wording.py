@@ -10,7 +10,15 @@ from cluster.inputs import DrainCommand
 from cluster.membership.members import MemberState, NodeId
 from cluster.messages import DeleteRequest, PutRequest, Refusal, WriteResponse
 from cluster.sim.world import NO_SPACE
-from cluster.store.crdt import CounterAdd, MapUpdate, Misfit, RegisterSet, SetAdd, Update, updated
+from cluster.store.crdt import (
+    CounterAdd,
+    MapUpdate,
+    RegisterSet,
+    SetAdd,
+    Update,
+    UpdateRejection,
+    update_versions,
+)
 from cluster.store.replica import _TYPED_VALUE_CONFLICT
 from cluster.store.ring import PlanError, build_ring, plan
 from cluster.store.transfer import CANCELLED
@@ -23,7 +31,7 @@ LIMITS = DataConfig(set_elements_max=3, map_fields_max=1, value_bytes_max=400)
 
 
 def apply_update(update: Update, actor: str = "n1.1.1") -> Versions:
-    versions = updated(EMPTY, actor, update, 1, LIMITS)
+    versions = update_versions(EMPTY, actor, update, 1, LIMITS)
     assert isinstance(versions, Versions)
     return versions
 
@@ -50,8 +58,8 @@ COUNTER = apply_update(CounterAdd(1))
     ],
 )
 def test_wording_of_rejected_updates(versions: Versions, update: Update, text: str) -> None:
-    misfit = updated(versions, "n1.1.1", update, 1, LIMITS)
-    assert isinstance(misfit, Misfit)
+    misfit = update_versions(versions, "n1.1.1", update, 1, LIMITS)
+    assert isinstance(misfit, UpdateRejection)
     assert misfit.why.startswith(text)
 
 
@@ -116,7 +124,7 @@ def test_wording_of_a_waiting_drain() -> None:
     world.call(owner, DrainCommand(on=True))
 
     def waits_for_a_partition() -> bool:
-        row = world.node(owner).drain.row()
+        row = world.node(owner).drain.progress()
         return row is not None and " to receive partition " in row.waiting_on
 
     world.until(waits_for_a_partition, 5)

@@ -88,7 +88,7 @@ class Books:
             found["queued"] += each.held
             if each.outlet is not None:
                 found["lost"] += each.outlet.lost
-                found["unsure"] += each.outlet.unsure
+                found["unsure"] += each.outlet.unconfirmed
             else:
                 found["delivered"] += each.left
         return found

@@ -92,14 +92,16 @@ def test_a_link_never_carries_more_than_was_asked_and_its_sender_knows_what_was_
     last = FlowDemand("f", 1, 0, 9, link, 0, 0, 0)
 
     def ask() -> None:
-        outlet.ask(FlowDemand("f", 1, 0, 9, inlet.link, inlet.asked, inlet.had, inlet.had), life)
+        outlet.apply_demand(
+            FlowDemand("f", 1, 0, 9, inlet.link, inlet.asked, inlet.had, inlet.had), life
+        )
 
     for what, number in steps:
         match what:
             case "ask":
                 inlet.asked += number
                 ask()
-                outlet.ask(last, life)  # one that was held up on the way changes nothing
+                outlet.apply_demand(last, life)  # one that was held up on the way changes nothing
             case "make":
                 count = min(number, outlet.room)
                 outlet.pending += [FlowItem(made + i, 0) for i in range(count)]
@@ -142,10 +144,10 @@ def test_a_sources_item_has_arrived_exactly_when_its_time_has_come(
 ) -> None:
     source = ArrivalSource(rate, began, 0)
     count = source.arrived(began + span)
-    assert count == 0 or source.came_at(count) <= began + span
-    assert source.came_at(count + 1) > began + span
+    assert count == 0 or source.arrival_time(count) <= began + span
+    assert source.arrival_time(count + 1) > began + span
     source.taken = count
-    assert source.next_at() == source.came_at(count + 1)
+    assert source.next_at() == source.arrival_time(count + 1)
     assert source.waited_us(began + span) == 0
 
 

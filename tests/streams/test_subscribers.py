@@ -188,7 +188,7 @@ def test_answers_that_come_late_or_were_never_asked_for_change_nothing() -> None
     before = delivers(world)
     node = world.node("n1")
     for number in (told.number, 7):
-        node.topics.census.on_told(SubscribersAnswer(number, 50), NodeId("n2"))
+        node.topics.census.on_count_response(SubscribersAnswer(number, 50), NodeId("n2"))
     world.run(1)
     assert delivers(world) == before == 1
 

@@ -10,8 +10,8 @@ from xml.etree import ElementTree as Xml
 import pytest
 
 from cluster.config import SECOND
-from talk.check import DeckReport, SlideReport, order, pairs_of
-from talk.report import as_json, as_junit, clean, slide_line, total, troubles
+from talk.check import DeckReport, SlideReport, claimed_experiments, slide_order
+from talk.report import as_json, as_junit, failure_lines, sanitize_xml, slide_line, summary_line
 from tests.talk.small_decks import BAD, GOOD, checked, looked_at, read
 
 
@@ -35,11 +35,11 @@ def slide(report: DeckReport, number: int) -> SlideReport:
 
 
 def test_a_deck_whose_claims_hold_is_told_to_its_end(good: DeckReport) -> None:
-    assert good.code == 0, troubles(good, "again")
+    assert good.code == 0, failure_lines(good, "again")
     assert [each.slide.number for each in good.slides] == [1, 2, 3, 4]
     assert [len(each.judgements) for each in good.slides] == [0, 3, 1, 0]
     assert all(run.state == "done" for each in good.slides for run in each.runs)
-    assert troubles(good, "again") == []
+    assert failure_lines(good, "again") == []
     assert [judgement.state for judgement in good.claims] == ["held"] * 4
     assert slide(good, 2).took_us < 60 * SECOND
 
@@ -58,7 +58,7 @@ def test_equal_seeds_give_equal_reports(good: DeckReport) -> None:
 def test_what_is_wrong_is_told_with_its_line_its_fact_and_how_to_see_it_again(
     bad: DeckReport,
 ) -> None:
-    said = "\n".join(troubles(bad, "masterless talk deck.md --check --seed 1"))
+    said = "\n".join(failure_lines(bad, "masterless talk deck.md --check --seed 1"))
     for part in (
         "slide 1, Nothing of this is so",
         "✕ they differ  1 view at 2 nodes",
@@ -71,13 +71,13 @@ def test_what_is_wrong_is_told_with_its_line_its_fact_and_how_to_see_it_again(
         "cue on line 29: failed, ",
     ):
         assert part in said, said
-    assert "0 of 3 claims held" in total(bad)
+    assert "0 of 3 claims held" in summary_line(bad)
 
 
 def test_the_fact_that_broke_a_claim_is_named() -> None:
     text = GOOD.replace("n1 is believed in: believing-dead n1 = 0", "nobody dies: deaths = 0")
     report = told(text)
-    said = "\n".join(troubles(report, "again"))
+    said = "\n".join(failure_lines(report, "again"))
     assert "✕ nobody dies  " in said
     assert "MemberChanged" in said
 
@@ -109,7 +109,7 @@ def test_json_says_all_of_it(bad: DeckReport) -> None:
 
 
 def test_titles_with_characters_that_xml_refuses_are_carried_without_them() -> None:
-    assert clean("a\x00b\x1b[1m\ud800\uffffc") == "ab[1mc"
+    assert sanitize_xml("a\x00b\x1b[1m\ud800\uffffc") == "ab[1mc"
 
 
 def test_questions_and_the_appendix_come_after_the_last_slide_of_the_way() -> None:
@@ -117,13 +117,13 @@ def test_questions_and_the_appendix_come_after_the_last_slide_of_the_way() -> No
         "one\n<!-- end_slide -->\ntwo\n\n<!--\ntalk:\n  question: 1\n-->\n"
         "<!-- end_slide -->\n<!-- skip_slide -->\nnever\n<!-- end_slide -->\nthree\n"
     )
-    assert [deck.slides[place].number for place in order(deck)] == [1, 4, 2]
+    assert [deck.slides[place].number for place in slide_order(deck)] == [1, 4, 2]
 
 
 def test_pairs_are_known_before_they_are_played() -> None:
     deck = read("a\n\n```claim\npair modulo\n```\n<!-- end_slide -->\nb\n")
-    assert pairs_of(deck) == ["modulo"]
-    assert pairs_of(deck, 1) == []
+    assert claimed_experiments(deck) == ["modulo"]
+    assert claimed_experiments(deck, 1) == []
 
 
 def test_broken_and_unknown_claims_fail_the_check(bad: DeckReport) -> None:
@@ -135,5 +135,5 @@ def test_broken_and_unknown_claims_fail_the_check(bad: DeckReport) -> None:
 
 @pytest.mark.wording
 def test_summary_of_a_passed_check_has_this_wording(good: DeckReport) -> None:
-    assert total(good) == "4 of 4 claims held, on simulated nodes"
+    assert summary_line(good) == "4 of 4 claims held, on simulated nodes"
     assert slide_line(slide(good, 2)).endswith("3 of 3 claims")

@@ -12,8 +12,8 @@ import pytest
 
 from cluster.experiments.overlay_world import broadcast_traces
 from talk.check import DeckReport, check
-from talk.export import FRAMES, Shot, ShotCollector, page
-from talk.report import total
+from talk.export import FRAMES, Shot, ShotCollector, render_page
+from talk.report import summary_line
 from talk.stage.simulated import SimulatedBackend
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tests.talk.small_decks import GOOD, read
@@ -35,7 +35,7 @@ def told() -> tuple[DeckReport, tuple[Shot, ...]]:
 @pytest.fixture(name="html", scope="module")
 def _html() -> str:
     report, shots = told()
-    return page(report, shots, seed=1, notes=True)
+    return render_page(report, shots, seed=1, notes=True)
 
 
 def test_a_frame_becomes_text_that_stands_where_it_stood() -> None:
@@ -60,7 +60,7 @@ def test_every_step_has_its_picture_and_every_claim_its_measure(html: str) -> No
     for judgement in report.claims:
         assert judgement.text in html
     assert html.count('<tr class="held">') == 4
-    assert total(report) in html
+    assert summary_line(report) in html
     assert "Say nothing." in html
     assert "A &lt;short&gt; &amp; narrow road" in html
     assert "<short>" not in html
@@ -98,7 +98,7 @@ def test_a_film_is_on_the_page_in_moments_and_ends_as_it_ended() -> None:
     assert "60 of 60 reached" not in wave.frames[0]
     assert "499,500" in mesh.frames[-1]
     assert "simulated" in wave.frames[-1], "whatever the cluster was"
-    html = page(report, [wave, mesh], seed=1)
+    html = render_page(report, [wave, mesh], seed=1)
     assert html.count('<figure class="film">') == 2
 
 
@@ -113,7 +113,7 @@ def test_the_clock_in_the_foot_goes_on_from_step_to_step() -> None:
 
 def test_notes_are_left_away_unless_asked_for() -> None:
     report, shots = told()
-    assert "Say nothing." not in page(report, shots, seed=1)
+    assert "Say nothing." not in render_page(report, shots, seed=1)
 
 
 def test_nothing_is_asked_of_anybody(html: str) -> None:
@@ -153,7 +153,7 @@ async def test_a_browser_plays_a_film_while_it_is_on_and_prints_its_end(tmp_path
     report = await check(read(FILMS), SimulatedBackend(1), lambda _slide: None, on_step=camera)
     camera.film = broadcast_traces(1, 60)
     file = tmp_path / "talk.html"
-    file.write_text(page(report, camera.shots(), seed=1), encoding="utf-8")
+    file.write_text(render_page(report, camera.shots(), seed=1), encoding="utf-8")
     frames = "[...document.querySelectorAll('.step.on svg')]"
     on = f"{frames}.map(e => getComputedStyle(e).display === 'block')"
     async with chromium(tmp_path) as browser:

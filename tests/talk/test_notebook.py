@@ -13,9 +13,9 @@ import pytest
 from cluster.experiments.pair_record import PAIRS
 from talk.check import DeckReport, SlideReport, check
 from talk.deck.parser import open_deck
-from talk.notebook import SHOWN, notebook
-from talk.report import total
-from talk.stage.beam import installed
+from talk.notebook import FORCE_MARKDOWN, render_notebook
+from talk.report import summary_line
+from talk.stage.beam import is_elixir_installed
 from talk.stage.measures import MEASURES
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, read
@@ -31,15 +31,15 @@ def road() -> str:
     path = ROOT / "talk" / "slides" / "road.md"
     deck = open_deck(str(path), measures=MEASURES, pairs=frozenset(PAIRS))
     slides = tuple(SlideReport(slide, (), (), 0) for slide in deck.slides)
-    return notebook(DeckReport(deck, slides, "simulated nodes"), seed=1)
+    return render_notebook(DeckReport(deck, slides, "simulated nodes"), seed=1)
 
 
 def test_words_are_text_and_claims_have_what_was_measured() -> None:
     deck = read(GOOD.replace("A short road", "A <short> *road* | x"))
     report = asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None))
-    text = notebook(report, seed=1, notes=True)
+    text = render_notebook(report, seed=1, notes=True)
     assert text.startswith("# A <short> *road* | x\n"), "Livebook shows names as they stand"
-    assert total(report) in text
+    assert summary_line(report) in text
     assert text.count("| ✓ |") == 4
     assert all(slide.notes in text for slide in deck.slides)
 
@@ -58,19 +58,21 @@ def test_what_a_slide_shows_is_text_and_what_it_is_cut_from_a_cell() -> None:
 def test_python_on_a_slide_is_text_too() -> None:
     before = road().split("\n\n```python\n")[:-1]
     assert before
-    assert all(part.endswith(SHOWN) for part in before), "Livebook would run it"
+    assert all(part.endswith(FORCE_MARKDOWN) for part in before), "Livebook would run it"
 
 
 def test_a_bar_within_a_table_does_not_part_its_cell() -> None:
     deck = read(GOOD.replace("the end", "| a |\n|---|\n| b \\| c |"))
     slides = tuple(SlideReport(slide, (), (), 0) for slide in deck.slides)
-    text = notebook(DeckReport(deck, slides, "simulated nodes"), seed=1)
+    text = render_notebook(DeckReport(deck, slides, "simulated nodes"), seed=1)
     assert "| b &#124; c |" in text
     assert "\\|" not in road()
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not installed(), reason="NO ELIXIR HERE: the notebook's cells are not run")
+@pytest.mark.skipif(
+    not is_elixir_installed(), reason="NO ELIXIR HERE: the notebook's cells are not run"
+)
 def test_every_cell_runs(tmp_path: Path) -> None:
     path = tmp_path / "talk.livemd"
     path.write_text(road(), encoding="utf-8")

@@ -13,11 +13,11 @@ from cluster.config import SECOND
 from cluster.membership.members import NodeId
 from talk.check import DeckReport, check
 from talk.deck.model import Act, Deck, Need
-from talk.rehearsal import KIND, Rehearsal, beside, names
-from talk.report import troubles
+from talk.rehearsal import KIND, Rehearsal, experiment_results_path, slide_names
+from talk.report import failure_lines
 from talk.stage.backend import TalkBackendError
 from talk.stage.performance import Performance
-from talk.stage.recorded import RecordedBackend, open_recording, visits
+from talk.stage.recorded import RecordedBackend, open_recording, read_visits
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, checked, read
 from tui.recording.reader import Recording
@@ -79,10 +79,10 @@ async def test_the_same_deck_from_its_recording_holds_the_same_claims(
     made: tuple[Path, DeckReport],
 ) -> None:
     path, told = made
-    assert told.code == 0, troubles(told, "again")
+    assert told.code == 0, failure_lines(told, "again")
     deck = read(TWO)
     replayed = await checked(deck, open_recording(path, deck, real=False))
-    assert replayed.code == 0, troubles(replayed, "again")
+    assert replayed.code == 0, failure_lines(replayed, "again")
     assert replayed.backend != told.backend
     assert [s.slide.number for s in replayed.slides] == [s.slide.number for s in told.slides]
     for before, after in zip(told.slides, replayed.slides, strict=True):
@@ -106,9 +106,9 @@ def test_a_rehearsal_tells_of_each_slide_when_it_was_on_and_what_was_done(
     path, told = made
     with Recording(path) as recording:
         assert recording.header.source == "talk"
-        found = visits(recording.marks)
+        found = read_visits(recording.marks)
         views = [recording.view(visit.end_seq) for visit in found]
-    assert [visit.name for visit in found] == names(read(TWO).slides)
+    assert [visit.name for visit in found] == slide_names(read(TWO).slides)
     acts = [[act.label for act in visit.acts] for visit in found]
     assert acts == [[], ["kill n3"], ["start n3"], [], ["put 50", "audit"], ["play one-token"]]
     assert all(act.done_t >= act.t for visit in found for act in visit.acts)
@@ -247,7 +247,7 @@ somebody notices: suspicions >= 1 within 5s of die
     recorded = open_recording(made[0], deck, real=False)
     assert recorded.missing == {7}
     report = await checked(deck, recorded)
-    assert report.code == 0, troubles(report, "again")
+    assert report.code == 0, failure_lines(report, "again")
     assert [slide.slide.number for slide in report.slides] == [1, 2, 3, 4, 5, 6]
 
 
@@ -275,7 +275,7 @@ async def test_a_rehearsal_that_was_cut_off_is_shown_as_far_as_it_goes(
     report = await checked(deck, backend)
     assert report.slides[1].judgements, "its beginning is there"
     assert report.code > 0
-    said = "\n".join(troubles(report, "again"))
+    said = "\n".join(failure_lines(report, "again"))
     assert "“A pair”" in said
 
 
@@ -307,8 +307,8 @@ def test_what_is_missing_beside_it_or_damaged_is_said(
     path = tmp_path / "x.rec"
     path.write_bytes(made[0].read_bytes())
     open_recording(path, deck).recording.close()
-    beside(path).write_bytes(b"[1, 2")
-    with pytest.raises(TalkBackendError, match=beside(path).name):
+    experiment_results_path(path).write_bytes(b"[1, 2")
+    with pytest.raises(TalkBackendError, match=experiment_results_path(path).name):
         open_recording(path, deck)
 
 
@@ -340,7 +340,7 @@ async def test_a_full_disk_ends_the_recording_and_not_the_talk(
         report = await checked(deck, backend, rehearsal)
     assert report.code == 0, "every claim was judged all the same"
     assert [notice.endswith(": No space left on device") for notice in said] == [True]
-    assert not beside(rehearsal.path).exists()
+    assert not experiment_results_path(rehearsal.path).exists()
 
 
 def test_how_long_slides_and_claims_took_is_told(tmp_path: Path) -> None:
@@ -355,14 +355,14 @@ def test_how_long_slides_and_claims_took_is_told(tmp_path: Path) -> None:
             return rehearsal
 
     timing = asyncio.run(rehearse()).timing
-    assert set(timing.slides) == set(names(deck.slides))
+    assert set(timing.slides) == set(slide_names(deck.slides))
     assert all(took > 0 for took in timing.slides.values())
     assert set(timing.claims) == {"n3 is missed", "all are one again"}
     assert 0.1 < timing.claims["n3 is missed"] < 20
 
 
 def test_records_of_pairs_stand_beside_the_file(made: tuple[Path, DeckReport]) -> None:
-    assert set(msgspec.json.decode(beside(made[0]).read_bytes())) == {"one-token"}
+    assert set(msgspec.json.decode(experiment_results_path(made[0]).read_bytes())) == {"one-token"}
     with Recording(made[0]) as recording:
         assert max(len(note.label) for note in recording.marks if note.kind == KIND) < 200
 
@@ -384,6 +384,6 @@ async def test_messages_about_a_rehearsal_have_this_wording(
     await backend.stop()
     path = tmp_path / "x.rec"
     path.write_bytes(made[0].read_bytes())
-    beside(path).write_bytes(b"[1, 2")
+    experiment_results_path(path).write_bytes(b"[1, 2")
     with pytest.raises(TalkBackendError, match="does not contain valid experiment results"):
         open_recording(path, deck)

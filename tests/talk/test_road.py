@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from cluster.experiments.pair_record import PAIRS
-from talk.check import DeckReport, check, pairs_of
-from talk.cli import BUNDLED
-from talk.cli_files import complaints
-from talk.deck.model import Deck, pictures_of, walked
+from talk.check import DeckReport, check, claimed_experiments
+from talk.cli import BUNDLED_DECK
+from talk.cli_files import lint_warnings
+from talk.deck.model import Deck, is_in_main_sequence, pictures_of
 from talk.deck.parser import open_deck
-from talk.stage.claims import line
+from talk.stage.claims import format_claim
 from talk.stage.measures import MEASURES
 from talk.stage.pair_worker import PairWorkers
 from talk.stage.simulated import SimulatedBackend
@@ -28,7 +28,7 @@ PLAN_MAX_S = 45 * 60
 
 def road() -> Deck:
     """It, read as the stage reads it."""
-    return open_deck(str(BUNDLED), measures=MEASURES, pairs=frozenset(PAIRS))
+    return open_deck(str(BUNDLED_DECK), measures=MEASURES, pairs=frozenset(PAIRS))
 
 
 def test_it_has_the_seven_parts_of_the_talk_of_2018() -> None:
@@ -46,7 +46,7 @@ def test_it_has_the_seven_parts_of_the_talk_of_2018() -> None:
 
 def test_it_fits_three_quarters_of_an_hour_by_its_own_plan() -> None:
     deck = road()
-    walk = [slide for slide in deck.slides if walked(slide)]
+    walk = [slide for slide in deck.slides if is_in_main_sequence(slide)]
     assert all(slide.seconds for slide in walk)
     assert sum(slide.seconds for slide in walk) <= PLAN_MAX_S == deck.seconds
 
@@ -63,16 +63,16 @@ def test_each_of_twelve_questions_has_a_demonstration_on_a_fresh_cluster() -> No
 
 
 def test_every_pair_is_played_somewhere() -> None:
-    assert set(pairs_of(road())) == set(PAIRS)
+    assert set(claimed_experiments(road())) == set(PAIRS)
 
 
 def test_the_lint_has_nothing_to_say_but_that_a_recording_would_be_good() -> None:
-    said = [str(c) for c in complaints(road()) if c.kind != "fallback"]
+    said = [str(c) for c in lint_warnings(road()) if c.kind != "fallback"]
     assert said == []
 
 
 def test_no_line_of_the_slides_names_a_file_that_is_not_there() -> None:
-    parts = sorted(path.name for path in Path(BUNDLED).parent.glob("*.md"))
+    parts = sorted(path.name for path in Path(BUNDLED_DECK).parent.glob("*.md"))
     included = {Path(slide.path).name for slide in road().slides}
     assert set(parts) == included
 
@@ -85,7 +85,7 @@ def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
         f"{slide.slide.number} {slide.slide.title}: {text}"
         for slide in report.slides
         for text in (
-            *(line(judgement) for judgement in slide.broken),
+            *(format_claim(judgement) for judgement in slide.broken),
             *(f"{run.state} {run.said} (line {run.cue.line})" for run in slide.late),
             *filter(None, [slide.stuck]),
         )
@@ -98,7 +98,7 @@ def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
 async def _told(seed: int) -> DeckReport:
     deck = road()
     players = PairWorkers(seed)
-    players.ahead(pairs_of(deck))
+    players.prefetch(claimed_experiments(deck))
     backend = SimulatedBackend(seed, players)
     try:
         return await check(deck, backend, lambda _report: None)

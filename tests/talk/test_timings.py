@@ -13,10 +13,10 @@ from talk.rehearsal import (
     UNKNOWN,
     TalkTiming,
     TimingError,
-    file_of,
-    keep,
-    known,
-    names,
+    load_timings,
+    save_timing,
+    slide_names,
+    timings_path,
 )
 
 SLIDES = (Slide(1, "One"), Slide(2, "Two"), Slide(3, "One"), Slide(4))
@@ -27,48 +27,48 @@ def deck(folder: Path) -> Deck:
 
 
 def test_a_deck_that_was_never_told_has_no_pace(tmp_path: Path) -> None:
-    assert known(deck(tmp_path)) == UNKNOWN
-    assert UNKNOWN.usual("One") is None
-    assert UNKNOWN.waits("a claim") == ()
+    assert load_timings(deck(tmp_path)) == UNKNOWN
+    assert UNKNOWN.median_seconds("One") is None
+    assert UNKNOWN.claim_seconds("a claim") == ()
 
 
 def test_what_is_kept_is_known_again_and_the_median_counts(tmp_path: Path) -> None:
     for seconds in (10.0, 90.0, 20.0):
-        path = keep(deck(tmp_path), TalkTiming({"One": seconds}, {"a claim": seconds / 10}))
+        path = save_timing(deck(tmp_path), TalkTiming({"One": seconds}, {"a claim": seconds / 10}))
     assert path == tmp_path / "talk.pace.json"
-    pace = known(deck(tmp_path))
-    assert pace.usual("One") == 20.0
-    assert pace.usual("Two") is None
-    assert pace.waits("a claim", 2) == (9.0, 2.0)
+    pace = load_timings(deck(tmp_path))
+    assert pace.median_seconds("One") == 20.0
+    assert pace.median_seconds("Two") is None
+    assert pace.claim_seconds("a claim", 2) == (9.0, 2.0)
     assert [file.name for file in tmp_path.iterdir()] == ["talk.pace.json"]
 
 
 def test_only_the_newest_are_kept(tmp_path: Path) -> None:
     for number in range(TIMINGS_MAX + 5):
-        keep(deck(tmp_path), TalkTiming({"One": float(number)}))
-    timings = known(deck(tmp_path)).timings
+        save_timing(deck(tmp_path), TalkTiming({"One": float(number)}))
+    timings = load_timings(deck(tmp_path)).timings
     assert len(timings) == TIMINGS_MAX
     assert timings[-1].slides == {"One": TIMINGS_MAX + 4.0}
 
 
 def test_two_slides_of_one_title_are_told_apart() -> None:
-    assert names(SLIDES) == ["One", "Two", "One (2)", "(no title)"]
+    assert slide_names(SLIDES) == ["One", "Two", "One (2)", "(no title)"]
 
 
 @pytest.mark.parametrize(
     "text", ["", "{", "[]", '{"tellings": 3}', '{"tellings": [{"slides": []}]}']
 )
 def test_a_damaged_file_is_named_and_not_written_over(tmp_path: Path, text: str) -> None:
-    path = file_of(deck(tmp_path))
+    path = timings_path(deck(tmp_path))
     path.write_text(text)
     with pytest.raises(TimingError, match=r"talk\.pace\.json"):
-        known(deck(tmp_path))
+        load_timings(deck(tmp_path))
     with pytest.raises(TimingError):
-        keep(deck(tmp_path), TalkTiming())
+        save_timing(deck(tmp_path), TalkTiming())
     assert path.read_text() == text
 
 
 def test_a_folder_that_takes_no_file_is_said(tmp_path: Path) -> None:
     gone = replace(deck(tmp_path), path=str(tmp_path / "gone" / "talk.md"))
     with pytest.raises(TimingError, match=r"gone.*No such file"):
-        keep(gone, TalkTiming())
+        save_timing(gone, TalkTiming())

@@ -12,10 +12,10 @@ from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
 from tests.tui.story import QUIET, story
 from tui.actions import FaultInjector
-from tui.dashboard import DashboardOptions, FactSource, MasterlessApp, RecordedFacts, Take
+from tui.dashboard import DashboardOptions, FactSink, FactSource, MasterlessApp, RecordedFacts
 from tui.frame_widget import FrameView
 from tui.names import ScreenName
-from tui.recording.timeline import has_picture
+from tui.recording.timeline import is_drawable
 
 COLOUR = {"TERM": "xterm-256color", "COLORTERM": "truecolor"}
 
@@ -50,7 +50,7 @@ def dashboard(
 ) -> MasterlessApp:
     facts = [fact for fact in story() if fact.at <= until]
 
-    async def begin(_take: Take) -> tuple[FactSource, FaultInjector | None]:
+    async def begin(_take: FactSink) -> tuple[FactSource, FaultInjector | None]:
         return RecordedFacts(facts), hands
 
     return MasterlessApp(
@@ -87,9 +87,9 @@ async def see_cluster(pilot: Pilot[int]) -> None:
     """Wait until the dashboard has processed all pending facts and painted the cluster."""
     app = pilot.app
     assert isinstance(app, MasterlessApp)
-    await see(pilot, lambda: has_picture(app.view) and not app.facts)
+    await see(pilot, lambda: is_drawable(app.view) and not app.facts)
     frames = app.frames
-    app.paint(app.present())
+    app.paint(app.live_time())
     await see(pilot, lambda: app.frames > frames)
 
 
@@ -97,8 +97,8 @@ async def see_screen(pilot: Pilot[int], screen: ScreenName) -> None:
     """Wait until a screen is open and shows the cluster."""
     app = pilot.app
     assert isinstance(app, MasterlessApp)
-    await see(pilot, lambda: app.selection.screen == screen and has_picture(app.view))
-    app.paint(app.present())
+    await see(pilot, lambda: app.selection.screen == screen and is_drawable(app.view))
+    app.paint(app.live_time())
     await pilot.pause()
 
 
@@ -108,11 +108,11 @@ async def see_notice(pilot: Pilot[int], *parts: str) -> str:
     assert isinstance(app, MasterlessApp)
 
     def is_shown() -> bool:
-        notice = app.seen().notice
+        notice = app.displayed_scene().notice
         return bool(notice) and all(part in notice for part in parts) and notice[:30] in shown(app)
 
     await see(pilot, is_shown)
-    return app.seen().notice
+    return app.displayed_scene().notice
 
 
 def letters(text: str) -> list[str]:

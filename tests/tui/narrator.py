@@ -47,7 +47,7 @@ from cluster.snapshot import (
     TreeComparison,
     bucket_of,
 )
-from cluster.store.ring import build_ring, lay_out
+from cluster.store.ring import build_layout, build_ring
 from tui.view.model import LAB, OBSERVER
 
 MS: Final = 1_000
@@ -381,7 +381,7 @@ def times(count: int, most_us: int, last_us: int) -> DurationBuckets:
 def whole(members: tuple[NodeId, ...]) -> RingTable:
     """The table of a cluster in which everybody holds everything."""
     kind = ArchitectureConfig(kind="failover", founders=members)
-    ring = lay_out(kind, DEMO.ring, members)
+    ring = build_layout(kind, DEMO.ring, members)
     everybody = tuple(range(len(ring.members)))
     return RingTable(ring.digest, ring.members, 64, ring.replicas, (everybody,) * 64)
 

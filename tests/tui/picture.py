@@ -10,7 +10,7 @@ from difflib import unified_diff
 from pathlib import Path
 
 from tui.draw.frame import Frame, ink_at
-from tui.draw.themes import known
+from tui.draw.themes import is_known_role
 from tui.screens.layout import body_box
 
 GOLDEN = Path(__file__).parent / "golden"
@@ -53,4 +53,4 @@ def assert_golden_chrome(name: str, *frames: Frame) -> None:
 def assert_known_roles(frame: Frame) -> None:
     """No painter names a role that the theme does not know."""
     used = {ink_at(index) for row in frame.inks for index in row}
-    assert all(known(ink.fg) and (not ink.bg or known(ink.bg)) for ink in used)
+    assert all(is_known_role(ink.fg) and (not ink.bg or is_known_role(ink.bg)) for ink in used)

@@ -22,20 +22,20 @@ from tests.tui.headless import (
     shown,
 )
 from tests.tui.story import DEAD, KILLED, N4, QUIET, story
-from tui.actions import BUSY, LOOKING, STOPPING
+from tui.actions import BUSY, READ_ONLY_VIEW, STOPPING
 from tui.compare_player import NO_FAULTS_HERE
 from tui.dashboard import (
     NOTHING_TO_COPY,
     DashboardOptions,
+    FactSink,
     FactSource,
     MasterlessApp,
     RecordedFacts,
-    Take,
     recorded_clock,
-    waited_for,
+    startup_progress,
 )
 from tui.frame_widget import FrameView
-from tui.keys import BY_ACTION, KEYS, help_sentence
+from tui.keys import BY_ACTION, KEYS, help_text
 from tui.names import SCREEN_TITLES, TAB_DIGITS
 from tui.view.model import ClusterView
 
@@ -54,18 +54,18 @@ async def test_every_screen_shows_at_every_size(size: tuple[int, int]) -> None:
 async def test_before_the_first_fact_it_says_what_it_waits_for() -> None:
     never = asyncio.Event()
 
-    async def begin(_take: Take) -> tuple[FactSource, None]:
+    async def begin(_take: FactSink) -> tuple[FactSource, None]:
         await never.wait()
         return RecordedFacts(()), None
 
     app = MasterlessApp(begin, DashboardOptions(expected=5), environ=COLOUR)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, waited_for(app.options, app.view))
+        await see_text(pilot, startup_progress(app.options, app.view))
         assert "n1" in shown(app)
 
 
 async def test_a_cluster_that_cannot_start_ends_the_app_with_its_sentence() -> None:
-    async def begin(_take: Take) -> tuple[FactSource, None]:
+    async def begin(_take: FactSink) -> tuple[FactSource, None]:
         raise LabError("n3 did not start: port 7403 is in use.")
 
     app = MasterlessApp(begin, DashboardOptions(expected=5), environ=COLOUR)
@@ -203,12 +203,12 @@ async def test_a_cluster_that_is_not_ours_offers_no_faults() -> None:
         assert "kill" not in footer
         assert "add" not in footer
         await pilot.press("k")
-        await see_notice(pilot, LOOKING)
+        await see_notice(pilot, READ_ONLY_VIEW)
         await pilot.press("question_mark")
         await see(pilot, lambda: app.selection.help)
         await see_cluster(pilot)
-        assert help_sentence(BY_ACTION["explain"], app.seen(), "ring") in shown(app)
-        assert help_sentence(BY_ACTION["kill"], app.seen(), "ring") not in shown(app)
+        assert help_text(BY_ACTION["explain"], app.displayed_scene(), "ring") in shown(app)
+        assert help_text(BY_ACTION["kill"], app.displayed_scene(), "ring") not in shown(app)
 
 
 @pytest.mark.wording
@@ -224,11 +224,11 @@ async def test_the_help_lists_every_key_that_is_bound() -> None:
             await pilot.press("down")
             await see(pilot, lambda before=before: shown(app) != before)
             sheet += shown(app)
-        scene = app.seen()
+        scene = app.displayed_scene()
         wanted = {
             key.action: f"{TAB_DIGITS[key.action]} {SCREEN_TITLES[key.action]}"
             if key.action in TAB_DIGITS
-            else help_sentence(key, scene, "home")[:60]
+            else help_text(key, scene, "home")[:60]
             for key in KEYS
             if "home" in key.screens and not key.simulated and key.action != "write"
         }
@@ -244,12 +244,12 @@ async def test_freezing_stops_the_picture_and_not_the_cluster() -> None:
     gate = asyncio.Event()
 
     class Gated:
-        async def run(self, take: Take) -> None:
+        async def run(self, take: FactSink) -> None:
             await RecordedFacts(fact for fact in story() if fact.at <= QUIET).run(take)
             await gate.wait()
             await RecordedFacts(later).run(take)
 
-    async def begin(_take: Take) -> tuple[FactSource, None]:
+    async def begin(_take: FactSink) -> tuple[FactSource, None]:
         return Gated(), None
 
     app = MasterlessApp(begin, DashboardOptions(screen="ring"), now=recorded_clock, environ=COLOUR)
@@ -261,11 +261,11 @@ async def test_freezing_stops_the_picture_and_not_the_cluster() -> None:
         await see(pilot, lambda: app.view.at > KILLED + 1_000_000)
         await pilot.press("down")
         await see_cluster(pilot)
-        assert app.seen().view.at <= QUIET
+        assert app.displayed_scene().view.at <= QUIET
         assert "L " in shown(app).splitlines()[-1]
         await pilot.press("L")
         await see(pilot, lambda: "FROZEN" not in shown(app))
-        assert app.seen().view is app.view
+        assert app.displayed_scene().view is app.view
 
 
 async def test_when_the_facts_end_the_screen_stays_and_says_it_is_not_live() -> None:
@@ -273,7 +273,7 @@ async def test_when_the_facts_end_the_screen_stays_and_says_it_is_not_live() -> 
     async with app.run_test(size=(80, 24)) as pilot:
         await see_text(pilot, "NOT LIVE")
         await see_cluster(pilot)
-        assert not app.seen().live
+        assert not app.displayed_scene().live
         assert "n4" in shown(app)
 
 
@@ -381,9 +381,9 @@ async def test_the_compare_screen_chooses_schedules_and_hurts_nobody() -> None:
         await pilot.press("k")
         await see_text(pilot, NO_FAULTS_HERE)
         await pilot.press("question_mark")
-        await see_text(pilot, help_sentence(BY_ACTION["run"], app.seen(), "compare"))
-        assert help_sentence(BY_ACTION["next_node"], app.seen(), "compare") in shown(app)
-        assert help_sentence(BY_ACTION["kill"], app.seen(), "compare") not in shown(app)
+        await see_text(pilot, help_text(BY_ACTION["run"], app.displayed_scene(), "compare"))
+        assert help_text(BY_ACTION["next_node"], app.displayed_scene(), "compare") in shown(app)
+        assert help_text(BY_ACTION["kill"], app.displayed_scene(), "compare") not in shown(app)
         await pilot.press("escape", "escape")
         assert app.selection.screen == "home"
     assert hands.done == ["stop"] or hands.done == []
@@ -409,19 +409,19 @@ async def test_notices_that_contain_data_have_this_wording() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         app.do("kill")
-        assert app.seen().notice == (
+        assert app.displayed_scene().notice == (
             f"Selected {app.selection.selected}. Press k again to kill it, or select another node."
         )
         app.do("back")
         app.do("next_node")
         app.do("copy")
-        assert app.seen().notice == f"Copied {app.clipboard}"
+        assert app.displayed_scene().notice == f"Copied {app.clipboard}"
         app.do("kill")
-        assert app.seen().notice == "Killing n1…"
+        assert app.displayed_scene().notice == "Killing n1…"
         app.do("freeze")
         hands.go.set()
         await see_text(
             pilot, "kill n1, done. The display shows the past; press L to return to live."
         )
-        assert "Enlarge the terminal" in " ".join(app.frame(app.seen(), 39, 11).lines())
-    assert waited_for(DashboardOptions(expected=5), ClusterView()) == "Starting n1 of 5…"
+        assert "Enlarge the terminal" in " ".join(app.frame(app.displayed_scene(), 39, 11).lines())
+    assert startup_progress(DashboardOptions(expected=5), ClusterView()) == "Starting n1 of 5…"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import weakref
 
-from tui.dashboard import OLDER_AFTER, OLDEST_AFTER, YOUNG_MIN, tidy
+from tui.dashboard import OLDER_AFTER, OLDEST_AFTER, YOUNG_MIN, collect_garbage
 
 
 class Knot:
@@ -26,7 +26,7 @@ def test_what_pictures_leave_is_collected_though_the_thresholds_are_never_reache
             young = [Knot() for _ in range(YOUNG_MIN)]
             first = weakref.ref(young[0])
             del young
-            tidy()
+            collect_garbage()
             assert first() is None
             if moment == OLDER_AFTER * 2:
                 aged.clear()
@@ -38,6 +38,6 @@ def test_what_pictures_leave_is_collected_though_the_thresholds_are_never_reache
 def test_little_is_left_alone() -> None:
     gc.collect()
     knot = weakref.ref(Knot())
-    tidy()
+    collect_garbage()
     assert knot() is not None
     gc.collect()

@@ -69,7 +69,7 @@ async def test_a_filter_shows_while_it_is_typed_and_stays_on_other_screens() -> 
         await see_cluster(pilot)
         everything = shown(app).splitlines()[4:-2]
         await pilot.press("slash", *"n4")
-        await see(pilot, lambda: app.seen().filter == "n4")
+        await see(pilot, lambda: app.displayed_scene().filter == "n4")
         await see_cluster(pilot)
         assert shown(app).splitlines()[4:-2] != everything
         rows = [
@@ -83,7 +83,7 @@ async def test_a_filter_shows_while_it_is_typed_and_stays_on_other_screens() -> 
         await see_screen(pilot, "home")
         await see_text(pilot, "demo   /n4")
         await pilot.press("escape")
-        await see(pilot, lambda: app.seen().filter == "")
+        await see(pilot, lambda: app.displayed_scene().filter == "")
         assert app.selection.filter == ""
 
 
@@ -92,7 +92,7 @@ async def test_escape_while_a_filter_is_typed_shows_all() -> None:
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
         await pilot.press("slash", "x", "q", "escape")
-        await see(pilot, lambda: app.seen().filter == "")
+        await see(pilot, lambda: app.displayed_scene().filter == "")
         assert app.selection.filter == ""
 
 
@@ -100,7 +100,7 @@ async def test_a_moment_is_looked_at_by_its_time() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
-        moment = clock(app.seen(), DEAD - 2_000_000)
+        moment = clock(app.displayed_scene(), DEAD - 2_000_000)
         await pilot.press("colon", *letters(f"at {moment}"), "enter")
         await see_text(pilot, f"FROZEN  {moment}")
         await pilot.press("colon", *letters("live"), "enter")
@@ -148,7 +148,7 @@ async def test_a_command_that_works_takes_the_last_ones_error_away() -> None:
             await see(pilot, lambda said=said: said in shown(app).splitlines()[-1])
             await pilot.press("colon", *letters("theme light"), "enter")
             await see(pilot, lambda said=said: said not in shown(app).splitlines()[-1])
-        moment = clock(app.seen(), app.seen().now, 0)
+        moment = clock(app.displayed_scene(), app.displayed_scene().now, 0)
         await pilot.press("colon", *letters("at 00:00:01"), "enter")
         await see_text(pilot, EARLIEST_MOMENT)
         await pilot.press("colon", *letters(f"at {moment}"), "enter")

@@ -16,7 +16,7 @@ from tests.tui.headless import (
     shown,
 )
 from tests.tui.story import DEAD
-from tui.actions import CANCELLED, LOOKING, NO_PROCESS, ONLY_CUTS, PAST
+from tui.actions import CANCELLED, NO_PROCESS, ONLY_CUTS, READ_ONLY_VIEW, SHOWING_PAST
 from tui.dashboard import DashboardOptions
 
 
@@ -46,7 +46,7 @@ async def test_a_cluster_of_others_is_hurt_only_after_a_yes() -> None:
         assert "k kill" not in shown(app), "its processes are not ours"
         await pilot.press("down", "i")
         await see_notice(pilot, "n1")
-        assert app.faults.asking
+        assert app.faults.awaits_confirmation
         await pilot.press("2")
         await see_text(pilot, CANCELLED)
         assert app.selection.screen == "home", "the answer is no key besides"
@@ -58,7 +58,7 @@ async def test_a_cluster_of_others_is_hurt_only_after_a_yes() -> None:
         await see_text(pilot, ONLY_CUTS)
         await pilot.press("colon", *letters("cut n1 n2"), "enter")
         await see_notice(pilot, "n1")
-        assert app.faults.asking
+        assert app.faults.awaits_confirmation
         await pilot.press("n")
         await see_text(pilot, CANCELLED)
     assert hands.done[:2] == ["isolate n1", "undo"]
@@ -75,7 +75,7 @@ async def test_processes_of_others_are_not_even_asked_for() -> None:
             app.say("")
             await pilot.press(key)
             await see_text(pilot, NO_PROCESS)  # whole, in 80 columns
-            assert not app.faults.asking
+            assert not app.faults.awaits_confirmation
         await pilot.press("y")
         assert hands.done == []
 
@@ -85,7 +85,7 @@ async def test_who_only_looks_is_told_how_to_do_more() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_screen(pilot, "home")
         await pilot.press("colon", *letters("partition n1"), "enter")
-        await see_text(pilot, LOOKING)
+        await see_text(pilot, READ_ONLY_VIEW)
 
 
 @pytest.mark.slow
@@ -105,7 +105,7 @@ async def test_who_looks_at_the_past_hurts_nothing(size: tuple[int, int]) -> Non
             for key in keys:
                 app.say("")
                 await pilot.press(key)
-            await see_text(pilot, PAST)
+            await see_text(pilot, SHOWING_PAST)
         assert hands.done == []
         await pilot.press("L", "k")
         await see_text(pilot, "kill n1, done")

@@ -17,7 +17,7 @@ from tests.tui.headless import (
 )
 from tests.tui.monkey import Kept, play
 from tui.actions import FaultInjector
-from tui.dashboard import DashboardOptions, FactSource, RecordedFacts, Take
+from tui.dashboard import DashboardOptions, FactSink, FactSource, RecordedFacts
 from tui.recording.reader import Recording
 from tui.recording.writer import Recorder
 from tui.sources.simulated import SimSource
@@ -64,7 +64,7 @@ def seed() -> int:
 
 
 async def over_the_incident(path: Path, number: int, times: int) -> None:
-    async def nothing(_take: Take) -> tuple[FactSource, None]:
+    async def nothing(_take: FactSink) -> tuple[FactSource, None]:
         return RecordedFacts(()), None
 
     said = f"FUZZ_SEED={number} over the incident"
@@ -78,14 +78,14 @@ async def over_the_incident(path: Path, number: int, times: int) -> None:
             environ=COLOUR,
         )
         async with app.run_test(size=(120, 36)) as pilot:
-            await see(pilot, lambda: bool(app.seen().view.nodes))
+            await see(pilot, lambda: bool(app.displayed_scene().view.nodes))
             await play(pilot, Random(number), times, said)
 
 
 async def over_a_world(number: int, times: int) -> None:
     source = SimSource(Setup(number, 5), 8.0)
 
-    async def begin(_take: Take) -> tuple[FactSource, FaultInjector]:
+    async def begin(_take: FactSink) -> tuple[FactSource, FaultInjector]:
         return source, source
 
     said = f"FUZZ_SEED={number} over a world"
@@ -94,7 +94,7 @@ async def over_a_world(number: int, times: int) -> None:
         begin, DashboardOptions(title="sim"), now=lambda view: max(source.now, view.at), clockwork=source,
         environ=COLOUR,
     )  # fmt: skip
-    source.on_again = app.begin_again
+    source.on_again = app.reset_history
     try:
         async with app.run_test(size=(120, 36)) as pilot:
             for _ in range(STARTS_WITHIN):  # a process has to come up first

@@ -26,7 +26,7 @@ from tui.view.key_operation import (
     mark_label,
 )
 from tui.view.model import ClusterView, KeyCopy, KeyReading
-from tui.web.dashboard_page import ViewerOperation, ViewerRelay, framed
+from tui.web.dashboard_page import ViewerOperation, ViewerRelay, encode_message
 from tui.web.viewer import ViewerSource
 
 N1 = NodeId("n1")
@@ -54,7 +54,7 @@ async def test_prompt_writes_through_the_selected_node_and_follows_the_key() -> 
         await pilot.press("down", "down", "w", *letters("k 猫"), "enter", *letters('"q"'), "enter")
         await see(pilot, lambda: bool(store.requests) and not app.operations.busy)
         assert store.requests == [KeyOperation("put", "k 猫", '"q"', NodeId("n2"), QUIET)]
-        scene = app.seen()
+        scene = app.displayed_scene()
         assert scene.followed_key == "k 猫"
         assert scene.operation is not None
         assert scene.notice == describe_operation(scene.operation)
@@ -69,14 +69,14 @@ async def test_invalid_input_sends_nothing() -> None:
         await see_cluster(pilot)
         for keys, notice in (((), EMPTY_KEY), (("a", "enter"), EMPTY_VALUE)):
             await pilot.press("w", *keys, "enter")
-            assert app.seen().notice == notice
+            assert app.displayed_scene().notice == notice
         commands = [("colon", text) for text in ("put a ", "put ", 'get "', "room ", "mark ")]
         for opener, text in (*commands, ("w", "")):
             app.say("")
             await pilot.press(opener)
             app.on_paste(Paste(text + "x" * (LINE_MAX + 1)))
             await pilot.press("enter")
-            assert app.seen().notice == TOO_LONG
+            assert app.displayed_scene().notice == TOO_LONG
         app.submit("put", "quiz/answer1", "x")
         app.submit("put", "a", "\x1b[2J")
         assert (app.operations.latest, app.followed_key) == (None, "")
@@ -89,11 +89,11 @@ async def test_read_only_dashboard_refuses_to_write_and_only_looks_a_key_up() ->
         await see_cluster(pilot)
         await pilot.press("w")
         await see_notice(pilot, READ_ONLY)
-        app.command_line.obey("put cat meow")
+        app.command_line.run_command("put cat meow")
         assert (app.command_line.line, app.followed_key) == (None, "")
-        app.command_line.obey("get cat")
+        app.command_line.run_command("get cat")
         assert (app.selection.screen, app.followed_key) == ("key", "cat")
-        assert (app.seen().writable, app.operations.latest) == (False, None)
+        assert (app.displayed_scene().writable, app.operations.latest) == (False, None)
 
 
 @pytest.mark.parametrize("may_write", [False, True])
@@ -120,7 +120,7 @@ async def test_keys_tab_makes_quorum_reads_only_if_it_may_write(
             round_ended.set()
 
     inspector = key_inspector.KeyInspector(changed)
-    inspector.look_at("cat")
+    inspector.show_key("cat")
     inspector.follow(replace(scene_at(QUIET), writable=may_write), looking=True)
     await round_ended.wait()
     await inspector.stop()
@@ -174,7 +174,7 @@ async def test_browser_viewer_writes_only_with_the_token_to_a_writable_dashboard
         await running
     else:
         reader, writer = await asyncio.open_unix_connection(sock=ours)
-        writer.write(framed(ViewerOperation(1, PUT)))
+        writer.write(encode_message(ViewerOperation(1, PUT)))
         await reader.read()
         writer.close()
         await relay.stop()

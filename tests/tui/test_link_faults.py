@@ -16,7 +16,7 @@ from cluster.faults import ORDERS
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import Address, NodeId
 from tests.tui.story import QUIET, view_at
-from tui.actions import NOT_OURS, NOTHING_TO_UNDO, LinkFaults
+from tui.actions import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED, LinkFaults
 from tui.view.model import ClusterView
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
@@ -119,7 +119,7 @@ async def test_who_leaves_mends_what_was_cut_from_here_and_nothing_else() -> Non
         await hand.partition((N2,))
         await hand.stop()
         assert kept.cut == {"n1": set(), "n2": set(), "n3": {"n1"}}
-        assert hand.left == []
+        assert hand.unhealed == []
 
 
 async def test_who_leaves_says_what_could_not_be_mended() -> None:
@@ -128,8 +128,8 @@ async def test_who_leaves_says_what_could_not_be_mended() -> None:
         await hand.cut(N1, N2)
         kept.refusing = "n2"
         await hand.stop()
-        assert len(hand.left) == 1
-        assert {"n1", "n2"} <= set(hand.left[0].split())
+        assert len(hand.unhealed) == 1
+        assert {"n1", "n2"} <= set(hand.unhealed[0].split())
         assert kept.cut["n2"] == {"n1"}
 
 
@@ -137,7 +137,7 @@ async def test_processes_of_others_are_left_alone() -> None:
     hand = LinkFaults(ClusterView)
     for order in ORDERS.values():
         if order in ("kill", "start", "pause", "wipe", "drain", "leave"):
-            with pytest.raises(LabError, match=re.escape(NOT_OURS.format(N1))):
+            with pytest.raises(LabError, match=re.escape(PROCESS_NOT_CONTROLLED.format(N1))):
                 await hand.inject(order, N1)
 
 
@@ -152,6 +152,6 @@ async def test_messages_about_links_have_this_wording() -> None:
         await hand.cut(N1, N2)
         kept.refusing = "n2"
         await hand.stop()
-        assert hand.left[0].startswith(
+        assert hand.unhealed[0].startswith(
             "the link between n1 and n2 is still cut: The request to n2 failed"
         )

@@ -69,17 +69,19 @@ async def test_a_click_on_the_time_line_seeks_and_on_live_comes_back() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:
         await heard(pilot, app)
-        line = app.playback.line(app.present())
-        frame = app.frame(app.seen(), 120, 36)
+        line = app.playback.line(app.live_time())
+        frame = app.frame(app.displayed_scene(), 120, 36)
         hit = max((h for h in frame.hits if isinstance(h.target, TimeRange)), key=lambda h: h.width)
         middle = hit.x + hit.width // 2
         await pilot.click(FrameView, offset=(middle, 34))
         await see_text(pilot, "FROZEN")
         half = (line.begin + line.end) // 2
-        assert abs(app.seen().now - half) <= (line.end - line.begin) // (hit.width - 1) + 1
-        before = app.seen().now
+        assert (
+            abs(app.displayed_scene().now - half) <= (line.end - line.begin) // (hit.width - 1) + 1
+        )
+        before = app.displayed_scene().now
         await turn(pilot, -1, (middle, 34))
-        assert app.seen().now < before
+        assert app.displayed_scene().now < before
         await click(pilot, "FROZEN")
         await see_text(pilot, "● LIVE")
 
@@ -133,7 +135,7 @@ async def test_escape_returns_from_a_jump_to_the_live_picture() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:
         await heard(pilot, app)
-        frame = app.frame(app.seen(), 120, 36)
+        frame = app.frame(app.displayed_scene(), 120, 36)
         jump = next(
             hit for hit in frame.hits if isinstance(hit.target, Jump) and hit.target.at > KILLED
         )
@@ -151,7 +153,7 @@ async def test_every_screen_has_something_to_click_and_something_that_leads_furt
         await see_text(pilot, "n4")
         for screen in SCREENS:
             app.do(screen)
-            frame = app.frame(app.seen(), 120, 36)
+            frame = app.frame(app.displayed_scene(), 120, 36)
             assert any(isinstance(hit.target, Button) for hit in frame.hits), screen
             assert frame.jumps(), screen
 
@@ -161,7 +163,7 @@ async def test_what_lies_under_the_sheet_cannot_be_clicked() -> None:
     async with app.run_test(size=(80, 24)) as pilot:
         await see_text(pilot, "n4")
         app.do("help")
-        frame = app.frame(app.seen(), 80, 24)
+        frame = app.frame(app.displayed_scene(), 80, 24)
         assert {hit.y for hit in frame.hits} == {23}
 
 

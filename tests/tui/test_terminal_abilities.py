@@ -15,11 +15,11 @@ from tests.cli.test_start import COMMAND, ROOT
 from tui.terminal import (
     ATTRIBUTES,
     BACKGROUND,
+    enable_ascii_fallback,
     has_unicode,
     is_light,
     lightness,
     wants_ascii,
-    write_plainly,
 )
 
 
@@ -74,7 +74,7 @@ def printed(text: str, encoding: str, monkeypatch: pytest.MonkeyPatch) -> bytes:
     raw = BytesIO()
     stream = TextIOWrapper(raw, encoding=encoding)
     monkeypatch.setattr(sys, "stdout", stream)
-    write_plainly()
+    enable_ascii_fallback()
     stream.write(text)
     stream.flush()
     assert has_unicode(stream) == (encoding == "utf-8")
@@ -93,7 +93,7 @@ def test_who_asks_for_the_locale_c_gets_ascii(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(sys, "stdout", stream)
     monkeypatch.setattr(sys, "stderr", stream)
     monkeypatch.setenv("LC_ALL", "C")
-    write_plainly()
+    enable_ascii_fallback()
     assert not has_unicode(stream)
     assert not wants_ascii({})
     assert not wants_ascii({"LC_ALL": "C.UTF-8"})

@@ -18,16 +18,16 @@ pytestmark = pytest.mark.wording
 NOTICES = [
     (actions.BUSY, "Earlier faults are still being injected."),
     (actions.CANCELLED, "Cancelled."),
-    (actions.LOOKING, "This view is read-only."),
+    (actions.READ_ONLY_VIEW, "This view is read-only."),
     (actions.NOTHING_TO_UNDO, "This dashboard has cut no links."),
-    (actions.NOT_OURS, "The dashboard can't control the process of {}."),
+    (actions.PROCESS_NOT_CONTROLLED, "The dashboard can't control the process of {}."),
     (actions.ONLY_CUTS, "Only links can be cut here."),
-    (actions.PAST, "Nothing was done, because the display shows the past."),
+    (actions.SHOWING_PAST, "Nothing was done, because the display shows the past."),
     (actions.STOPPING, "Stopping the nodes"),
-    (app.STILL_WRITTEN, "This recording is still being written."),
+    (app.STILL_RECORDING, "This recording is still being written."),
     (compare_player.NO_FAULTS_HERE, "This tab runs simulations."),
     (dashboard.NOTHING_TO_COPY, "Nothing is selected."),
-    (options.ONLY_LOOKS, "This page is read-only."),
+    (options.TOKEN_REQUIRED_NOTICE, "This page is read-only."),
     (pointer.NO_WAY_BACK, "There is no link to return from."),
     (saving.ALREADY_RECORDED, "This is already a recording."),
     (timeline.EARLIEST_FACT, "This is the earliest fact"),
@@ -62,4 +62,4 @@ def test_errors_about_recordings_have_this_wording(
 
 def test_error_about_a_missing_directory_has_this_wording(tmp_path: Path) -> None:
     with pytest.raises(saving.SavingError, match="Cannot create a file"):
-        saving.fresh("a", "svg", tmp_path / "nowhere")
+        saving.create_unique_file("a", "svg", tmp_path / "nowhere")

@@ -14,9 +14,9 @@ from cluster.client.failover import join_addresses, parse_addresses
 from cluster.client.sync_client import Client
 from cluster.client.tls import client_context
 from tui.api.status import Status
-from tui.cli.asking import AGAIN_PATIENCE_S, MOMENT_S, PATIENCE_S, command_error
+from tui.cli.asking import REQUEST_TIMEOUT_S, RETRY_TIMEOUT_S, SHORT_TIMEOUT_S, command_error
 from tui.cli.errors import CommandError
-from tui.cli.windows import look_around
+from tui.cli.windows import fetch_cluster_view
 from tui.engines.errors import PollErrorKind
 from tui.engines.registry import ForeignError, without_secrets
 from tui.sources.polled import read_cluster
@@ -70,7 +70,7 @@ def _inspect_from(seed: str, token: str, tls: bool | SSLContext) -> Status:
         body: bytes,
         headers: dict[str, str],
     ) -> tuple[int, dict[str, str], bytes]:
-        timeout_s = PATIENCE_S if address == seed else peer_timeout_s
+        timeout_s = REQUEST_TIMEOUT_S if address == seed else peer_timeout_s
         try:
             with Client(address, token=token, tls=tls, timeout=timeout_s, retry_for=0) as client:
                 return client.request(method, path, body, headers)
@@ -78,8 +78,8 @@ def _inspect_from(seed: str, token: str, tls: bool | SSLContext) -> Status:
             raise command_error(address, error) from error
 
     try:
-        view, at = look_around(
-            partial(send, MOMENT_S), seed, CommandError, partial(send, AGAIN_PATIENCE_S)
+        view, at = fetch_cluster_view(
+            partial(send, SHORT_TIMEOUT_S), seed, CommandError, partial(send, RETRY_TIMEOUT_S)
         )
     except CommandError as error:
         raise error.__cause__ or error from None  # The cause is the RequestError from `send`.

@@ -102,7 +102,7 @@ async def _handle(node: ServedNode, request: HttpRequest) -> HttpResponse:
             limit = f"a body has at most {node.config.data.value_bytes_max} bytes"
             raise HttpError(413, "body too long", limit)
         for route in ROUTES:
-            affixes = route.around()
+            affixes = route.split_path()
             if request.path.startswith(affixes[0]) if affixes else request.path == route.path:
                 argument = route.argument(node, request.path[len(affixes[0]) :] if affixes else "")
                 return await route.handler(request.method)(ApiContext(node), argument, request)

@@ -92,7 +92,7 @@ class Simulation:
             self._world.watchers.append(on_fact)
         self._cluster = SimulatedCluster(self._world)
         with SIMULATION_LOCK:
-            self._cluster.found(nodes)
+            self._cluster.start_initial_nodes(nodes)
         self.wait_until_ready()
 
     def __enter__(self) -> Self:

@@ -9,7 +9,7 @@ import sys
 from typing import Final
 
 from cluster.input_limits import STANDARD_INPUT_BYTES_MAX, InputLimitError, read_stream
-from tui.cli.errors import WRONG_CALL, CommandError
+from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.engines.registry import ENGINES, examples
 
 ROOM_NAME: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
@@ -38,7 +38,7 @@ def address(text: str) -> str:
                 return _parse_address(configured)
             except argparse.ArgumentTypeError as error:
                 raise CommandError(
-                    f"{settings_path()}, cluster {text}: {error}", WRONG_CALL
+                    f"{settings_path()}, cluster {text}: {error}", EXIT_USAGE
                 ) from None
     return _parse_address(text)
 
@@ -61,9 +61,9 @@ def _parse_address(text: str) -> str:
             f"API, or one of {', '.join(examples())}"
         )
     if scheme == "https":
-        from cluster.api.http_client import speak_tls
+        from cluster.api.http_client import enable_tls
 
-        speak_tls()
+        enable_tls()
     if ":" in host and not host.startswith("["):
         host = f"[{host}]"
     return f"{host or '127.0.0.1'}:{port}"
@@ -113,7 +113,7 @@ def seconds(text: str) -> float:
     return value
 
 
-def share(text: str) -> float:
+def fraction_argument(text: str) -> float:
     try:
         value = float(text)
     except ValueError:
@@ -123,7 +123,7 @@ def share(text: str) -> float:
     return value
 
 
-def whole_number(text: str) -> int:
+def non_negative_integer(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 12):
         raise argparse.ArgumentTypeError(f"invalid number {text!r}: must be a non-negative integer")
     return int(text)
@@ -138,17 +138,17 @@ def milliseconds(text: str) -> int:
     return int(text)
 
 
-def standard_input() -> bytes:
+def read_standard_input() -> bytes:
     """Read all of standard input, for an argument that was given as `-`."""
     if sys.stdin.name == os.devnull:  # `masterless.main` substitutes this for a closed stream.
-        raise CommandError("cannot read the value because standard input is closed", WRONG_CALL)
+        raise CommandError("cannot read the value because standard input is closed", EXIT_USAGE)
     try:
         return read_stream(sys.stdin.buffer, "standard input", STANDARD_INPUT_BYTES_MAX)
     except InputLimitError as error:
-        raise CommandError(str(error), WRONG_CALL) from None
+        raise CommandError(str(error), EXIT_USAGE) from None
 
 
-def new_file(text: str) -> str:
+def writable_file(text: str) -> str:
     """Check that an output file can be written, without creating it."""
     folder = os.path.dirname(text) or "."
     if os.path.isdir(text):
@@ -162,7 +162,7 @@ def new_file(text: str) -> str:
     return text
 
 
-def new_folder(text: str) -> str:
+def writable_directory(text: str) -> str:
     """Check that an output directory is writable or can be created, without creating it."""
     nearest = os.path.abspath(text)
     while not os.path.lexists(nearest):

@@ -14,9 +14,9 @@ import sys
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from cluster.experiments import PAIR_NAMES
-from tui.cli.argument_types import new_file, seconds
-from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
-from tui.cli.interrupts import end_politely
+from tui.cli.argument_types import seconds, writable_file
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.interrupts import interrupt_on_termination
 from tui.cli.options import ARCHITECTURES, JSON_HELP, THEMES
 from tui.cli.output import show, warn
 from tui.cli.parser import Commands, Parser, run_async
@@ -36,9 +36,9 @@ for `--help`.
 SEED: Final = 1
 """Default seed. It is fixed so that a presentation shows the same results every time."""
 JOBS: Final = 2
-PAPER: Final = 118
+DEFAULT_WIDTH: Final = 118
 """Output width in columns when standard output is not a terminal."""
-ENDS: Final = """\
+COMPARE_EPILOG: Final = """\
 Simulated results are deterministic for a given schedule, seed and duration. The exit status is 1 if the
 majority or masterless architecture loses an acknowledged write or violates another guarantee.
 """
@@ -51,7 +51,7 @@ def add(words: Commands) -> None:
     command = words.add(
         "compare", compare, "Compare five cluster architectures under the same faults and workload"
     )
-    command.epilog = ENDS
+    command.epilog = COMPARE_EPILOG
     add = command.add_argument
     add(
         "--faults",
@@ -111,12 +111,12 @@ def _export_file(text: str) -> str:
         raise argparse.ArgumentTypeError(
             f"unsupported file type {text!r}: the file name must end in .svg or .html"
         )
-    return new_file(text)
+    return writable_file(text)
 
 
 def _check_theme_option(args: argparse.Namespace) -> None:
     if args.export is None and args.theme is not None:
-        raise CommandError("--theme requires --export FILE", WRONG_CALL)
+        raise CommandError("--theme requires --export FILE", EXIT_USAGE)
 
 
 def compare(args: argparse.Namespace) -> int:
@@ -157,7 +157,7 @@ def _run_simulated(request: _ComparisonRequest, output: _ComparisonOutput, jobs:
     except WorkerDiedError as error:
         output.bar.clear()
         message = "a simulation worker crashed; see its error above"
-        raise CommandError(message, NOT_FINE) from error
+        raise CommandError(message, EXIT_FAILURE) from error
 
 
 async def _run_on_processes(request: _ComparisonRequest, output: _ComparisonOutput) -> int:
@@ -166,7 +166,7 @@ async def _run_on_processes(request: _ComparisonRequest, output: _ComparisonOutp
     from cluster.experiments.compare_real import compare_real
     from cluster.lab.lab_facts import LabError
 
-    end_politely()
+    interrupt_on_termination()
     schedules, names, seed, lasting_us = request
     rows = compare_real(schedules, seed, names, output.bar.show, lasting_us)
     try:
@@ -175,8 +175,8 @@ async def _run_on_processes(request: _ComparisonRequest, output: _ComparisonOutp
                 output.add(comparison)
     except LabError as error:
         output.bar.clear()
-        raise CommandError(str(error), NOT_FINE) from error
-    return FINE
+        raise CommandError(str(error), EXIT_FAILURE) from error
+    return EXIT_OK
 
 
 class _ComparisonOutput:
@@ -196,8 +196,8 @@ class _ComparisonOutput:
         self.found.append(found)
 
     def _width(self) -> int:
-        columns = shutil.get_terminal_size((PAPER, 36)).columns
-        return columns if sys.stdout.isatty() else PAPER
+        columns = shutil.get_terminal_size((DEFAULT_WIDTH, 36)).columns
+        return columns if sys.stdout.isatty() else DEFAULT_WIDTH
 
     def end(self) -> int:
         """Print the legend or the JSON document, report any violations and return the exit status."""
@@ -207,7 +207,7 @@ class _ComparisonOutput:
         show(json.dumps(report, indent=2) if self._json else "\n" + legend(self._width()))
         for message in report["broken"]:
             warn(f"guarantee violated: {message}")
-        return FINE if report["fine"] else NOT_FINE
+        return EXIT_OK if report["fine"] else EXIT_FAILURE
 
 
 def _lasting_us(args: argparse.Namespace) -> int:
@@ -218,12 +218,12 @@ def _lasting_us(args: argparse.Namespace) -> int:
     try:
         plan("kill-one", args.seed, lasting_us)
     except ValueError as error:
-        raise CommandError(str(error), WRONG_CALL) from error
+        raise CommandError(str(error), EXIT_USAGE) from error
     return lasting_us
 
 
 ALL_PAIRS: Final = "all"
-PAIR_ENDS: Final = """\
+PAIR_EPILOG: Final = """\
 Each experiment runs the real node code in the simulator, so the same seed always produces the same results.
 The exit status is 1 if the measurements do not confirm an expected result.
 """
@@ -233,7 +233,7 @@ def add_pair(words: Commands) -> None:
     command = words.add(
         "pair", pair, "Run an experiment that compares a design mistake with its fix"
     )
-    command.epilog = PAIR_ENDS
+    command.epilog = PAIR_EPILOG
     names = ", ".join(PAIR_NAMES)
     command.add_argument(
         "name",
@@ -256,18 +256,18 @@ def seed(text: str) -> int:
 def pair(args: argparse.Namespace) -> int:
     from cluster.experiments.pair_record import PAIRS, play
     from cluster.sim.cluster import NotReachedError
-    from cluster.sim.workers import collect_rarely
-    from tui.cli.compare_text import listed, pair_document, pair_text
+    from cluster.sim.workers import reduce_gc_frequency
+    from tui.cli.compare_text import pair_document, pair_list_text, pair_text
     from tui.cli.trials import TrialOutput
 
     _check_theme_option(args)
     if args.name is None and args.export is not None:
-        raise CommandError("--export requires the name of an experiment, or 'all'", WRONG_CALL)
+        raise CommandError("--export requires the name of an experiment, or 'all'", EXIT_USAGE)
     if args.name is None:
         rows = list(PAIRS.values())
         entries = [{"name": p.name, "number": p.number, "dont": p.dont, "do": p.do} for p in rows]
-        return show(json.dumps({"pairs": entries}, indent=2) if args.json else listed(rows))
-    collect_rarely()
+        return show(json.dumps({"pairs": entries}, indent=2) if args.json else pair_list_text(rows))
+    reduce_gc_frequency()
     output = TrialOutput(json=args.json, prog=args.prog)
     records: list[PairRecord] = []
     for name in PAIR_NAMES if args.name == ALL_PAIRS else (args.name,):
@@ -275,7 +275,7 @@ def pair(args: argparse.Namespace) -> int:
             record = play(name, args.seed, lambda line, n=name: output.progress(f"{n}: {line}"))
         except NotReachedError as error:
             message = f"experiment {name} failed to run with seed {args.seed}: {error}"
-            raise CommandError(message, NOT_FINE) from error
+            raise CommandError(message, EXIT_FAILURE) from error
         if not args.json:
             output.say(*([""] if records else []), *pair_text(record))
         records.append(record)
@@ -284,4 +284,4 @@ def pair(args: argparse.Namespace) -> int:
 
         export_pairs(records, args)
     output.document(pair_document(records))
-    return FINE if all(record.fine for record in records) else NOT_FINE
+    return EXIT_OK if all(record.passed for record in records) else EXIT_FAILURE

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final, Literal
 
-FINE: Final = 0
-NOT_FINE: Final = 1
+EXIT_OK: Final = 0
+EXIT_FAILURE: Final = 1
 """Exit status when a command fails or finds the cluster unhealthy."""
-WRONG_CALL: Final = 2
-NO_ANSWER: Final = 3
+EXIT_USAGE: Final = 2
+EXIT_UNREACHABLE: Final = 3
 """Exit status when no node responds at the given address."""
 INTERRUPTED: Final = 130
 
@@ -30,7 +30,10 @@ CommandErrorKind = Literal[
 - gossip-port: the address is a node's gossip address instead of its HTTP address.
 - no-answer: no node responded, for any other reason.
 """
-_KIND_OF_STATUS: Final[dict[int, CommandErrorKind]] = {WRONG_CALL: "usage", NO_ANSWER: "no-answer"}
+_KIND_OF_STATUS: Final[dict[int, CommandErrorKind]] = {
+    EXIT_USAGE: "usage",
+    EXIT_UNREACHABLE: "no-answer",
+}
 
 
 class CommandError(Exception):
@@ -54,7 +57,7 @@ class NoAnswerError(CommandError):
         """Create the error. `how` is the failure type to record in events: `REFUSES`, `HANGS` or an
         empty string.
         """
-        super().__init__(sentence, NO_ANSWER, kind)
+        super().__init__(sentence, EXIT_UNREACHABLE, kind)
         self.how = how
 
 
@@ -64,4 +67,4 @@ class NotANodeError(CommandError):
     def __init__(self, at: str) -> None:
         advice = "Use a node's HTTP address, which `up` and `node` print at startup."
         message = f"the server at {at} is not a masterless node. {advice}"
-        super().__init__(message, NO_ANSWER, "no-node")
+        super().__init__(message, EXIT_UNREACHABLE, "no-node")

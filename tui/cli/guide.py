@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
-from tui.cli.argument_types import address, new_file, new_folder
-from tui.cli.errors import FINE, WRONG_CALL, CommandError
+from tui.cli.argument_types import address, writable_directory, writable_file
+from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.manual_pages import PACKAGES as PACKAGES
 from tui.cli.manual_pages import ROOT, linked_page, page_files, pages, unique_stems
 from tui.cli.output import say
@@ -92,7 +92,7 @@ def show_help(args: argparse.Namespace) -> int:
     commands: Commands = args.commands
     if args.word is None:
         _list_topics(commands, args.prog)
-        return FINE
+        return EXIT_OK
     topic = " ".join((args.word, *getattr(args, "rest", ())))
     name = topic.lower()
     path = pages().get(name.removeprefix("docs/").removesuffix(".md"))
@@ -110,7 +110,7 @@ def show_help(args: argparse.Namespace) -> int:
         _show_file(page_files()[stems[name]], args.prog)
     else:
         say(_glossary_text(topic, args.prog, (*pages(), *stems, *commands.parsers)))
-    return FINE
+    return EXIT_OK
 
 
 def _list_topics(commands: Commands, prog: str) -> None:
@@ -148,7 +148,7 @@ def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
             or (f"did you mean {similar[0]}?" if similar else "")
             or f"`{prog} help` lists all topics"
         )
-        raise CommandError(f"there is no page, command or term {word!r}; {advice}", WRONG_CALL)
+        raise CommandError(f"there is no page, command or term {word!r}; {advice}", EXIT_USAGE)
     paragraphs = [fill(text, 79) for text in (term.definition, term.application) if text]
     references = [f"See also: {', '.join(term.related)}"]
     if term.screen is not None:
@@ -216,7 +216,7 @@ def called_from_anywhere() -> str:
 def completion(args: argparse.Namespace) -> int:
     if args.shell == "addresses":
         say("\n".join(known_addresses()))
-        return FINE
+        return EXIT_OK
     import shtab
 
     from tui.terms import TERM_NAMES
@@ -232,7 +232,7 @@ def completion(args: argparse.Namespace) -> int:
             action.choices = [*pages(), *commands.parsers, *(t for t in TERM_NAMES if " " not in t)]
     script = shtab.complete(commands.top, args.shell)
     say(_with_whole_words(script) if args.shell == "bash" else script)
-    return FINE
+    return EXIT_OK
 
 
 def _with_whole_words(script: str) -> str:
@@ -254,19 +254,19 @@ def _mark(actions: Iterable[Any], addresses: object) -> None:
                 _mark(parser._actions, addresses)
         elif action.type is address:
             action.complete = addresses
-        elif action.type in (Path, new_file) or str(action.metavar).startswith("FILE"):
+        elif action.type in (Path, writable_file) or str(action.metavar).startswith("FILE"):
             action.complete = shtab.FILE
-        elif action.type is new_folder or action.metavar == "DIR":
+        elif action.type is writable_directory or action.metavar == "DIR":
             action.complete = shtab.DIRECTORY
 
 
 def known_addresses() -> list[str]:
     """Return the cluster names in the settings, and the HTTP addresses of local clusters."""
-    from cluster.lab.directory import running_windows
+    from cluster.lab.directory import running_http_addresses
     from tui.cli.settings import settings
 
     try:
         names = list(settings().clusters)
     except CommandError:
         names = []
-    return [*names, *running_windows()]
+    return [*names, *running_http_addresses()]

@@ -25,7 +25,7 @@ _UNINTERRUPTIBLE_FILES: Final = ("<frozen importlib._bootstrap>", enum.__file__,
 Interrupting an import can leave a msgspec class partly initialised, which crashes Python. msgspec
 also swallows any exception that is raised while it inspects an enum or a type annotation.
 """
-AGAIN_S: Final = 0.01
+INTERRUPT_RETRY_S: Final = 0.01
 
 
 def raise_on_interrupt() -> None:
@@ -37,7 +37,7 @@ def raise_on_interrupt() -> None:
         signal.signal(signal.SIGINT, _on_sigint)
 
 
-def end_on_interrupt() -> None:
+def exit_on_interrupt() -> None:
     """Make Ctrl-C terminate the process immediately. Call this when there is nothing left to clean
     up.
     """
@@ -45,7 +45,7 @@ def end_on_interrupt() -> None:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
-def end_politely() -> None:
+def interrupt_on_termination() -> None:
     """Treat SIGTERM and SIGHUP like Ctrl-C, so that the command can stop its child processes."""
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is signal.SIG_DFL:
@@ -55,7 +55,7 @@ def end_politely() -> None:
 def _on_sigint(_number: int, frame: FrameType | None) -> None:
     while frame is not None:
         if frame.f_code.co_filename in _UNINTERRUPTIBLE_FILES:
-            signal.setitimer(signal.ITIMER_REAL, AGAIN_S)
+            signal.setitimer(signal.ITIMER_REAL, INTERRUPT_RETRY_S)
             return
         frame = frame.f_back
     raise KeyboardInterrupt

@@ -10,19 +10,19 @@ import sys
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from cluster.input_limits import parse_json
-from tui.cli.argument_types import address, header_text, standard_input
+from tui.cli.argument_types import address, header_text, read_standard_input
 from tui.cli.asking import connect
-from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError, NotANodeError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
 from tui.cli.options import ADDRESS_HELP
-from tui.cli.output import even_unread, show, warn
+from tui.cli.output import ignore_broken_pipe, show, warn
 from tui.cli.parser import Commands, Parser
-from tui.terminal import harmless_bytes
+from tui.terminal import strip_control_bytes
 
 if TYPE_CHECKING:
     from cluster.client.results import KeyResult
     from cluster.store.crdt import ChangeArgument
 
-VALUES: Final = """\
+UPDATE_EPILOG: Final = """\
 An argument that looks like an integer is stored as a number, and any other argument is stored as a string.
 To store digits as a string, include double quotes in the argument: --add '"5"'.
 """
@@ -76,7 +76,7 @@ def add(words: Commands) -> None:
 def _add_change(sub: argparse.ArgumentParser) -> None:
     from cluster.store.crdt import FIELD_TYPES, TYPES
 
-    sub.epilog = VALUES
+    sub.epilog = UPDATE_EPILOG
     sub.add_argument("--type", choices=tuple(TYPES), required=True, help="CRDT type of the key")
     sub.add_argument("--field", metavar="NAME", help="Name of the field to update (maps only)")
     sub.add_argument(
@@ -98,7 +98,7 @@ def _add_change(sub: argparse.ArgumentParser) -> None:
     operation.add_argument("--set", metavar="VALUE", help="New value of a register")
 
 
-def plain(text: str) -> int | str:
+def parse_value(text: str) -> int | str:
     """Parse a command-line value as an integer if possible, and otherwise as a string. Double
     quotes force a string.
     """
@@ -112,7 +112,7 @@ def plain(text: str) -> int | str:
     return text
 
 
-def change(args: argparse.Namespace) -> bytes:
+def update_body(args: argparse.Namespace) -> bytes:
     """Build the JSON body of a CRDT update. Raises `CommandError` if the options don't match the
     type.
     """
@@ -121,13 +121,13 @@ def change(args: argparse.Namespace) -> bytes:
     if TYPES[args.type].takes != "field":
         if args.field is not None or args.field_type is not None:
             message = f"--field and --field-type apply only to maps, not to a {args.type}"
-            raise CommandError(message, WRONG_CALL)
+            raise CommandError(message, EXIT_USAGE)
         return json.dumps(_change_of(TYPES[args.type].takes, f"a {args.type}", args)).encode()
     if not args.field:
         message = (
             "updating a map requires --field NAME. To remove a field, use --field NAME --remove."
         )
-        raise CommandError(message, WRONG_CALL)
+        raise CommandError(message, EXIT_USAGE)
     if args.remove == []:
         return json.dumps({"remove": args.field}).encode()
     kind = args.field_type or "counter"
@@ -139,20 +139,20 @@ def change(args: argparse.Namespace) -> bytes:
 def _change_of(takes: ChangeArgument, target: str, args: argparse.Namespace) -> dict[str, object]:
     match takes:
         case "number":
-            amounts = [plain(text) for text in args.add or ()]
+            amounts = [parse_value(text) for text in args.add or ()]
             if len(amounts) == 1 and isinstance(amounts[0], int):
                 return {"add": amounts[0]}
             expected = "--add with one integer, for example --add 5"
         case "elements":
             if args.add or args.remove:
                 verb, texts = ("add", args.add) if args.add else ("remove", args.remove)
-                return {verb: [plain(text) for text in texts]}
+                return {verb: [parse_value(text) for text in texts]}
             expected = "--add or --remove with at least one element, for example --add a b"
         case "value" | "field":
             if args.set is not None:
-                return {"set": plain(args.set)}
+                return {"set": parse_value(args.set)}
             expected = "--set with a value, for example --set a"
-    raise CommandError(f"updating {target} requires {expected}", WRONG_CALL)
+    raise CommandError(f"updating {target} requires {expected}", EXIT_USAGE)
 
 
 def _send(args: argparse.Namespace) -> KeyResult:
@@ -161,9 +161,9 @@ def _send(args: argparse.Namespace) -> KeyResult:
     """
     key, body = os.fsencode(args.key), b""
     if args.verb == "put":
-        body = standard_input() if args.value == "-" else os.fsencode(args.value)
+        body = read_standard_input() if args.value == "-" else os.fsencode(args.value)
     elif args.verb == "update":
-        body = change(args)
+        body = update_body(args)
     with connect(args.at) as client:
         if args.verb == "put":
             return client.put(key, body, context=args.context, content_type=args.type)
@@ -187,22 +187,22 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> int:
     from cluster.client.results import PROOF_HEADER
 
     status, _, body = result.response
-    response = KvAnswer(
+    response = KvResponse(
         args.verb, status, result.response.header(PROOF_HEADER), result.context, body
     )
     if args.json:
         show(kv_json(response))
     else:
-        with even_unread():
+        with ignore_broken_pipe():
             sys.stdout.buffer.write(kv_value(response, for_eyes=sys.stdout.isatty()))
             sys.stdout.flush()
         warn("\n".join(kv_notes(response, args.prog, args.key, args.at)))
     if status == 404:
         warn(f"{args.prog}: key {args.key!r} not found: {parse_json(body)['detail']}")
-    return NOT_FINE if status == 404 else FINE
+    return EXIT_FAILURE if status == 404 else EXIT_OK
 
 
-class KvAnswer(NamedTuple):
+class KvResponse(NamedTuple):
     """A node's HTTP response to a request for one key."""
 
     verb: str
@@ -213,7 +213,7 @@ class KvAnswer(NamedTuple):
     body: bytes
 
 
-def kv_json(said: KvAnswer) -> str:
+def kv_json(said: KvResponse) -> str:
     proof = parse_json(said.proof or "{}")
     document: dict[str, Any] = {"status": said.status, "proof": proof, "context": said.context}
     if said.verb == "get" and said.status == 200:
@@ -225,7 +225,7 @@ def kv_json(said: KvAnswer) -> str:
     return json.dumps(document)
 
 
-def kv_value(said: KvAnswer, *, for_eyes: bool) -> bytes:
+def kv_value(said: KvResponse, *, for_eyes: bool) -> bytes:
     """Return the bytes to write to standard output.
 
     If `for_eyes` is true, the output is for a terminal, so control characters are escaped and a
@@ -235,7 +235,7 @@ def kv_value(said: KvAnswer, *, for_eyes: bool) -> bytes:
         return b""
     if for_eyes and said.status == 300:
         return "".join(map(_sibling_line, parse_json(said.body)["siblings"])).encode()
-    body = harmless_bytes(said.body) if for_eyes else said.body
+    body = strip_control_bytes(said.body) if for_eyes else said.body
     is_complete = said.status == 200 and (not for_eyes or body.endswith(b"\n"))
     return body if is_complete else body + b"\n"
 
@@ -248,12 +248,12 @@ def _sibling_line(sibling: dict[str, Any]) -> str:
     at = datetime.fromtimestamp(sibling["written_at"] / 1e6).astimezone()
     text = "(deleted)"
     if not sibling["deleted"]:
-        text = harmless_bytes(b64decode(sibling["value"])).decode().rstrip("\n")
+        text = strip_control_bytes(b64decode(sibling["value"])).decode().rstrip("\n")
     return f"{at:%Y-%m-%d %H:%M:%S}  {sibling['replica']}  {text}\n"
 
 
 def kv_notes(
-    said: KvAnswer, prog: str = "masterless", key: str = "KEY", at: str = "ADDRESS"
+    said: KvResponse, prog: str = "masterless", key: str = "KEY", at: str = "ADDRESS"
 ) -> list[str]:
     """Return the lines for standard error: the quorum details, the causal context and advice on
     resolving siblings.

@@ -8,9 +8,9 @@ import sys
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
-from tui.cli.argument_types import address, milliseconds, share, whole_number
-from tui.cli.asking import ask, cluster_view, order
-from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.argument_types import address, fraction_argument, milliseconds, non_negative_integer
+from tui.cli.asking import cluster_view, send_command, send_request
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.options import ADDRESS_HELP, add_address
 from tui.cli.output import discard, say, show
 from tui.cli.parser import Commands, Parser, run_async
@@ -36,12 +36,12 @@ LINK_FAULT_HELP = {
 
 
 def add_fault(words: Commands) -> None:
-    from cluster.faults import offered
+    from cluster.faults import supported_faults
 
     command = words.add(
         "fault", None, "Inject network faults into nodes that run with --allow-faults"
     )
-    faults = offered("shell")
+    faults = supported_faults("shell")
     verbs = command.add_subparsers(
         metavar="|".join(fault_type.kind for fault_type in faults),
         required=True,
@@ -76,7 +76,7 @@ def add_fault(words: Commands) -> None:
         if fault_type.takes == "share":
             add(
                 "--fraction",
-                type=share,
+                type=fraction_argument,
                 required=True,
                 metavar="0..1",
                 help="Fraction of packets to drop, from 0 to 1",
@@ -114,24 +114,24 @@ def fault(args: argparse.Namespace) -> int:
 
     if args.verb == "heal" and args.everywhere:
         return _inject(args, lambda faults, _: faults.heal())
-    if args.verb != "heal" and (reason := unknown_peers(ask, args.at, args.peers)):
-        raise CommandError(reason, WRONG_CALL)
+    if args.verb != "heal" and (reason := unknown_peers(send_request, args.at, args.peers)):
+        raise CommandError(reason, EXIT_USAGE)
     body: dict[str, Any] = {"kind": args.verb, "peers": args.peers}
     for name in ("direction", "fraction", "delay_ms"):
         if hasattr(args, name):
             body[name] = getattr(args, name)
-    in_force = order(args.at, "POST", "/fault", body, proof="in_force")
+    in_force = send_command(args.at, "POST", "/fault", body, proof="in_force")
     return show(in_force or [f"No faults are active on {args.at}."])
 
 
 def partition(args: argparse.Namespace) -> int:
-    from tui.commands import InjectFault, NotUnderstoodError, understand
+    from tui.commands import InjectFault, InvalidCommandError, parse_command
 
     def split(faults: LinkFaults, view: ClusterView) -> Awaitable[str]:
         try:
-            parsed = understand(f"partition {args.side}", view)  # verbatim
-        except NotUnderstoodError as wrong:
-            raise CommandError(f"{wrong}.", WRONG_CALL) from None
+            parsed = parse_command(f"partition {args.side}", view)  # verbatim
+        except InvalidCommandError as wrong:
+            raise CommandError(f"{wrong}.", EXIT_USAGE) from None
         assert isinstance(parsed, InjectFault)
         return faults.partition(parsed.nodes)
 
@@ -157,7 +157,7 @@ def _inject(
     try:
         return run_async(act())
     except LabError as refused:
-        raise CommandError(f"{refused}.", WRONG_CALL) from None
+        raise CommandError(f"{refused}.", EXIT_USAGE) from None
 
 
 # --- partitions and members -------------------------------------------------------------------------
@@ -177,7 +177,7 @@ def add_partitions(words: Commands) -> None:
     command.add_argument(
         "partition",
         nargs="?",
-        type=whole_number,
+        type=non_negative_integer,
         metavar="PARTITION",
         help="Number of the partition whose transfer to cancel or resume",
     )
@@ -240,13 +240,13 @@ def transfers(args: argparse.Namespace) -> int:
             raise CommandError(
                 f"{args.act} requires a partition number. Run `transfers ADDRESS` to list the "
                 "transfers.",
-                WRONG_CALL,
+                EXIT_USAGE,
             )
         body = {"command": "transfer", "partition": args.partition, "do": args.act}
-        order(args.address, "POST", "/command", body)
+        send_command(args.address, "POST", "/command", body)
         done = "Cancelled" if args.act == "cancel" else "Resumed"
         say(f"{done} the transfer of partition {args.partition}.")
-        return FINE
+        return EXIT_OK
     result = pending(*cluster_view(args.address))
     return show(to_json(result) if args.json else transfers_text(result))
 
@@ -259,25 +259,25 @@ def plan(args: argparse.Namespace) -> int:
     from tui.cli.status_text import to_json
 
     if not args.join and not args.drain:
-        raise CommandError("plan requires --join NODE or --drain NODE", WRONG_CALL)
+        raise CommandError("plan requires --join NODE or --drain NODE", EXIT_USAGE)
     view, now = cluster_view(args.address)
     try:
         joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
         result = plan_for(view, now, joins, drains)
     except PlanError as error:
-        raise CommandError(str(error), WRONG_CALL) from None
+        raise CommandError(str(error), EXIT_USAGE) from None
     show(to_json(plan_document(result)) if args.json else plan_text(result))
-    return NOT_FINE if result.short_after > result.short_before else FINE
+    return EXIT_FAILURE if result.short_after > result.short_before else EXIT_OK
 
 
 def drain(args: argparse.Namespace) -> int:
-    order(args.address, "POST", "/command", {"command": "undrain" if args.undo else "drain"})
+    send_command(args.address, "POST", "/command", {"command": "undrain" if args.undo else "drain"})
     say(
         "Drain cancelled. The node will own partitions again."
         if args.undo
         else f"Drain started. To follow its progress, run: {args.prog} transfers {args.address}"
     )
-    return FINE
+    return EXIT_OK
 
 
 def forget(args: argparse.Namespace) -> int:
@@ -292,7 +292,7 @@ def forget(args: argparse.Namespace) -> int:
     try:
         result = farewell_for(view, now, names)
     except PlanError as error:
-        raise CommandError(str(error), WRONG_CALL) from None
+        raise CommandError(str(error), EXIT_USAGE) from None
     if args.json and not args.yes:
         return show(to_json(result))
     command_line = f"{args.prog} forget {shlex.join(names)} --at {args.at} --yes"
@@ -305,8 +305,8 @@ def forget(args: argparse.Namespace) -> int:
         raise _cannot_ask(command_line) from None
     if not agreed:
         say("Nothing was changed.")
-        return NOT_FINE
-    order(args.at, "POST", "/command", {"command": "forget", "nodes": names})
+        return EXIT_FAILURE
+    send_command(args.at, "POST", "/command", {"command": "forget", "nodes": names})
     node_names = " ".join(names)
     return show(
         to_json({**result, "done": True})
@@ -318,7 +318,7 @@ def forget(args: argparse.Namespace) -> int:
 def _cannot_ask(command_line: str) -> CommandError:
     return CommandError(
         f"cannot ask for confirmation without a terminal. To proceed, run: {command_line}",
-        WRONG_CALL,
+        EXIT_USAGE,
     )
 
 

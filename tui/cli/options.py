@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
-from tui.cli.argument_types import address, new_file, port
-from tui.cli.errors import NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.argument_types import address, port, writable_file
+from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError
 from tui.cli.output import say, stream
 from tui.cli.parser import Parser, Run
 from tui.engines.registry import ENGINES, SecretFileOption, examples
@@ -78,7 +78,7 @@ def add_engine_files(word: Parser) -> None:
             file = by.get(ENGINES[named].same_as or named) if named in ENGINES else None
             if file is None:
                 examples = " and ".join(map(_example, by))
-                raise CommandError(f"--{option} can be used only with {examples}", WRONG_CALL)
+                raise CommandError(f"--{option} can be used only with {examples}", EXIT_USAGE)
             joint = "&" if "?" in args.address else "?"
             args.address = f"{args.address}{joint}{file.query}={quote(given)}"
         return run(args)
@@ -140,7 +140,7 @@ def appearance_of(args: argparse.Namespace, *, here: bool = True) -> AppearanceO
 
 def add_log(word: Parser) -> None:
     word.add_argument(
-        "--log", type=new_file, metavar="FILE", help="Also write events to FILE, one per line"
+        "--log", type=writable_file, metavar="FILE", help="Also write events to FILE, one per line"
     )
 
 
@@ -152,7 +152,7 @@ def log_of(args: argparse.Namespace) -> LogFile | None:
     try:
         return Log(args.log)
     except OSError as error:
-        raise CommandError(f"{args.log}: {error.strerror or error}", WRONG_CALL) from None
+        raise CommandError(f"{args.log}: {error.strerror or error}", EXIT_USAGE) from None
 
 
 def say_and(log: LogFile | None, *, ends: bool = False) -> Callable[[str], None]:
@@ -196,11 +196,11 @@ def page_of(
     can inject faults.
     """
     if args.serve is None and args.host is not None:
-        raise CommandError("--host requires --serve PORT", WRONG_CALL)
+        raise CommandError("--host requires --serve PORT", EXIT_USAGE)
     if args.serve is None:
         return None
     if getattr(args, "plain", False):
-        raise CommandError("--serve cannot be used with --plain", WRONG_CALL)
+        raise CommandError("--serve cannot be used with --plain", EXIT_USAGE)
     from tui.web.dashboard_page import DashboardPage
 
     return DashboardPage(
@@ -222,4 +222,4 @@ def served() -> Generator[None]:
     try:
         yield
     except ServeError as error:
-        raise CommandError(str(error), NOT_FINE) from None
+        raise CommandError(str(error), EXIT_FAILURE) from None

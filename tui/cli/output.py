@@ -8,13 +8,13 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from typing import TextIO
 
-from tui.cli.errors import FINE
-from tui.terminal import harmless
+from tui.cli.errors import EXIT_OK
+from tui.terminal import strip_controls
 
 
 def say(line: str) -> None:
     """Print a line, ignoring a closed pipe."""
-    with even_unread():
+    with ignore_broken_pipe():
         stream(line)
 
 
@@ -27,21 +27,21 @@ def stream(line: str) -> None:
 
 def warn(line: str) -> None:
     if line:
-        with even_unread(sys.stderr):
-            print(harmless(line), file=sys.stderr, flush=True)
+        with ignore_broken_pipe(sys.stderr):
+            print(strip_controls(line), file=sys.stderr, flush=True)
 
 
 def show(lines: list[str] | str, *, more: bool = False) -> int:
     """Print lines of text or a JSON document, and return 0. A closed pipe stops the command only if
     `more` is true.
     """
-    text = lines if isinstance(lines, str) else harmless("\n".join(lines))
+    text = lines if isinstance(lines, str) else strip_controls("\n".join(lines))
     (stream if more else say)(text)
-    return FINE
+    return EXIT_OK
 
 
 @contextmanager
-def even_unread(stream: TextIO | None = None) -> Generator[None]:
+def ignore_broken_pipe(stream: TextIO | None = None) -> Generator[None]:
     """Ignore a closed pipe on `stream` (standard output by default), so that `| head` can't change
     the exit status.
     """

@@ -13,7 +13,7 @@ from collections.abc import Callable, Coroutine, Iterable, Sequence
 from typing import Any, Final, Never
 
 from cluster.option_parser import OptionParser
-from tui.cli.errors import WRONG_CALL
+from tui.cli.errors import EXIT_USAGE
 from tui.cli.output import warn
 
 Run = Callable[[argparse.Namespace], int]
@@ -43,7 +43,7 @@ class Parser(OptionParser):
 
     def error(self, message: str) -> Never:
         warn(f"{self.prog}: {message} (see {self.prog} --help)")
-        raise SystemExit(WRONG_CALL)
+        raise SystemExit(EXIT_USAGE)
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         choices = [str(choice) for choice in action.choices or ()]

@@ -7,13 +7,13 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any, Final
 
-from tui.cli.argument_types import room_name, standard_input
-from tui.cli.asking import ask, connect
-from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError, NotANodeError
+from tui.cli.argument_types import read_standard_input, room_name
+from tui.cli.asking import connect, send_request
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
 from tui.cli.options import add_address
-from tui.cli.output import even_unread, show, warn
+from tui.cli.output import ignore_broken_pipe, show, warn
 from tui.cli.parser import Commands
-from tui.terminal import harmless_bytes
+from tui.terminal import strip_control_bytes
 
 if TYPE_CHECKING:
     from cluster.client.results import RoomResult
@@ -110,29 +110,29 @@ def add(words: Commands) -> None:
 def rooms(args: argparse.Namespace) -> int:
     import time
 
+    from tui.cli.rooms_text import explain_missing_rooms, find_duplicate_rooms, rooms_text
     from tui.cli.rooms_text import rooms as judged
-    from tui.cli.rooms_text import rooms_text, running_twice, why_no_rooms
     from tui.cli.status_text import to_json
 
     listing = _fetch_rooms(args.address)
-    doubled = running_twice(listing)
+    doubled = find_duplicate_rooms(listing)
     if doubled:
         time.sleep(AGAIN_S)
         listing = _fetch_rooms(args.address)
-        before, doubled = doubled, running_twice(listing)
+        before, doubled = doubled, find_duplicate_rooms(listing)
         doubled = [name for name in doubled if name in before]
     report = judged(listing, doubled=doubled, node=args.node)
-    if args.node and (reason := why_no_rooms(listing, args.node)):
+    if args.node and (reason := explain_missing_rooms(listing, args.node)):
         is_member = args.node in (*listing.silent, *listing.unasked, *listing.removed)
-        raise CommandError(reason, NOT_FINE if is_member else WRONG_CALL)
+        raise CommandError(reason, EXIT_FAILURE if is_member else EXIT_USAGE)
     show(to_json(report) if args.json else rooms_text(report))
-    return FINE if report.fine else NOT_FINE
+    return EXIT_OK if report.fine else EXIT_FAILURE
 
 
 def _fetch_rooms(at: str) -> Any:
     from tui.cli.rooms_text import read_rooms
 
-    listing = read_rooms(ask(at, "GET", "/rooms", patience_s=PATIENCE_S)[2])
+    listing = read_rooms(send_request(at, "GET", "/rooms", patience_s=PATIENCE_S)[2])
     if listing is None:
         raise NotANodeError(at)
     return listing
@@ -157,19 +157,19 @@ def room(args: argparse.Namespace) -> int:
                 show(
                     reply_json(RoomReply(args.name, act, error.status, "", "", error.response.body))
                 )
-            raise CommandError(f"{error.code}: {error.detail}", NOT_FINE, "rejected") from None
+            raise CommandError(f"{error.code}: {error.detail}", EXIT_FAILURE, "rejected") from None
     status, _, body = result.response
     token = result.response.header(ROOM_TOKEN_HEADER)
     report = RoomReply(args.name, act, status, result.node, token, body)
     if args.json:
         return show(reply_json(report))
     if act == "call":
-        reply = harmless_bytes(body) if sys.stdout.isatty() else body
-        with even_unread():
+        reply = strip_control_bytes(body) if sys.stdout.isatty() else body
+        with ignore_broken_pipe():
             sys.stdout.buffer.write(reply.removesuffix(b"\n") + b"\n")
             sys.stdout.flush()
     warn(reply_note(report))
-    return FINE
+    return EXIT_OK
 
 
 def _parse_request(args: argparse.Namespace) -> tuple[str, bytes]:
@@ -177,17 +177,17 @@ def _parse_request(args: argparse.Namespace) -> tuple[str, bytes]:
     act, message = args.act or "call", args.message
     if message is None and act == "cast":
         raise CommandError(
-            """a JSON message is required, for example '{"cheer": {"player": "ada"}}'""", WRONG_CALL
+            """a JSON message is required, for example '{"cheer": {"player": "ada"}}'""", EXIT_USAGE
         )
     if message is not None and act == "close":
-        raise CommandError("the close action does not accept a message", WRONG_CALL)
+        raise CommandError("the close action does not accept a message", EXIT_USAGE)
     if act != "open" and (args.keep or args.behaviour):
         raise CommandError(
-            "--keep and --behaviour can be used only with the open action", WRONG_CALL
+            "--keep and --behaviour can be used only with the open action", EXIT_USAGE
         )
     if message is None:
         return act, SCORES.encode() if act == "call" else b""
-    return act, standard_input() if message == "-" else os.fsencode(message)
+    return act, read_standard_input() if message == "-" else os.fsencode(message)
 
 
 def _send(client: Client, args: argparse.Namespace, act: str, message: bytes) -> RoomResult:

@@ -7,7 +7,7 @@ import gc
 import os
 
 from tui.cli.argument_types import milliseconds, node_count, seconds
-from tui.cli.errors import NOT_FINE, CommandError
+from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.options import (
     ARCHITECTURE_HELP,
     ARCHITECTURES,
@@ -142,7 +142,7 @@ def demo(args: argparse.Namespace) -> int:
                 on_view=log.observe if log else None,
             )
     except LabError as error:
-        raise CommandError(str(error), NOT_FINE) from None
+        raise CommandError(str(error), EXIT_FAILURE) from None
 
 
 def fresh_seed() -> int:
@@ -184,16 +184,16 @@ def up(args: argparse.Namespace) -> int:
         return run_async(UpCommand(options, stream, report).run())
     except LabError as error:
         write_log(str(error))
-        raise CommandError(str(error), NOT_FINE) from None
+        raise CommandError(str(error), EXIT_FAILURE) from None
     finally:
         write_log("stopped all nodes and exited")
 
 
 def node(args: argparse.Namespace) -> int:
     """Run one node in the foreground, like `python -m cluster`."""
-    from cluster.__main__ import options_from, run_node
+    from cluster.__main__ import options_from_args, run_node
 
-    return run_node(options_from(args))
+    return run_node(options_from_args(args))
 
 
 # --- Maelstrom, which exchanges JSON lines with a node on standard input and output ---------------

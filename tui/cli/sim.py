@@ -9,8 +9,8 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from tui.cli.argument_types import new_file, new_folder, seconds
-from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.argument_types import seconds, writable_directory, writable_file
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.options import (
     ARCHITECTURE_HELP,
     ARCHITECTURES,
@@ -175,16 +175,16 @@ def add(words: Commands) -> None:
 
 def _add_files(command: Parser) -> None:
     for name, type_, metavar, text in (
-        ("--history", new_file, "FILE", "Write the history of client operations to FILE"),
+        ("--history", writable_file, "FILE", "Write the history of client operations to FILE"),
         (
             "--elle",
-            new_folder,
+            writable_directory,
             "DIR",
             "Write the history of client operations to DIR, in the format of Jepsen's elle-cli",
         ),
         (
             "--shiviz",
-            new_file,
+            writable_file,
             "FILE",
             "Write the messages between nodes to FILE, in ShiViz log format",
         ),
@@ -273,26 +273,26 @@ def sim(args: argparse.Namespace) -> int:
         return watch(args)
     if args.record is not None or args.do is not None or args.architecture is not None:
         message = "--check cannot be used with --record, --inject or --architecture"
-        raise CommandError(message, WRONG_CALL)
+        raise CommandError(message, EXIT_USAGE)
     if args.serve is not None or args.host is not None:
-        raise CommandError("--check cannot be used with --serve or --host", WRONG_CALL)
+        raise CommandError("--check cannot be used with --serve or --host", EXIT_USAGE)
     args.faults = args.faults or "hell"
     files = Files(args.history, args.elle, args.shiviz)
     if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
         sentence = "--seeds cannot be used with --seed, --episodes, --history, --elle or --shiviz"
-        raise CommandError(sentence, WRONG_CALL)
+        raise CommandError(sentence, EXIT_USAGE)
     from tui.cli.trials import TrialOutput, sweep, trial
 
     output = TrialOutput(json=args.json, prog=args.prog)
     if args.seeds is not None:
         orders = [_order(args, seed) for seed in args.seeds]
         fine = sweep(output, orders, jobs=args.jobs, twice=not args.once)
-        return FINE if fine else NOT_FINE
+        return EXIT_OK if fine else EXIT_FAILURE
     from tui.cli.run import fresh_seed
 
     order = _order(args, args.seed if args.seed is not None else fresh_seed())
     fine = trial(output, order, twice=not args.once, shrink=not args.no_shrink, files=files)
-    return FINE if fine else NOT_FINE
+    return EXIT_OK if fine else EXIT_FAILURE
 
 
 def watch(args: argparse.Namespace) -> int:
@@ -300,20 +300,20 @@ def watch(args: argparse.Namespace) -> int:
     if judged or any((args.history, args.elle, args.shiviz)):
         raise CommandError(
             "--seeds, --episodes, --json, --history, --elle and --shiviz require --check",
-            WRONG_CALL,
+            EXIT_USAGE,
         )
     recorded: Path | None = args.record
     if recorded is None and args.do is not None:
-        raise CommandError("--inject requires --record FILE.rec", WRONG_CALL)
+        raise CommandError("--inject requires --record FILE.rec", EXIT_USAGE)
     if recorded is not None and args.serve is not None:
-        raise CommandError("--record cannot be used with --serve", WRONG_CALL)
+        raise CommandError("--record cannot be used with --serve", EXIT_USAGE)
     page = page_of(args, "sim", acts=True, simulated=True)
     if recorded is None and page is None and not can_draw():
         message = (
             "the dashboard requires a terminal. To run without one, use --record FILE.rec or "
             "--check."
         )
-        raise CommandError(message, WRONG_CALL)
+        raise CommandError(message, EXIT_USAGE)
     from cluster.sim.watch import Setup
     from tui.app import run_sim
     from tui.cli.run import fresh_seed
@@ -332,16 +332,16 @@ def watch(args: argparse.Namespace) -> int:
         architecture=args.architecture or "masterless",
     )
     if recorded is not None:
-        from tui.cli.sim_recording import planned_faults, record_world
+        from tui.cli.sim_recording import planned_faults, record_simulation
 
-        return record_world(
+        return record_simulation(
             setup, recorded, lasting_us, planned_faults(args.do, lasting_us), args.prog
         )
     try:
         with served():
             return run_sim(setup, args.speed, page=page, appearance=appearance_of(args))
     except SimError as error:
-        raise CommandError(str(error), NOT_FINE) from None
+        raise CommandError(str(error), EXIT_FAILURE) from None
 
 
 def _order(args: argparse.Namespace, seed: int) -> TrialOrder:

@@ -13,16 +13,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from tui.cli.argument_types import seconds
-from tui.cli.errors import FINE, NOT_FINE, WRONG_CALL, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import say, warn
 
 if TYPE_CHECKING:
     from cluster.sim.watch import ManualFault, Setup, WatchAnswer, WatchSession
     from tui.recording.writer import Recorder
 
-SLICE_US: Final = 50_000
+BATCH_US: Final = 50_000
 """Simulated time whose events are written to the recording as one batch, in microseconds."""
-WITHIN_US: Final = 3_600_000_000
+BATCH_TIMEOUT_US: Final = 3_600_000_000
 """Wall-clock limit for simulating one batch, in microseconds. The limit is very high, because a
 batch that ended early on a busy machine would make the recording non-deterministic.
 """
@@ -53,19 +53,19 @@ def planned_faults(asked: list[list[str]] | None, lasting_us: int) -> list[Plann
             raise CommandError(
                 f"{message}: the first argument must be a time in seconds, for example --inject "
                 "5 kill n3",
-                WRONG_CALL,
+                EXIT_USAGE,
             ) from None
         if at_us >= lasting_us:
             message = (
                 f"--inject {time_text} {text}: the simulation ends after {lasting_us / 1e6:g} s. "
                 "Use an earlier time, or increase --for."
             )
-            raise CommandError(message, WRONG_CALL)
+            raise CommandError(message, EXIT_USAGE)
         planned.append(PlannedFault(at_us, text))
     return sorted(planned, key=lambda fault: fault.at_us)
 
 
-def record_world(
+def record_simulation(
     setup: Setup, path: Path, lasting_us: int, planned: list[PlannedFault], prog: str
 ) -> int:
     """Run a simulation and record its events in `path`. Print each injected fault with its time."""
@@ -78,12 +78,12 @@ def record_world(
         (planned_fault, _parse_fault(planned_fault, setup, planned)) for planned_fault in planned
     ]
     if path.exists():
-        raise CommandError(f"{path} already exists. Choose another file name.", WRONG_CALL)
+        raise CommandError(f"{path} already exists. Choose another file name.", EXIT_USAGE)
     session = Session(setup)
     try:
         recorder = Writing(path, "sim", START, "sim")
     except OSError as error:
-        raise CommandError(f"{path}: {error.strerror or error}", NOT_FINE) from None
+        raise CommandError(f"{path}: {error.strerror or error}", EXIT_FAILURE) from None
     try:
         with recorder:
             world = _RecordedSimulation(session, recorder, START, START + lasting_us)
@@ -97,7 +97,7 @@ def record_world(
         if recorder.written:
             summary = progress(recorder, recorder.view.at)
             say(f"{path}: {summary}; interrupted before the end of the simulation")
-        elif recorder.standing == "":
+        elif recorder.file_fate == "":
             path.unlink(missing_ok=True)
         raise
     say(f"{path}: {progress(recorder, world.now)}, seed {setup.seed}")
@@ -108,7 +108,7 @@ def record_world(
         f"To view the recording, run: {prog} replay {quoted_path} (add --export {page_path} --for {export_s} "
         "to create a web page)"
     )
-    return FINE
+    return EXIT_OK
 
 
 def _parse_fault(requested: PlannedFault, setup: Setup, planned: list[PlannedFault]) -> ManualFault:
@@ -119,14 +119,14 @@ def _parse_fault(requested: PlannedFault, setup: Setup, planned: list[PlannedFau
     from cluster.membership.members import NodeId
     from cluster.sim.faults import node_names
     from cluster.sim.watch import ManualFault as Fault
-    from tui.commands import InjectFault, NotUnderstoodError, PressKey, understand
+    from tui.commands import InjectFault, InvalidCommandError, PressKey, parse_command
     from tui.view.model import ClusterView, NodeView
 
     added = sum(other.text.strip() == "add" for other in planned if other.at_us <= requested.at_us)
     names = [NodeId(name) for name in node_names(setup.nodes + added)]
     view = ClusterView(nodes={name: NodeView(name) for name in names})
     try:
-        match understand(requested.text, view):
+        match parse_command(requested.text, view):
             case InjectFault(order, nodes, amount):
                 amounts = [str(amount)] if order in ("lose", "slow") else []
                 return Fault(order, ",".join([*nodes, *amounts]))
@@ -134,9 +134,9 @@ def _parse_fault(requested: PlannedFault, setup: Setup, planned: list[PlannedFau
                 return Fault(ORDERS[action])
             case _:
                 reason = "this command does not inject a fault"
-    except NotUnderstoodError as error:
+    except InvalidCommandError as error:
         reason = str(error)
-    raise CommandError(f"--inject {requested.at_us / 1e6:g} {requested.text}: {reason}", WRONG_CALL)
+    raise CommandError(f"--inject {requested.at_us / 1e6:g} {requested.text}: {reason}", EXIT_USAGE)
 
 
 class _RecordedSimulation:
@@ -156,7 +156,7 @@ class _RecordedSimulation:
         try:
             while self.now < until:
                 self._record_response(
-                    self._session.answer(Play(min(until, self.now + SLICE_US), WITHIN_US))
+                    self._session.answer(Play(min(until, self.now + BATCH_US), BATCH_TIMEOUT_US))
                 )
                 done, total = self.now - self._begin, self._end - self._begin
                 self._bar.show(done // 1_000_000, max(1, total // 1_000_000), "")

@@ -13,7 +13,7 @@ from cluster.analysis.masters import MASTER_FACTS
 from cluster.facts import Fact
 from cluster.membership.members import NodeId
 from tui.fold.draft import ViewDraft
-from tui.fold.fold import KINDS, sentence
+from tui.fold.fold import KINDS, describe_fact
 from tui.status.foreign import of_table
 from tui.view.model import ClusterView, NodeView
 
@@ -28,11 +28,11 @@ def update_node(node: NodeView, payload: Any) -> NodeView:
 
 
 def of_payload(payload: Any) -> Any:
-    return sentence(_fact(payload))
+    return describe_fact(_fact(payload))
 
 
 def of_reigns(payload: Any, node: NodeId) -> Any:
-    return sentence(_fact(payload, node))
+    return describe_fact(_fact(payload, node))
 
 
 def of_places(payload: Any, before: Any, node: NodeId) -> Any:
@@ -42,7 +42,7 @@ def of_places(payload: Any, before: Any, node: NodeId) -> Any:
 
 
 def of_doubt(fact: Fact, payload: Any) -> Any:
-    return sentence(replace(fact, payload=payload))
+    return describe_fact(replace(fact, payload=payload))
 
 
 def of_belief(fact: Fact, payload: Any, old: Any) -> Any:
@@ -73,7 +73,7 @@ def attend_masters(court: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> 
     elif isinstance(payload, facts.WorkloadCounted):
         draft.workload_counted(fact, payload)
     elif type(payload) in MASTER_FACTS:
-        draft.master_told(fact, payload)
+        draft.update_masters(fact, payload)
     return draft.masters
 
 
@@ -82,9 +82,9 @@ def attend_rooms(self: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> Non
     if isinstance(payload, facts.SnapshotTaken):
         self.snapshot_taken(fact, payload)
     elif isinstance(payload, facts.FaultInjected) and payload.kind == "kill":
-        self.fell(payload.subject, "killed", fact.at, nodes)
+        self.on_node_failed(payload.subject, "killed", fact.at, nodes)
     elif isinstance(payload, facts.ProcessObserved) and payload.state == "gone":
-        self.fell(payload.subject, "gone", fact.at, nodes)
+        self.on_node_failed(payload.subject, "gone", fact.at, nodes)
     elif isinstance(payload, facts.MemberChanged):
         self.member_changed(fact, payload.claim, nodes, fact.at)
 
@@ -107,11 +107,11 @@ def gather(self: Any, fact: Fact, payload: object, *, told_whole: bool) -> None:
 
 
 def retold(self: Any, old: object, new: object) -> Any:
-    return self.retold(old, new, sentence)
+    return self.retold(old, new, describe_fact)
 
 
 def done(self: ViewDraft) -> ClusterView:
-    return self.done(sentence)
+    return self.done(describe_fact)
 
 
 def window_closed(self: ViewDraft, subject: NodeId) -> None:
@@ -139,4 +139,4 @@ def miss(self: ViewDraft, fact: Fact, payload: facts.FactsLost) -> None:
 
 def mark_fault(self: ViewDraft, fact: Fact, payload: Any) -> None:
     speak(self, fact, None)
-    self.fault_told(fact, payload)
+    self.on_fault(fact, payload)

@@ -10,12 +10,12 @@ from cluster.compat.signatures import record_with_inserted_fields, stand_in
 from cluster.facts import OperationStarted
 from cluster.membership.members import NodeId
 from tui.draw.frame import Frame
-from tui.keys import Key, footer_word
+from tui.keys import Key, footer_label
 from tui.scene import Scene
 from tui.screens.parts import keeps, kept_lines, paint_event
 from tui.status.coverage import common_ring
 from tui.status.trace_index import TraceIndex
-from tui.view.format import joined, speaker
+from tui.view.format import joined, source_label
 from tui.view.model import ClusterView, Sample
 from tui.view.series import per_second
 
@@ -59,7 +59,7 @@ only_screen = property(lambda key: key.screens[0] if len(key.screens) == 1 else 
 
 
 def word(key: Key, scene: Scene) -> str:
-    return footer_word(key, scene, key.screens[0])
+    return footer_label(key, scene, key.screens[0])
 
 
 def get_ahead(screen: str, scene: Scene, width: int, height: int) -> None:
@@ -110,7 +110,7 @@ def paint_events(
 ) -> None:
     past = (event for event in scene.view.events if event.at <= scene.now)
     lines = kept_lines(scene, past)[-rows:] if rows > 0 else []
-    name_width = min(8, max((len(speaker(line.node)) for line in lines), default=0))
+    name_width = min(8, max((len(source_label(line.node)) for line in lines), default=0))
     for row, line in enumerate(lines):
         room = beside[1] if row < beside[0] else width
         paint_event(frame, scene, (x, y + row), room, line, name_width, brief=brief)

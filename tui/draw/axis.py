@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from tui.draw.frame import Frame
 
-APART: Final = 8
+TICK_SPACING: Final = 8
 """Minimum number of columns between two ticks."""
 
 
@@ -47,7 +47,7 @@ def axis_label(us: int) -> str:
     return f"{us / 1e6:g}"
 
 
-def paint_ticks(frame: Frame, y: int, axis: TimeAxis, apart: int = APART) -> None:
+def paint_ticks(frame: Frame, y: int, axis: TimeAxis, apart: int = TICK_SPACING) -> None:
     """Draw the tick labels of an axis in row `y`, at least `apart` columns from each other."""
     step = axis_step(axis.span_us, max(2, axis.width // apart))
     for at in range(0, axis.span_us, step):
@@ -57,17 +57,17 @@ def paint_ticks(frame: Frame, y: int, axis: TimeAxis, apart: int = APART) -> Non
 
 
 def tick_columns(axis: TimeAxis) -> list[int]:
-    step = axis_step(axis.span_us, max(2, axis.width // APART))
+    step = axis_step(axis.span_us, max(2, axis.width // TICK_SPACING))
     return [axis.column(axis.began + at) for at in range(0, axis.span_us, step)]
 
 
 CUTS_MAX: Final = 4
 """Maximum number of omitted gaps. More would fragment the diagram."""
-GREEDY: Final = 0.6
+GAP_SHARE_MAX: Final = 0.6
 """A gap is omitted if it takes more than this share of the remaining time."""
-LONGER: Final = 20
+GAP_RATIO_MAX: Final = 20
 """A gap is also omitted if it is this many times as long as the median gap."""
-CUT_LEAST_US: Final = 1_500
+CUT_MIN_US: Final = 1_500
 """Shortest gap that can be omitted. Shorter gaps are ordinary message latencies."""
 
 
@@ -159,8 +159,8 @@ def _gaps_to_omit(gaps: list[int], count_max: int) -> set[int]:
         longest = max(remaining, key=lambda index: (gaps[index], -index))
         total = sum(gaps[index] for index in remaining)
         median = sorted(gaps[index] for index in remaining)[(len(remaining) - 1) // 2]
-        dominates = gaps[longest] >= min(GREEDY * total, LONGER * median)
-        if gaps[longest] < CUT_LEAST_US or not dominates:
+        dominates = gaps[longest] >= min(GAP_SHARE_MAX * total, GAP_RATIO_MAX * median)
+        if gaps[longest] < CUT_MIN_US or not dominates:
             break
         cut.add(longest)
     return cut
@@ -211,7 +211,7 @@ class ValueAxis(Struct, frozen=True):
         return min(1.0, max(0.0, (value - self.low) / (self.high - self.low)))
 
 
-def from_zero(values: Iterable[float | None], least: float = 1.0) -> ValueAxis:
+def linear_axis(values: Iterable[float | None], least: float = 1.0) -> ValueAxis:
     """Return a linear axis from zero to a round value above all values, with one tick in the
     middle.
     """
@@ -222,7 +222,7 @@ def from_zero(values: Iterable[float | None], least: float = 1.0) -> ValueAxis:
     return ValueAxis(0.0, high, (0.0, high / 2, high))
 
 
-def decades(values: Iterable[float | None]) -> ValueAxis:
+def logarithmic_axis(values: Iterable[float | None]) -> ValueAxis:
     """Return a logarithmic axis with one tick per power of ten."""
     positive = [value for value in values if value is not None and value > 0]
     low = floor(log10(min(positive, default=1.0)) + 1e-9)

@@ -144,7 +144,7 @@ def _large_letters(frame: Frame, name: str, box: Box) -> list[str]:
     """Return a name as three rows of half blocks, or no rows if the box or the font lacks something."""
     if box.height < LARGE_ROWS or len(name) > 3 or any(letter not in _FONT for letter in name):
         return []
-    frame.say(name)
+    frame.add_large_text(name)
     pixels = [".".join(_FONT[letter].split()[row] for letter in name) for row in range(5)]
     pixels.append("." * len(pixels[0]))
     return [

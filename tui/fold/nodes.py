@@ -42,7 +42,7 @@ from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import HintCount, RingTable, TransferRow, TreeComparison
 from tui.status.agreement import RECENT_US, cut_by, is_live, judge, together
 from tui.view.model import SAMPLES_US, Belief, NodeView, Sample
-from tui.view.trace import weigh
+from tui.view.trace import family_totals
 
 # `OpinionCounts` computes the same results as `tui.status.agreement`, but incrementally. Scanning
 # the whole membership matrix after each fact takes seconds with hundreds of nodes. A fact changes
@@ -258,7 +258,7 @@ def _decrement(column: Counter[Value], value: Value) -> None:
 NEW_BELIEF = Belief(MemberState.ALIVE, 0, 0, 0, NodeId(""), "boot", NodeId(""))
 
 
-def new_life(node: NodeView, epoch: int) -> NodeView:
+def restarted_row(node: NodeView, epoch: int) -> NodeView:
     """Return the row of a restarted node, without the state of its previous epoch."""
     return NodeView(
         name=node.name,
@@ -375,7 +375,7 @@ def pulse(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
         hints=sum(depth.count for depth in payload.hints),
         lag_us=payload.lag_us,
         resident_bytes=payload.resident_bytes,
-        weights=weigh(payload.weights),
+        weights=family_totals(payload.weights),
         disk_bytes=payload.disk_bytes,
     )
     samples = node.samples
@@ -585,7 +585,7 @@ class LastSeen:
         self._reported_at: dict[NodeId, int] = {}
         self._heard: dict[NodeId, dict[NodeId, int]] = {}
 
-    def spoke(self, fact: Fact) -> bool:
+    def record_report(self, fact: Fact) -> bool:
         """Record the time of a fact. Return False if its node is unknown, disconnected or
         restarted.
         """
@@ -597,7 +597,7 @@ class LastSeen:
             self._reported_at[name] = fact.at
         return True
 
-    def heard(self, node: NodeId, sender: NodeId, at: int) -> None:
+    def record_message(self, node: NodeId, sender: NodeId, at: int) -> None:
         """Record that a known node received a message, unless a later one is already recorded."""
         heard = self._heard.get(node)
         if heard is None:
@@ -606,7 +606,7 @@ class LastSeen:
         if at > heard.get(sender, 0):
             heard[sender] = at
 
-    def settle(self) -> None:
+    def flush(self) -> None:
         """Write the collected times into the rows."""
         for name, at in self._reported_at.items():
             node = self._nodes[name]

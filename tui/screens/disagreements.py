@@ -17,7 +17,7 @@ from tui.status.agreement import agreement
 from tui.status.foreign import engine_info
 from tui.view.format import age, counted, duration
 from tui.view.model import Disagreement, NodeView
-from tui.view.series import bridged, bucketed
+from tui.view.series import bucketed, fill_gaps
 
 
 def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
@@ -75,7 +75,7 @@ def _paint_missed_changes(
     points = [
         (s.at, float(s.behind[node.name])) for s in scene.view.history if node.name in s.behind
     ]
-    series = bridged(bucketed(points, scene.now, slots.span_us, slots.number, worst=True))
+    series = fill_gaps(bucketed(points, scene.now, slots.span_us, slots.number, worst=True))
     series = stretched(series, box.width)
     curve = spark(series, max([2.0, *filter(None, series)]), scene.glyphs)
     paint_spark(frame, (box.x, box.y), curve, "band", scene.glyphs)

@@ -10,13 +10,13 @@ from tui.draw.frame import Button, Frame
 from tui.draw.panel import fit
 from tui.fold.fold import fact_text
 from tui.footer import FooterAction, fit_actions, footer_actions
-from tui.glyphs import SETS, GlyphSet, spelled
+from tui.glyphs import SETS, GlyphSet, spell_for_glyphs
 from tui.names import Action, ScreenName
 from tui.scene import Scene, clock
 from tui.screens.layout import TIMELINE_MIN_HEIGHT
 from tui.screens.tabs import BAR, paste_row
 from tui.screens.wrapping import fit_sentence
-from tui.view.format import speaker
+from tui.view.format import source_label
 
 FooterPart = tuple[str, str, Action | None]
 """A text, its role, and the action of a click on it."""
@@ -76,11 +76,11 @@ def _message(frame: Frame, scene: Scene) -> str:
     """Return the notice, or else the event or the mark that the user has just moved to."""
     line = scene.line
     if scene.notice or line is None:
-        return spelled(scene.notice, scene.glyphs)
+        return spell_for_glyphs(scene.notice, scene.glyphs)
     if line.fact is not None:
         # The timeline's clock never runs backward between steps, but the nodes' clocks can.
         time = clock(scene, scene.now, 3 if frame.width < 100 else 6)
-        text = f"{time}  {speaker(line.fact.node)}  {fact_text(line.fact)}"
+        text = f"{time}  {source_label(line.fact.node)}  {fact_text(line.fact)}"
         return fit(text, frame.width - _ESSENTIAL_WIDTH)
     return line.label if frame.height < TIMELINE_MIN_HEIGHT else ""
 

@@ -15,7 +15,7 @@ from cluster.membership.members import MemberState, NodeId
 from tui.draw.frame import Frame, Jump, StyledText
 from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
 from tui.draw.sparkline import spark
-from tui.glyphs import SETS, spelled
+from tui.glyphs import SETS, spell_for_glyphs
 from tui.scene import Scene
 from tui.screens.forecast import profile_of
 from tui.screens.matrix_tiles import node_labels
@@ -210,8 +210,8 @@ def _paint_branch(
     room = box.right - x - len(label) - 2
     prefix = branch.prefix[max(0, len(branch.prefix) - room) :]
     if box.height > 1 and prefix:
-        frame.text(x, box.y - 1, spelled(f"{prefix[:-2]}│", scene.glyphs), "gossip")
-    x = frame.text(x, box.y, spelled(prefix, scene.glyphs), "gossip")
+        frame.text(x, box.y - 1, spell_for_glyphs(f"{prefix[:-2]}│", scene.glyphs), "gossip")
+    x = frame.text(x, box.y, spell_for_glyphs(prefix, scene.glyphs), "gossip")
     if branch.prefix:
         end = frame.text(x, box.y, f" {label} ", "title", bg="done.bg", bold=True)
     else:

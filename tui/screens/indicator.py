@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from tui.draw.frame import Button, Frame
-from tui.glyphs import SETS, spelled
+from tui.glyphs import SETS, spell_for_glyphs
 from tui.scene import Scene, clock
 
 _SLOW_PACES: Final = ("⅛", "¼", "½", "0.", "1/")
@@ -29,12 +29,12 @@ def indicator(scene: Scene) -> Indicator:
     glyphs, line = SETS[scene.glyphs], scene.line
     if scene.frozen and line is not None and line.playing:
         slow = "SLOW " if line.pace.startswith(_SLOW_PACES) else ""
-        pace = f" {spelled(line.pace, scene.glyphs)}" if line.pace else ""
+        pace = f" {spell_for_glyphs(line.pace, scene.glyphs)}" if line.pace else ""
         label, role = f" {slow}REPLAY{pace} ", "frozen"
     elif scene.frozen:
         label, role = " FROZEN ", "frozen"
     elif scene.simulated is not None:
-        label, role = scene.simulated.word, "notice"
+        label, role = scene.simulated.label, "notice"
     elif scene.live:
         label, role = f"{glyphs.alive} LIVE", "good"
     else:

@@ -18,7 +18,7 @@ from tui.status.agreement import is_live
 from tui.status.foreign import engine_info, reports
 from tui.view.format import short_number
 from tui.view.model import NodeView, Sample
-from tui.view.series import Series, of_node, top_of
+from tui.view.series import Series, common_scale, node_series
 
 _LABEL_WIDTH: Final = 13
 _VALUE_WIDTH: Final = 7
@@ -87,7 +87,7 @@ def paint_metrics_panel(
     metrics = metrics_of(scene, node)[: inner.height // chart_rows]
     for index, metric in enumerate(metrics):
         chart = Box(inner.x + _LABEL_WIDTH, inner.y + index * chart_rows, columns, chart_rows)
-        series = of_node(
+        series = node_series(
             node, scene.now, slots.number, metric.value, slots.span_us, worst=metric.is_gauge
         )
         role = "warn" if metric.figure == "hints" and any(series) else "band"
@@ -109,7 +109,7 @@ def _latest(scene: Scene, node: NodeView, metric: Metric) -> float:
 
 
 def _paint_chart(frame: Frame, scene: Scene, box: Box, series: Series, role: str) -> None:
-    top = top_of([series], 1.0)
+    top = common_scale([series], 1.0)
     if box.height == 1:
         paint_spark(frame, (box.x, box.y), spark(series, top, scene.glyphs), role, scene.glyphs)
         return

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from tui.draw.axis import decades, from_zero
+from tui.draw.axis import linear_axis, logarithmic_axis
 from tui.scene import Scene
 from tui.screens.plot_pane import PlotLine, PlotPane
 from tui.status import metrics
@@ -95,7 +95,7 @@ def _latency_chart(scene: Scene, title: str, curves: list[Curve], window: _Windo
         brief=_summary(lines),
         shortest=_summary(lines[:1]),
         lines=lines,
-        axis=decades(value for line in lines for value in line.values),
+        axis=logarithmic_axis(value for line in lines for value in line.values),
         number=_latency_tick,
         end=window.end,
         span_us=window.span_us,
@@ -122,7 +122,9 @@ def write_and_read_latency(scene: Scene, columns: int) -> list[PlotPane]:
         window = _window(scene, columns, place)
         curves = metrics.latencies(scene.view, scene.now, window.slots, kind, place)
         charts.append(_latency_chart(scene, title, curves, window))
-    axis = decades(value for chart in charts for line in chart.lines for value in line.values)
+    axis = logarithmic_axis(
+        value for chart in charts for line in chart.lines for value in line.values
+    )
     return [replace(chart, axis=axis) for chart in charts]
 
 
@@ -141,7 +143,7 @@ def _linear_chart(
         brief=_summary(lines),
         shortest=_summary(lines[:1]),
         lines=lines,
-        axis=from_zero((value for line in lines for value in line.values), 10.0),
+        axis=linear_axis((value for line in lines for value in line.values), 10.0),
         number=label,
         end=window.end,
         span_us=window.span_us,
@@ -194,7 +196,7 @@ def _convergence(scene: Scene, columns: int, _place: int) -> PlotPane:
         lines=tuple(
             PlotLine(word, tuple(row), role) for (word, role), row in zip(roles, rows, strict=True)
         ),
-        axis=from_zero((value for row in rows for value in row), 0.2),
+        axis=linear_axis((value for row in rows for value in row), 0.2),
         number=lambda value: f"{value:g} s",
         end=end,
         span_us=span,

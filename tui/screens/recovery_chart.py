@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from cluster.analysis.incident_stages import Incident, IncidentStage, StageName
 from cluster.config import Config
 from cluster.membership.suspicion import suspicion_timeout_us
-from tui.draw.axis import APART, TimeAxis, paint_ticks, tick_columns
+from tui.draw.axis import TICK_SPACING, TimeAxis, paint_ticks, tick_columns
 from tui.draw.frame import Frame, Jump
 from tui.draw.panel import Box, first_fitting
 from tui.draw.sparkline import spark
@@ -243,7 +243,7 @@ def paint_chart(
     if incident is not None:
         axis = axis_of(incident, scene.now, columns.axis, columns.figures - columns.axis)
         costs = _fitting_costs(exposure(scene, axis, incident), len(stages), box.height - 1)
-        if axis.width >= APART - 1:
+        if axis.width >= TICK_SPACING - 1:
             paint_ticks(frame, box.y, axis)
     _paint_headings(frame, box, columns, bounded=bool(limits), noted=incident is not None)
     step = max(1, min(3, (box.height - 1 - len(costs)) // len(stages)))

@@ -9,7 +9,7 @@ from typing import Final
 from cluster.facts import Fact, RoomExited
 from tui.draw.frame import ROOM, Frame, StyledText
 from tui.draw.panel import Box, paint_panel
-from tui.fold.fold import sentence
+from tui.fold.fold import describe_fact
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.chrome import fit
@@ -40,7 +40,7 @@ def _event_lines(scene: Scene, facts: Sequence[Fact], box: Box) -> list[StyledTe
     """Describe the newest facts that fit into the box, oldest first. Long texts are wrapped."""
     lines: list[StyledText] = []
     for fact in reversed(facts):
-        phrase = sentence(fact)
+        phrase = describe_fact(fact)
         # The merge of a duplicate instance has its own line, which names the other node.
         is_merged = isinstance(fact.payload, RoomExited) and fact.payload.why == "lost"
         if phrase is None or fact.at > scene.now or is_merged:

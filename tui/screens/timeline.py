@@ -17,7 +17,7 @@ from tui.recording.rec_format import RecordedMark, TimelineStatus
 from tui.scene import Scene, clock
 from tui.screens.indicator import indicator, paint_indicator
 from tui.screens.source_labels import SourceLabel, paint_labels
-from tui.view.format import steady
+from tui.view.format import running_duration
 
 _IMPORTANCE: Final = (
     "suspect", "back", "heal", "user", "key", "slide", "cue", "claim", "dead", "fault",
@@ -50,7 +50,7 @@ def paint_time_line(
     """Draw the source's labels, the timeline and the indicator on row `y`."""
     right = paint_indicator(frame, y, indicator(scene)) - 2
     if not line.following and frame.width >= 60:
-        behind = f"{steady(line.end - scene.now)} {'ago' if line.live else 'left'}"
+        behind = f"{running_duration(line.end - scene.now)} {'ago' if line.live else 'left'}"
         frame.right(right + 1, y, behind, "warn")
         right -= max(len(behind), 10) + 1  # A constant width keeps the line still during playback.
     left = paint_labels(frame, 1, y, labels)

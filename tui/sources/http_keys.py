@@ -19,7 +19,7 @@ class HttpKeyStore:
 
     async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
         # Import the client here, so that loading it doesn't delay the dashboard's first frame.
-        from cluster.api.http_client import own_token, speaks_tls
+        from cluster.api.http_client import is_tls_enabled, read_env_token
         from cluster.client.errors import ClientError, OutcomeUnknownError
         from cluster.client.tracing import TracingClient
 
@@ -27,7 +27,11 @@ class HttpKeyStore:
         if node is None or not node.window:
             return replace(operation, outcome="failed", detail="its HTTP address is not known yet")
         client = TracingClient(
-            node.window, token=own_token(), tls=speaks_tls(), timeout=self._timeout_s, retry_for=0
+            node.window,
+            token=read_env_token(),
+            tls=is_tls_enabled(),
+            timeout=self._timeout_s,
+            retry_for=0,
         )
         client.traced_method = operation.kind.upper()
         try:

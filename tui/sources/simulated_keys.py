@@ -11,7 +11,7 @@ from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse, Refusal, WriteResponse
 from cluster.sim.manual_requests import RequestResult
 from cluster.store.crdt import typed
-from cluster.store.versions import Versions, readable
+from cluster.store.versions import Versions, live_siblings
 from tui.view.key_operation import KeyOperation, KeyOutcome, display_value
 from tui.view.model import KeyCopy
 
@@ -44,7 +44,7 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
 def _values(versions: Versions) -> tuple[str, ...]:
     if (value := typed(versions)) is not None:
         return (display_value(json.dumps(value[1], ensure_ascii=False).encode()),)
-    return tuple(display_value(sibling.value or b"") for sibling in readable(versions))
+    return tuple(display_value(sibling.value or b"") for sibling in live_siblings(versions))
 
 
 def as_copies(

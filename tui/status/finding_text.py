@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 from typing import Final
 
-from cluster.findings import ANSWERED, Finding
+from cluster.findings import STILL_SERVING_PREFIX, Finding
 from tui.status.legacy_findings import is_legacy, legacy_details, upgrade
 from tui.view.format import NAME, short_names
 
@@ -23,7 +23,7 @@ def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:
     finding = upgrade(finding)
     text = (brief and finding.short) or finding.impact
     if finding.clients_served:
-        text = f"{ANSWERED_BRIEF if brief else ANSWERED}{mid_sentence(text, finding.nodes)}"
+        text = f"{ANSWERED_BRIEF if brief else STILL_SERVING_PREFIX}{mid_sentence(text, finding.nodes)}"
     if not age:
         return text
     if text.endswith(")"):

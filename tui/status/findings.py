@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.analysis.node_clocks import wrong_by
+from cluster.analysis.node_clocks import significant_offset
 from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import MemberState, NodeId
 from tui.status.agreement import Agreement, agreement
@@ -261,7 +261,7 @@ def _wrong_clocks(view: ClusterView, judged: Agreement) -> list[Finding]:
             nodes=[name],
         )
         for name, offset in zip(judged.observers, ahead, strict=True)
-        if wrong_by(offset, median)
+        if significant_offset(offset, median)
     ]
     if median:
         wrong.insert(

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.facts import FaultInjected
-from cluster.findings import ANSWERED, Finding
+from cluster.findings import STILL_SERVING_PREFIX, Finding
 from cluster.membership.members import NOBODY, NodeId
 from tui.view.model import NodeView
 
@@ -57,7 +57,7 @@ def upgrade(finding: Finding) -> Finding:
     if not is_legacy(finding):
         return finding
     # An adapter written for release 0.1 starts the impact with the current value of `ANSWERED`.
-    impact = finding.impact.removeprefix(_ANSWERED).removeprefix(ANSWERED)
+    impact = finding.impact.removeprefix(_ANSWERED).removeprefix(STILL_SERVING_PREFIX)
     return replace(
         finding,
         impact=impact,

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
 from cluster.membership.members import MemberState
-from cluster.outbox import key_text
+from cluster.outbox import format_key
 from tui.status.agreement import is_live
 from tui.status.sequence import has_client, sequence_of
 from tui.status.stories import (
@@ -157,7 +157,7 @@ def _user_stories(
     stories: tuple[Story, ...], index: TraceIndex, now: int, key: str
 ) -> tuple[Story, ...]:
     latest = {(operation_kind(story), story.key): story for story in stories}
-    topic = StoryTopic("operation", key_text(key.encode(errors="replace")))
+    topic = StoryTopic("operation", format_key(key.encode(errors="replace")))
     for root in reversed(beginnings(index, now, USER_STORIES_MAX, topic)):
         story = build_story(index, root, now)
         slot = operation_kind(story), story.key
@@ -229,7 +229,7 @@ def _next_playing(
     changed_at = next((m.at for m in reversed(view.marks) if m.at + _AFTER_CHANGE_US <= now), 0)
     playing, since = kept.playing, kept.playing_since
     running = playing is not None and since <= now < since + _play_time(playing, view) * kept.speed
-    shown_key = key_text(key.encode(errors="replace"))
+    shown_key = format_key(key.encode(errors="replace"))
     own = [story for story in yours if story.key == shown_key and changed_at <= story.began <= now]
     if own:
         known = {story.root for story in kept.yours}

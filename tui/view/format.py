@@ -118,7 +118,7 @@ def elapsed(seconds: int) -> str:
     return f"{hours}:{minutes:02}:{seconds:02}" if hours else f"{minutes}:{seconds:02}"
 
 
-def steady(us: int) -> str:
+def running_duration(us: int) -> str:
     """Format a running duration without rapidly changing digits, such as 0.4 s, 42 s or 3:07."""
     if us >= 60_000_000:
         return elapsed(us // 1_000_000)
@@ -188,7 +188,7 @@ def joined(names: tuple[NodeId, ...] | list[NodeId], most: int = 5) -> str:
     return f"{', '.join(names[:-1])} and {names[-1]}"
 
 
-def speaker(name: NodeId) -> str:
+def source_label(name: NodeId) -> str:
     """Return the source of a log line: a node's name, or "cluster" if no node reported the event."""
     return "cluster" if name in (LAB, OBSERVER) else name
 

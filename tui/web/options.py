@@ -11,12 +11,12 @@ from tui.draw.themes import AppearanceOptions
 
 LOOPBACK: Final = ("127.0.0.1", "localhost", "[::1]", "::1")
 """Host names and addresses that are reachable only from this machine."""
-LOOKS: Final = b"L"
-ACTS: Final = b"A"
+PERMISSION_READ: Final = b"L"
+PERMISSION_CONTROL: Final = b"A"
 NO_CHOICES: Final = AppearanceOptions()
-ONLY_LOOKS: Final = "This page is read-only. Open the URL with the token to do this."
-ALL_LOOK: Final = "This page is read-only, like the dashboard that it shows."
-A_RECORDING: Final = "This is a recording, so it is read-only."
+TOKEN_REQUIRED_NOTICE: Final = "This page is read-only. Open the URL with the token to do this."
+READ_ONLY_NOTICE: Final = "This page is read-only, like the dashboard that it shows."
+RECORDING_NOTICE: Final = "This is a recording, so it is read-only."
 
 
 class SiteOptions(Struct, frozen=True):
@@ -46,7 +46,7 @@ class ViewerOptions(Struct, frozen=True):
     """Notice to show when a read-only viewer attempts an action."""
 
 
-def reachable(host: str) -> str:
+def url_host(host: str) -> str:
     """Return the host to put in a URL. A wildcard address becomes this machine's outward-facing
     address.
     """

@@ -28,27 +28,27 @@ from textual_serve.app_service import AppService
 from textual_serve.download_manager import DownloadManager
 
 from cluster.input_limits import parse_json
-from cluster.runtime.process import end_child
+from cluster.runtime.process import kill_child
 from tui.keys import BY_ACTION
 from tui.names import SCREEN_TITLES, TAB_DIGITS
 from tui.web.options import (
-    A_RECORDING,
-    ACTS,
-    ALL_LOOK,
-    LOOKS,
-    ONLY_LOOKS,
+    PERMISSION_CONTROL,
+    PERMISSION_READ,
+    READ_ONLY_NOTICE,
+    RECORDING_NOTICE,
+    TOKEN_REQUIRED_NOTICE,
     SiteOptions,
     ViewerOptions,
 )
-from tui.web.site import OWN, OpenPage, Site, run, sent
+from tui.web.site import CSP_SELF, OpenPage, Site, run, secure_response
 
 VIEWERS_MAX: Final = 8
 """Maximum number of concurrent viewers. Each viewer runs in a process of about 47 MB."""
-ACTING_MAX: Final = 2
+CONTROL_VIEWERS_MAX: Final = 2
 """Additional slots for viewers with the token, so that read-only viewers cannot lock them out."""
 INPUT_MAX: Final = 4_096
 """Maximum size in bytes of a message from the browser, such as a key press or a resize."""
-CELLS: Final = ((20, 400), (5, 200))
+TERMINAL_SIZE_LIMITS: Final = ((20, 400), (5, 200))
 """The (minimum, maximum) number of columns and of rows of a browser terminal."""
 ENDS_WITHIN_S: Final = 3.0
 STATIC: Final = Path((find_spec("textual_serve") or sys.exit(2)).origin or "").parent / "static"
@@ -74,7 +74,7 @@ _CONTROL_BUTTONS: Final = tuple(
     (action, BY_ACTION[action].cap)
     for action in ("kill", "start", "pause", "isolate", "add", "undo", "write")
 )
-STYLES: Final = f"{OWN} 'unsafe-inline'"
+STYLES: Final = f"{CSP_SELF} 'unsafe-inline'"
 """Allowed style sources for the Content Security Policy. xterm.js needs inline styles."""
 
 
@@ -110,7 +110,7 @@ class ViewerProcess(AppService):
                 await self.stop()
         process = self._process
         if process is not None:
-            await end_child(process)
+            await kill_child(process)
 
 
 class DashboardSite(Site):
@@ -152,7 +152,7 @@ class DashboardSite(Site):
         return super().given_token(request)
 
     def room_for(self, *, acts: bool) -> bool:
-        return len(self.pages) < VIEWERS_MAX + (ACTING_MAX if acts else 0)
+        return len(self.pages) < VIEWERS_MAX + (CONTROL_VIEWERS_MAX if acts else 0)
 
     async def page(self, request: web.Request) -> web.Response:
         acts = self.admit(request)
@@ -165,7 +165,7 @@ class DashboardSite(Site):
             keys=_button_row(_SCREEN_BUTTONS)
             + _button_row((*_CONTROL_BUTTONS, *_VIEW_BUTTONS) if acts else _VIEW_BUTTONS),
         )
-        return sent(request, text, "text/html", styles=STYLES)
+        return secure_response(request, text, "text/html", styles=STYLES)
 
     async def attend(self, page: OpenPage, request: web.Request) -> None:
         """Start a viewer process, and relay browser input to it and its output to the browser."""
@@ -206,19 +206,23 @@ class DashboardSite(Site):
                 options.title,
                 recording=options.recording,
                 appearance=options.appearance,
-                refusal=A_RECORDING,
+                refusal=RECORDING_NOTICE,
             )
             return
         dashboard_socket, viewer.feed = socket.socketpair()
         with dashboard_socket:
-            socket.send_fds(self._handover, [ACTS if acts else LOOKS], [dashboard_socket.fileno()])
+            socket.send_fds(
+                self._handover,
+                [PERMISSION_CONTROL if acts else PERMISSION_READ],
+                [dashboard_socket.fileno()],
+            )
         viewer.watch = ViewerOptions(
             options.title,
             viewer.feed.fileno(),
             acts,
             options.simulated,
             appearance=options.appearance,
-            refusal=ONLY_LOOKS if options.token else ALL_LOOK,
+            refusal=TOKEN_REQUIRED_NOTICE if options.token else READ_ONLY_NOTICE,
         )
 
 
@@ -235,7 +239,7 @@ def _parse_size(width: object, height: object) -> tuple[int, int]:
     """Parse a terminal size from the browser, and clamp it to the supported range."""
     sizes: list[int] = []
     for requested, (minimum, maximum), default in zip(
-        (width, height), CELLS, (80, 24), strict=True
+        (width, height), TERMINAL_SIZE_LIMITS, (80, 24), strict=True
     ):
         text = str(requested)
         size = int(text) if text.isascii() and text.isdigit() and len(text) < 6 else default

@@ -36,7 +36,7 @@ from aiohttp.typedefs import Middleware
 from cluster.runtime.system import raise_open_file_limit
 from tui.web.options import LOOPBACK, SiteOptions
 
-OWN: Final = "'self'"
+CSP_SELF: Final = "'self'"
 POLICY: Final = (  # verbatim
     "default-src 'none'; script-src 'self'; style-src {styles}; font-src 'self'; "
     "img-src 'self' data:; connect-src 'self' ws://{host} wss://{host}; base-uri 'none'; "
@@ -47,7 +47,7 @@ MEDIA_TYPES: Final = {"html": "text/html", "css": "text/css", "js": "text/javasc
 HEARTBEAT_S: Final = 15.0
 """Seconds between WebSocket pings. A browser that doesn't respond is disconnected."""
 CLOSES_WITHIN_S: Final = 1.0
-SAID_BYTES_MAX: Final = 256
+PAGE_MESSAGE_BYTES_MAX: Final = 256
 """Maximum size of a message from a read-only page, in bytes."""
 
 
@@ -105,7 +105,7 @@ class Site:
     """Name of the package that contains the page's files."""
     names: ClassVar[tuple[str, ...]] = ()
     viewers_max: ClassVar[int] = 8
-    message_bytes_max: ClassVar[int] = SAID_BYTES_MAX
+    message_bytes_max: ClassVar[int] = PAGE_MESSAGE_BYTES_MAX
     compress: ClassVar[bool] = True
     owner_only: ClassVar[bool] = False
     """Whether the token is required even to view the page."""
@@ -125,7 +125,7 @@ class Site:
         self._files = {name: (files(self.folder) / name).read_text("utf-8") for name in self.names}
 
     def app(self) -> web.Application:
-        app = web.Application(middlewares=[guarded(self.host)])
+        app = web.Application(middlewares=[origin_guard(self.host)])
         app.router.add_get(self.path, self.page)
         app.router.add_get("/ws", self.socket)
         for name in self.names[1:]:
@@ -165,7 +165,7 @@ class Site:
         return self._file_response(request.path.removeprefix("/"), request)
 
     def _file_response(self, name: str, request: web.Request) -> web.Response:
-        return sent(request, self._files[name], MEDIA_TYPES[name.rpartition(".")[2]])
+        return secure_response(request, self._files[name], MEDIA_TYPES[name.rpartition(".")[2]])
 
     async def socket(self, request: web.Request) -> web.StreamResponse:
         acts = self.admit(request)
@@ -237,7 +237,7 @@ class Site:
                     )
 
 
-def is_our_name(asked: str, host: str) -> bool:
+def is_trusted_host(asked: str, host: str) -> bool:
     """Return whether a Host header can only refer to this machine.
 
     Other names are rejected, because anyone can point a DNS name at this machine's address.
@@ -259,7 +259,7 @@ def is_other_origin(origin: str | None, asked: str) -> bool:
     return origin is not None and origin not in (f"http://{asked}", f"https://{asked}")
 
 
-def guarded(host: str) -> Middleware:
+def origin_guard(host: str) -> Middleware:
     """Return middleware that rejects requests with an unknown Host or a cross-origin Origin header."""
 
     @web.middleware
@@ -267,7 +267,7 @@ def guarded(host: str) -> Middleware:
         request: web.Request,
         handler: Callable[[web.Request], Awaitable[web.StreamResponse]],
     ) -> web.StreamResponse:
-        if not is_our_name(request.host, host):
+        if not is_trusted_host(request.host, host):
             raise web.HTTPForbidden(
                 text="unknown host name. Use this server's IP address in the URL.\n"
             )
@@ -278,7 +278,9 @@ def guarded(host: str) -> Middleware:
     return guard
 
 
-def sent(request: web.Request, text: str, kind: str, *, styles: str = OWN) -> web.Response:
+def secure_response(
+    request: web.Request, text: str, kind: str, *, styles: str = CSP_SELF
+) -> web.Response:
     """Return a response with security headers. `styles` lists the allowed sources of style sheets."""
     headers = {
         "X-Frame-Options": "DENY",

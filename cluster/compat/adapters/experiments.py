@@ -39,7 +39,7 @@ def play(current: Any) -> Callable[..., PairRecord]:
 def play_overlay(seed: int, note: Any, peers: int = overlay_world.PEERS) -> Any:
     run: Any = PairRun(seed)
     run.note = note
-    return overlay_world.play_overlay(run, peers)
+    return overlay_world.run_overlay(run, peers)
 
 
 def pair(current: type[Pair]) -> Any:
@@ -110,7 +110,7 @@ class Stage(PairCluster):
         self.way, self._pair_run, self._began = way, PairRun(seed, progress), world.now
         self.names, self.steps = self.expected, self._pair_run.steps
         self.progress = progress or (lambda _line: None)
-        self.found(size)
+        self.start_initial_nodes(size)
         self.settle()
         self.note(f"{size} nodes, all agree")
 

@@ -103,7 +103,7 @@ class Crowns:
         self._history = MasterHistory(fixed_master(architecture) if fixed else NOBODY)
 
     def hear(self, fact: Fact) -> None:
-        self._history.hear(fact)
+        self._history.apply_fact(fact)
 
     def discards(self, since: int) -> tuple[DiscardedWrites, ...]:
         return tuple(replace(each, at=each.at - since + 1) for each in self._history.discards)

@@ -20,9 +20,11 @@ def _inputs(
     history: KeyLog | None = None,
     write_quorum: int = 0,
     lost_since: LostSince | None = None,
-) -> invariants.Judged:
+) -> invariants.InvariantContext:
     faults: Any = SimpleNamespace(lost_since=lost_since)
-    return invariants.Judged(world, KeyLog() if history is None else history, faults, write_quorum)
+    return invariants.InvariantContext(
+        world, KeyLog() if history is None else history, faults, write_quorum
+    )
 
 
 class Answers(invariants.AnswerInvariant):

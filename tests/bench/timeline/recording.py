@@ -21,7 +21,7 @@ from random import Random
 from time import perf_counter, process_time
 
 from tests.bench.timeline.tape import resident_mb, rounds
-from tui.dashboard import calm_collector
+from tui.dashboard import configure_collector
 from tui.recording.reader import Recording
 from tui.recording.rec_format import HEAD, MAGIC
 from tui.recording.writer import Recorder
@@ -73,7 +73,7 @@ def timed(act: Callable[[], object]) -> tuple[float, float]:
 
 def read(path: Path) -> dict[str, float]:
     """Open it, and look around."""
-    calm_collector()
+    configure_collector()
     opened: list[Recording] = []
     wall, cpu = timed(lambda: opened.append(Recording(path)))
     random = Random(2)

@@ -9,10 +9,10 @@ import pytest
 from cluster.config import SECOND
 from cluster.experiments.compare_record import SCHEDULES
 from cluster.experiments.compare_schedules import (
-    ABOUT,
     AFTER_US,
     BEFORE_US,
     FOUNDERS,
+    SCHEDULE_DESCRIPTIONS,
     Load,
     plan,
     planned_requests,
@@ -29,7 +29,7 @@ def test_a_schedule_begins_and_ends_calm_and_has_a_mark_for_everything(
 ) -> None:
     found = plan(name, seed)
     assert found == plan(found.name, seed)
-    assert ABOUT[found.name]
+    assert SCHEDULE_DESCRIPTIONS[found.name]
     assert found.episodes
     assert min(e.at for e in found.episodes) == found.hurt_us[0] >= BEFORE_US
     ends = [e.ends for e in found.episodes if e.kind != "join"]

@@ -42,16 +42,16 @@ def wave(world: OverlayWorld, author: PeerId, us: int = 4 * SECOND) -> Broadcast
 def test_views_are_symmetric_and_in_one_piece_also_after_three_in_ten_have_died(seed: int) -> None:
     print("seed", seed)
     world = grown(seed)
-    assert (world.one_sided(), world.pieces()) == (0, 1)
+    assert (world.count_one_sided_links(), world.count_components()) == (0, 1)
     assert len(world.links()) <= 3 * SMALL
     doomed = world.random.stream("doomed").sample(list(world.peers), SMALL * 3 // 10)
     world.kill(doomed)
-    assert world.one_sided() > 0
+    assert world.count_one_sided_links() > 0
     world.run(15 * SECOND)
-    assert (world.one_sided(), world.pieces()) == (0, 1)
+    assert (world.count_one_sided_links(), world.count_components()) == (0, 1)
     author = next(iter(world.peers))
     seen = wave(world, author)
-    assert seen.had_by(seen.lasts_us) == seen.living == SMALL - len(doomed)
+    assert seen.reached_by(seen.lasts_us) == seen.living == SMALL - len(doomed)
 
 
 @pytest.mark.slow
@@ -69,7 +69,7 @@ def test_a_letter_sent_as_they_die_reaches_all_who_live(seed: int) -> None:
     world.publish(author)
     world.run(15 * SECOND)
     seen = recorder.finish("as they die")
-    assert seen.had_by(seen.lasts_us) == seen.living
+    assert seen.reached_by(seen.lasts_us) == seen.living
     assert seen.mended
     assert all(seen.reached[peer] == NEVER for peer in seen.dead)
 
@@ -95,7 +95,7 @@ def test_a_tree_forms_at_the_first_letter_and_serves_every_author(seed: int) -> 
     assert len(first.again) > first.deliveries
     for number in (0, 17, 60, 111):
         seen = wave(world, PeerId(f"p{number:04}"))
-        assert seen.had_by(seen.lasts_us) == SMALL
+        assert seen.reached_by(seen.lasts_us) == SMALL
         assert len(seen.again) < 0.3 * seen.deliveries
         assert seen.parent.count(NOBODY) == 1
         assert seen.most_sent <= 6
@@ -130,9 +130,9 @@ def test_equal_seeds_film_equal_waves_and_others_do_not() -> None:
 
 def test_a_wave_counts_what_it_shows() -> None:
     flood, calm, disaster, after = broadcast_traces(4, 60)
-    assert calm.had_by(NEVER) == 0
-    assert calm.had_by(0) == 1
-    assert calm.had_by(calm.lasts_us) == calm.living == 60
+    assert calm.reached_by(NEVER) == 0
+    assert calm.reached_by(0) == 1
+    assert calm.reached_by(calm.lasts_us) == calm.living == 60
     assert len(flood.again) > 2 * len(calm.again)
     assert disaster.tree == calm.parent
     assert after.living == 42

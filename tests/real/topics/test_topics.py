@@ -85,13 +85,13 @@ async def hall(lab: Lab) -> AsyncGenerator[Hall]:
         connector = aiohttp.TCPConnector(limit=0)
         session = await open_.enter_async_context(aiohttp.ClientSession(connector=connector))
         try:
-            for node, window in lab.windows().items():
+            for node, window in lab.http_addresses_by_node().items():
                 tasks.append(asyncio.create_task(made.observe(window)))
                 for _ in range(EACH):
                     connecting = session.ws_connect(f"http://{window}{TOPIC}")
                     socket = await open_.enter_async_context(connecting)
                     tasks.append(asyncio.create_task(made.listen(node, socket)))
-            everywhere = dict.fromkeys(lab.windows(), EACH)
+            everywhere = dict.fromkeys(lab.http_addresses_by_node(), EACH)
             await until(lambda: made.subscribers == everywhere, "sixty listen at each node")
             yield made
         finally:
@@ -104,8 +104,11 @@ async def test_one_message_for_300_listeners_is_4_on_the_wire_and_240_the_naive_
     lab = Lab(LabOptions(nodes=NODES), LabFacts(lambda _fact: None))
     try:
         await lab.start()
-        assert await lab.serving()
-        async with hall(lab) as heard, HttpApiClient(lab.windows()[NodeId("n2")]) as n2:
+        assert await lab.wait_until_serving()
+        async with (
+            hall(lab) as heard,
+            HttpApiClient(lab.http_addresses_by_node()[NodeId("n2")]) as n2,
+        ):
             heard.forget()
             said = await n2.send("POST", TOPIC, body=b"question 7")
             assert said.status == 200
@@ -121,7 +124,7 @@ async def test_one_message_for_300_listeners_is_4_on_the_wire_and_240_the_naive_
 
             heard.forget()
             apart = await n2.send("POST", f"{TOPIC}?apart=1", body=b"question 8")
-            counted = dict.fromkeys(sorted(lab.windows()), EACH)
+            counted = dict.fromkeys(sorted(lab.http_addresses_by_node()), EACH)
             assert apart.json() == {
                 "topic": "the show",
                 "subscribers": counted,

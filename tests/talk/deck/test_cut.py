@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from talk.deck.cut import CutError, between, cut, joined
+from talk.deck.cut import CutError, extract_block, extract_lines, join_excerpts
 
 QUIZ = Path(__file__).parents[3] / "talk" / "elixir" / "lib" / "quiz"
 PYTHON = '''\
@@ -40,7 +40,7 @@ int two(void) { return 2; }
 
 
 def of(name: str, begins: str) -> list[str]:
-    return list(cut((QUIZ / name).read_text(), begins))
+    return list(extract_block((QUIZ / name).read_text(), begins))
 
 
 def test_a_clause_ends_with_its_end() -> None:
@@ -64,15 +64,15 @@ def test_a_short_function_ends_with_its_last_indented_line() -> None:
 
 
 def test_blocks_of_other_languages() -> None:
-    assert cut(PYTHON, "@property")[::7] == ("@property", "        pass")
-    assert cut(PYTHON, "def answers")[-1] == "        pass"
-    assert cut(PYTHON, "class Room")[-1] == "        pass"
-    assert len(cut(C, "int one")) == 8
-    assert cut(C, "int two") == ("int two(void) { return 2; }",)
+    assert extract_block(PYTHON, "@property")[::7] == ("@property", "        pass")
+    assert extract_block(PYTHON, "def answers")[-1] == "        pass"
+    assert extract_block(PYTHON, "class Room")[-1] == "        pass"
+    assert len(extract_block(C, "int one")) == 8
+    assert extract_block(C, "int two") == ("int two(void) { return 2; }",)
 
 
 def test_blanks_and_tabs_do_not_matter() -> None:
-    assert cut("\tif x:\n\t\ty()\n\tz()\n", "if  x:") == ("if x:", "    y()")
+    assert extract_block("\tif x:\n\t\ty()\n\tz()\n", "if  x:") == ("if x:", "    y()")
 
 
 @pytest.mark.wording
@@ -86,10 +86,10 @@ def test_a_part_that_is_gone_is_named_with_what_there_is() -> None:
 
 
 def test_lines_by_number() -> None:
-    assert between(C, 3, 5) == ("if (x) {", "    y();", "}")
+    assert extract_lines(C, 3, 5) == ("if (x) {", "    y();", "}")
     with pytest.raises(CutError, match=r"\b10\b.*\b99\b"):
-        between(C, 9, 99)
+        extract_lines(C, 9, 99)
 
 
 def test_several_parts_stand_apart() -> None:
-    assert joined([("a", "b"), ("c",)]) == ("a", "b", "", "c")
+    assert join_excerpts([("a", "b"), ("c",)]) == ("a", "b", "", "c")

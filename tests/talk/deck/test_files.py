@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from talk.deck.model import Block, DeckError
-from talk.deck.parser import mistakes, open_deck
+from talk.deck.parser import find_deck_errors, open_deck
 from tests.talk.deck.writing import fenced, mistake, read
 
 ROOM = """\
@@ -73,7 +73,7 @@ def test_the_path_begins_beside_the_deck(tmp_path: Path) -> None:
     (tmp_path / "room.ex").unlink()
     with pytest.raises(DeckError, match=r"deck.md:2: .*room.ex.*No such file"):
         open_deck(str(deck))
-    assert len(mistakes(str(deck))) == 1
+    assert len(find_deck_errors(str(deck))) == 1
 
 
 def test_code_in_a_block_that_names_no_file_stays_code() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from talk.deck.limits import CONTROL_CHARACTER, MISTAKES_MAX
 from talk.deck.model import DeckError
-from talk.deck.parser import mistakes, open_deck, read_deck
+from talk.deck.parser import find_deck_errors, open_deck, read_deck
 
 ALIASES = "a0: &a0 [x,x,x,x,x,x,x,x,x]\n" + "".join(
     f"a{n}: &a{n} [{','.join([f'*a{n - 1}'] * 9)}]\n" for n in range(1, 12)
@@ -37,7 +37,7 @@ def test_deck_beyond_a_limit_is_rejected(tmp_path: Path, name: str) -> None:
     (tmp_path / "code.py").write_text("pass\n")
     deck = tmp_path / "deck.md"
     deck.write_text(REJECTED[name])
-    errors = mistakes(str(deck))
+    errors = find_deck_errors(str(deck))
     assert errors
     assert not any(CONTROL_CHARACTER.search(str(error)) for error in errors)
 
@@ -55,7 +55,7 @@ def test_limits_apply_to_included_files_together() -> None:
 def test_reading_stops_after_too_many_mistakes(tmp_path: Path) -> None:
     deck = tmp_path / "deck.md"
     deck.write_text("<!-- unknown -->\n" * 1_000)
-    assert len(mistakes(str(deck))) == MISTAKES_MAX + 1
+    assert len(find_deck_errors(str(deck))) == MISTAKES_MAX + 1
 
 
 def test_small_alias_is_accepted() -> None:

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from talk.deck.lint import Complaint, for_readers, lint, refused, speech
+from talk.deck.lint import (
+    Complaint,
+    lint,
+    presenterm_warnings,
+    speaking_time_summary,
+    strip_stage_directions,
+)
 from tests.talk.deck.writing import CUE, fenced, read
 
 HEAD = """\
@@ -106,7 +112,9 @@ def test_questions_and_the_appendix_take_no_time_of_the_plan_but_need_their_clus
 def test_notes_that_take_longer_to_say_than_planned_are_named() -> None:
     def said(count: int) -> str:
         note = f"<!-- speaker_note: {'word ' * count}(Space. Wait.) More words. -->\n"
-        return speech(read(HEAD + OF_SLIDE.replace("<!-- speaker_note: say so -->\n", note) + GOOD))
+        return speaking_time_summary(
+            read(HEAD + OF_SLIDE.replace("<!-- speaker_note: say so -->\n", note) + GOOD)
+        )
 
     assert said(138) == "reading the notes aloud takes 1 of 1 planned minutes"
     assert said(173).endswith("longer than planned: slide 2 (75 s of 60)")
@@ -116,8 +124,8 @@ def test_readers_of_notes_press_no_keys() -> None:
     notes = (
         "Watch (all of you). (Space: a kill.) It's\ngone.\n\n(Type a digit,\nthen Space.)\n\nNow?"
     )
-    assert for_readers(notes) == "Watch (all of you). It's\ngone.\n\nNow?"
-    assert for_readers("(Space.)") == ""
+    assert strip_stage_directions(notes) == "Watch (all of you). It's\ngone.\n\nNow?"
+    assert strip_stage_directions("(Space.)") == ""
 
 
 def test_a_claim_is_decided_by_something_on_its_slide() -> None:
@@ -169,7 +177,7 @@ def test_complaints_name_the_file_they_are_about() -> None:
 )
 def test_what_presenterm_would_refuse_is_complained_of(text: str, lines: list[int]) -> None:
     read(text)
-    assert [complaint.line for complaint in refused(text, "deck.md")] == lines
+    assert [complaint.line for complaint in presenterm_warnings(text, "deck.md")] == lines
 
 
 @pytest.mark.wording

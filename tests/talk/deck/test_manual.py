@@ -9,23 +9,25 @@ import pytest
 
 from cluster.experiments.pair_record import PAIRS
 from talk.deck import vocabulary
-from talk.deck.comments import COMMANDS, TALK
-from talk.deck.grammar import OTHERS
-from talk.deck.lint import lint, refused
-from talk.deck.parser import from_disk, read_deck
-from talk.deck.vocabulary import LIVES, VERBS, manual
+from talk.deck.comments import COMMANDS, TALK_SETTINGS
+from talk.deck.grammar import CONTROL_STEPS
+from talk.deck.lint import lint, presenterm_warnings
+from talk.deck.parser import read_deck, read_deck_text
+from talk.deck.vocabulary import LIVES, VERBS, keyword_reference
 from talk.stage.measures import MEASURES
 from talk.stage.painting import overflowing
 
 GUIDE = str(Path(__file__).parents[3] / "docs" / "writing-decks.md")
-EXAMPLES = re.findall(r"^````markdown\n(.*?)^````$", from_disk(GUIDE), re.MULTILINE | re.DOTALL)
+EXAMPLES = re.findall(
+    r"^````markdown\n(.*?)^````$", read_deck_text(GUIDE), re.MULTILINE | re.DOTALL
+)
 
 
 @pytest.mark.parametrize("text", EXAMPLES)
 def test_every_example_of_the_guide_is_a_deck_that_presenterm_opens(text: str) -> None:
-    deck = read_deck(text, GUIDE, measures=MEASURES, pairs=frozenset(PAIRS), load=from_disk)
+    deck = read_deck(text, GUIDE, measures=MEASURES, pairs=frozenset(PAIRS), load=read_deck_text)
     assert deck.slides
-    assert refused(text, "guide.md") == []
+    assert presenterm_warnings(text, "guide.md") == []
 
 
 def test_nothing_is_poor_about_the_guides_whole_deck() -> None:
@@ -37,12 +39,12 @@ def test_nothing_is_poor_about_the_guides_whole_deck() -> None:
 
 @pytest.mark.wording
 def test_the_lists_hold_every_word_and_every_word_is_one_that_is_known() -> None:
-    listed = "\n".join(manual(MEASURES, {name: pair.do for name, pair in PAIRS.items()}))
-    names = (*VERBS, *LIVES, *MEASURES, *PAIRS, *OTHERS, *COMMANDS, *TALK)
+    listed = "\n".join(keyword_reference(MEASURES, {name: pair.do for name, pair in PAIRS.items()}))
+    names = (*VERBS, *LIVES, *MEASURES, *PAIRS, *CONTROL_STEPS, *COMMANDS, *TALK_SETTINGS)
     assert [name for name in names if name not in listed] == []
     examples = [left for left, _ in vocabulary.COMMENTS]
     assert sorted(re.findall(r"<!-- (\w+)", " ".join(examples))) == sorted(COMMANDS)
-    assert sorted(left.split(":")[0] for left, _ in vocabulary.SETTINGS) == sorted(TALK)
+    assert sorted(left.split(":")[0] for left, _ in vocabulary.SETTINGS) == sorted(TALK_SETTINGS)
     columns = "<!-- column_layout: [1, 1] -->\n"
     for example in examples:
         if "include" not in example:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from talk.deck.comments import COMMANDS
 from talk.deck.model import DeckError
-from talk.deck.parser import SLIDES_MAX, mistakes, open_deck
+from talk.deck.parser import SLIDES_MAX, find_deck_errors, open_deck
 from talk.deck.vocabulary import LIVES, VERBS
 from tests.talk.deck.writing import CUE, MEASURES, fenced, mistake, read
 
@@ -343,7 +343,7 @@ EVERY = [
 def test_every_mistake_is_said_and_none_that_only_follows_from_another(tmp_path: Path) -> None:
     (tmp_path / "many.md").write_text(MANY)
     (tmp_path / "more.md").write_text(MORE)
-    found = mistakes(str(tmp_path / "many.md"), measures=MEASURES, pairs=frozenset())
+    found = find_deck_errors(str(tmp_path / "many.md"), measures=MEASURES, pairs=frozenset())
     said = [(Path(error.path).name, error.line) for error in found]
     assert said == [(name, line) for name, line, _ in EVERY]
 
@@ -352,7 +352,7 @@ def test_every_mistake_is_said_and_none_that_only_follows_from_another(tmp_path:
 def test_several_mistakes_have_this_wording(tmp_path: Path) -> None:
     (tmp_path / "many.md").write_text(MANY)
     (tmp_path / "more.md").write_text(MORE)
-    found = mistakes(str(tmp_path / "many.md"), measures=MEASURES, pairs=frozenset())
+    found = find_deck_errors(str(tmp_path / "many.md"), measures=MEASURES, pairs=frozenset())
     for error, (_, _, words) in zip(found, EVERY, strict=True):
         assert words in error.sentence
 
@@ -360,7 +360,7 @@ def test_several_mistakes_have_this_wording(tmp_path: Path) -> None:
 def test_too_many_slides_are_one_mistake(tmp_path: Path) -> None:
     slides = "\n<!-- end_slide -->\n\n".join(f"Slide {n}\n===" for n in range(SLIDES_MAX + 20))
     (tmp_path / "many.md").write_text(slides)
-    (error,) = mistakes(str(tmp_path / "many.md"))
+    (error,) = find_deck_errors(str(tmp_path / "many.md"))
     assert str(SLIDES_MAX) in error.sentence
 
 
@@ -385,7 +385,7 @@ def test_what_is_no_deck_is_one_sentence_and_never_waited_for(kind: str, tmp_pat
             pass
     with pytest.raises(DeckError, match=r"deck\.md") as caught:
         open_deck(str(path))
-    assert mistakes(str(path))[0].sentence == caught.value.sentence
+    assert find_deck_errors(str(path))[0].sentence == caught.value.sentence
 
 
 @given(st.lists(st.sampled_from(sorted(set(MANY.splitlines()))), max_size=25))
@@ -394,7 +394,7 @@ def test_all_mistakes_begin_with_the_first_and_there_are_none_where_there_is_no_
 ) -> None:
     path = tmp_path_factory.getbasetemp() / "shuffled.md"
     path.write_text("\n".join(lines))
-    found = mistakes(str(path), measures=MEASURES, pairs=frozenset())
+    found = find_deck_errors(str(path), measures=MEASURES, pairs=frozenset())
     first: list[DeckError] = []
     try:
         open_deck(str(path), measures=MEASURES, pairs=frozenset())

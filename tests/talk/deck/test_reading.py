@@ -278,7 +278,7 @@ def test_bad_news_may_be_predicted_and_the_picture_taken_away() -> None:
         ("one view", False),
     ]
     assert slide.cues[0].steps[-1] == Show(None, 8)
-    assert slide.turns
+    assert slide.alternates_code
 
 
 def test_what_is_included_stands_where_it_is_included() -> None:

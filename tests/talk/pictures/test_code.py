@@ -11,7 +11,7 @@ from talk.pictures.code import PLAIN, highlighted
 from tests.tui.draw.colour_vision import contrast
 from tests.tui.draw.test_colours import COLOURED, FIXED, TEXT_MIN, shown
 from tui.draw.frame import Ink
-from tui.draw.themes import SYNTAX, ColourDepth, Palette, Theme, known
+from tui.draw.themes import SYNTAX, ColourDepth, Palette, Theme, is_known_role
 
 ROOT = Path(__file__).parents[3]
 FILES = {
@@ -37,8 +37,8 @@ def test_what_differs_has_another_role() -> None:
     (parts,) = highlighted(("def of(room), do: :got_it",), "elixir")
     roles = dict(parts)
     assert len({roles["def"], roles["room"], roles[":got_it"]}) == 3
-    assert all(known(role) for role in roles.values())
-    assert not known(SYNTAX + "nonsense")
+    assert all(is_known_role(role) for role in roles.values())
+    assert not is_known_role(SYNTAX + "nonsense")
     assert highlighted(("a b",), "") == ([("a b", PLAIN)],)
 
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 import pytest
 
 from cluster.sim.workers import WorkerProcess
-from talk.pictures.films import flooded
+from talk.pictures.films import simulate_pipelines
 
 WITHIN_S = 60.0
 
@@ -25,7 +25,7 @@ async def test_a_film_that_is_no_longer_wanted_leaves_no_process(
         started.append(worker)
 
     monkeypatch.setattr(WorkerProcess, "__init__", kept)
-    wanted = asyncio.create_task(flooded(1))
+    wanted = asyncio.create_task(simulate_pipelines(1))
     async with asyncio.timeout(WITHIN_S):
         while not started:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
@@ -39,4 +39,4 @@ async def test_a_film_that_is_no_longer_wanted_leaves_no_process(
 @pytest.mark.slow
 @pytest.mark.real
 async def test_a_film_comes_whole() -> None:
-    assert len(await flooded(1)) == 3
+    assert len(await simulate_pipelines(1)) == 3

@@ -9,8 +9,8 @@ from cluster.facts import FaultInjected
 from cluster.membership.members import NodeId
 from talk.pictures.beliefs import paint_beliefs
 from talk.pictures.failure import LARGE_NAMES, paint_failure
-from talk.pictures.letters import large, line
-from talk.pictures.nodes import paint_nodes, usual_top
+from talk.pictures.letters import large, render_line
+from talk.pictures.nodes import chart_maximum, paint_nodes
 from talk.pictures.rooms import paint_tiles
 from tests.tui.picture import assert_known_roles
 from tests.tui.rooms_story import CALM, EMPTYING, HOME_AGAIN, TWINS, fallen, thousand, twins
@@ -89,9 +89,9 @@ def test_who_answers_a_suspicion_is_bright_for_a_moment_and_has_no_number_afterw
 
 def test_a_moment_of_many_reads_does_not_flatten_what_players_got() -> None:
     usual = [10.0] * 30
-    assert usual_top([usual, usual]) == 10.0
-    assert usual_top([[*usual, 900.0], [None, 0.0]]) == 20.0
-    assert usual_top([[None], []]) == 1.0
+    assert chart_maximum([usual, usual]) == 10.0
+    assert chart_maximum([[*usual, 900.0], [None, 0.0]]) == 20.0
+    assert chart_maximum([[None], []]) == 1.0
 
 
 def test_a_node_that_died_is_dark_and_the_word_for_it_is_large() -> None:
@@ -101,7 +101,7 @@ def test_a_node_that_died_is_dark_and_the_word_for_it_is_large() -> None:
         dark = [ink_at(ink).fg for row in frame.inks for ink in row]
         assert any(role.startswith("owner") and role.endswith("c") for role in dark)
         assert said in frame.words
-        word = line(said, 20) or [""]
+        word = render_line(said, 20) or [""]
         assert any(word[0].rstrip() in row for row in frame.lines())
 
 
@@ -157,7 +157,7 @@ def failure(at: int, width: int = 114, height: int = 21) -> list[str]:
 
 def steps(rows: list[str], *names: str) -> list[int]:
     """The first row of each, whose names are drawn in large letters."""
-    drawn = [[row.rstrip() for row in line(name, 60) or []] for name in names]
+    drawn = [[row.rstrip() for row in render_line(name, 60) or []] for name in names]
     return [
         next(y for y in range(len(rows)) if all(map(str.startswith, rows[y : y + 3], name)))
         for name in drawn

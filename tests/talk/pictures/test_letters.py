@@ -6,7 +6,7 @@ from string import printable
 
 import pytest
 
-from talk.pictures.letters import ROWS, code, large, line
+from talk.pictures.letters import ROWS, large, render_code, render_line
 
 TITLE = "The Road to a Masterless Multi-node Distributed System"
 
@@ -24,7 +24,11 @@ def test_a_letter_is_what_it_looks_like() -> None:
 
 
 def test_accents_stand_above_their_letters_however_they_were_typed() -> None:
-    plain, marked, typed = line("charge", 40), line("chärge", 40), line("cha\u0308rge", 40)
+    plain, marked, typed = (
+        render_line("charge", 40),
+        render_line("chärge", 40),
+        render_line("cha\u0308rge", 40),
+    )
     assert plain is not None
     assert marked is not None
     assert marked == typed
@@ -55,17 +59,17 @@ def test_what_has_no_room_or_no_letter_is_left_to_ordinary_text() -> None:
 
 
 def test_a_sentence_is_written_in_three_rows_or_left_to_ordinary_text() -> None:
-    rows = line("The process came back. Your answer didn’t.", 114)
+    rows = render_line("The process came back. Your answer didn’t.", 114)
     assert rows is not None
     assert len(rows) == ROWS
     assert len({len(row) for row in rows}) == 1
-    assert line("The process came back. Your answer didn’t.", 60) is None
-    assert line("μ-services", 114) is None
+    assert render_line("The process came back. Your answer didn’t.", 60) is None
+    assert render_line("μ-services", 114) is None
 
 
 def test_every_sign_of_source_has_two_columns() -> None:
     signs = printable[:95]
-    rows = code(signs)
+    rows = render_code(signs)
     assert rows is not None
     assert [len(row) for row in rows] == [2 * len(signs)] * ROWS
     drawn = {tuple(row[2 * n : 2 * n + 2] for row in rows) for n in range(len(signs))}

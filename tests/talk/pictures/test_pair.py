@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from cluster.experiments.pair_record import PAIRS, PairRecord, play
 from talk.deck.model import Live
-from talk.pictures.letters import large, line
+from talk.pictures.letters import large, render_line
 from talk.pictures.pair import paint_pair
-from talk.pictures.slide import Playing, picture
+from talk.pictures.slide import Playing, render_diagram
 from tests.tui.picture import assert_golden, assert_known_roles
-from tui.draw.pair_picture import alone, shared
+from tui.draw.pair_picture import shared_figures, unshared_figures
 from tui.scene import Scene
 from tui.view.model import ClusterView
 
@@ -62,9 +62,9 @@ def test_a_large_picture_has_every_number_and_every_claim(name: str) -> None:
     record, text = played(name)[0], painted(name, 116, 40)
     for claim in record.claims:
         assert claim.text in text
-    for way, figure in alone(record):
+    for way, figure in unshared_figures(record):
         assert f"{'✕' if way == 'wrong' else '✓'} {figure.name[:40]}" in text
-    assert len(shared(record)) >= 1
+    assert len(shared_figures(record)) >= 1
     assert f"{len(record.claims)} of {len(record.claims)} claims held" in text
 
 
@@ -109,7 +109,7 @@ def test_where_the_slide_has_the_claims_the_most_telling_numbers_are_large(
     lines = painted("two-masters", width, height, claimed=True).split("\n")
     slabs = [line for line in lines if line.startswith("✕ ██")]
     assert len(slabs) == asked
-    names = [both.name for both in shared(record)[:2]]
+    names = [both.name for both in shared_figures(record)[:2]]
     assert [name for name in names if f"  {name}" in lines] == names[:asked]
     lost = "\n".join(large(f"{record.wrong[0].value:.0f}", 40, 3) or [])
     assert all(row.rstrip() in "\n".join(lines) for row in lost.split("\n") if asked)
@@ -133,7 +133,7 @@ def test_the_stage_shows_it() -> None:
     record = played("two-masters")[0]
     scene = Scene(view=ClusterView(), now=0)
     text = "\n".join(
-        picture(
+        render_diagram(
             Live("pair", "two-masters"), scene, Playing(played={"two-masters": record}), 90, 30
         ).lines()
     )
@@ -144,5 +144,5 @@ def test_the_stage_shows_it() -> None:
 def test_where_there_are_rows_the_back_row_can_read_all_of_it() -> None:
     text = painted("two-masters", 114, 20, claimed=True)
     pair, record = PAIRS["two-masters"], played("two-masters")[0]
-    for said in (pair.dont, pair.do, shared(record)[0].name):
-        assert all(row.rstrip() in text for row in line(said, 112) or [""])
+    for said in (pair.dont, pair.do, shared_figures(record)[0].name):
+        assert all(row.rstrip() in text for row in render_line(said, 112) or [""])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.facts import WorkloadCounted
-from talk.pictures.letters import large, line
+from talk.pictures.letters import large, render_line
 from talk.pictures.phone import GOT_IT, paint_phone
 
 
@@ -18,7 +18,7 @@ def test_a_kept_promise_has_its_number(width: int, height: int) -> None:
     )  # fmt: skip
     text = "\n".join(paint_phone(load, width, height).lines())
     assert "of 1,000 answers read back" in text
-    for rows in (large(GOT_IT, 60, 10), line("lost: 0", 60)):
+    for rows in (large(GOT_IT, 60, 10), render_line("lost: 0", 60)):
         assert all(row.rstrip() in text for row in rows or ["nothing is drawn"])
     before = "\n".join(paint_phone(None, width, height).lines())
     assert "answers" not in before

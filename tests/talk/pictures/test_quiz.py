@@ -5,20 +5,20 @@ from __future__ import annotations
 import pytest
 
 from talk.deck.model import Live
-from talk.pictures.appendix import CODE_MIN, TAKES_US, excerpts, paint_quiz, played
+from talk.pictures.appendix import CODE_MIN, QUIZ_ANIMATION_US, excerpts, paint_quiz, simulate_quiz
 from talk.pictures.films import FilmPlayer
-from talk.pictures.slide import Playing, picture
+from talk.pictures.slide import Playing, render_diagram
 from tests.tui.picture import assert_golden, assert_known_roles
 from tui.scene import Scene
 from tui.view.model import ClusterView
 
-QUIZ = played(7)
+QUIZ = simulate_quiz(7)
 
 
 @pytest.mark.parametrize(("width", "height"), [(116, 26), (74, 14), (56, 14)])
 @pytest.mark.wording
 def test_half_way(width: int, height: int) -> None:
-    frame = paint_quiz(QUIZ, TAKES_US * 2 // 5, width, height)
+    frame = paint_quiz(QUIZ, QUIZ_ANIMATION_US * 2 // 5, width, height)
     assert_golden(f"quiz-{width}x{height}", frame)
 
 
@@ -35,7 +35,9 @@ def test_each_heart_is_code_that_fits_its_column() -> None:
 
 @pytest.mark.wording
 def test_at_the_end_all_three_are_right_and_stay_so() -> None:
-    end, later = (paint_quiz(QUIZ, us, 74, 14).lines() for us in (TAKES_US, 9 * TAKES_US))
+    end, later = (
+        paint_quiz(QUIZ, us, 74, 14).lines() for us in (QUIZ_ANIMATION_US, 9 * QUIZ_ANIMATION_US)
+    )
     assert end == later
     text = "\n".join(end)
     assert text.count(f"{QUIZ.bare.given} of {QUIZ.bare.given}") == 3
@@ -52,7 +54,7 @@ def test_points_only_grow() -> None:
 @pytest.mark.parametrize("glyphs", ["braille", "ascii"])
 def test_no_size_is_too_small(glyphs: str) -> None:
     for width, height in ((1, 1), (12, 40), (40, 6), (74, 9), (114, 16), (200, 60)):
-        for shown_us in (-1, 0, 1, TAKES_US // 2, 10**9):
+        for shown_us in (-1, 0, 1, QUIZ_ANIMATION_US // 2, 10**9):
             frame = paint_quiz(QUIZ, shown_us, width, height, glyphs=glyphs)  # type: ignore[arg-type]
             assert (len(frame.chars), len(frame.chars[0])) == (height, width)
             assert_known_roles(frame)
@@ -68,6 +70,6 @@ def test_the_stage_shows_it_and_it_moves() -> None:
     for second in range(3):
         shown_us = screening.shown_us(live, 100.0 + second, frozen=False)
         playing = Playing(film_us=shown_us, seed=7)
-        seen.append("\n".join(picture(live, scene, playing, 90, 20).lines()))
+        seen.append("\n".join(render_diagram(live, scene, playing, 90, 20).lines()))
     assert len(set(seen)) == 3
     assert "one room, one load" in seen[0]

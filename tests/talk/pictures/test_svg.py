@@ -10,8 +10,8 @@ from talk.pictures.svg import (
     CELLS_MAX,
     SvgCanvas,
     SvgUpdate,
-    drawings,
-    framed,
+    encode_update,
+    update_decoder,
 )
 from tui.draw.frame import Frame
 from tui.draw.svg import TextRun, background, runs
@@ -29,9 +29,9 @@ def drawn(frame: Frame, *rows: int) -> SvgUpdate:
 def test_a_message_is_its_length_and_what_it_says() -> None:
     frame = Frame(9, 2)
     frame.text(1, 1, "a <b>", "suspect", bold=True)
-    bytes_ = framed(drawn(frame))
+    bytes_ = encode_update(drawn(frame))
     assert int.from_bytes(bytes_[:4], "big") == len(bytes_) - 4
-    told = drawings.decode(bytes_[4:])
+    told = update_decoder.decode(bytes_[4:])
     assert told.rows[0] == []
     assert told.rows[1][0].text == "a <b>"
     assert (told.rows[1][0].x, told.rows[1][0].cells, told.rows[1][0].bold) == (1, 5, True)
@@ -40,20 +40,20 @@ def test_a_message_is_its_length_and_what_it_says() -> None:
 def test_who_kept_up_is_told_what_changed_and_who_did_not_all_that_did() -> None:
     canvas, frame = SvgCanvas(), Frame(10, 3)
     canvas.apply(drawn(frame))
-    assert set(drawings.decode(canvas.since(0)).rows) == {0, 1, 2}
-    assert drawings.decode(canvas.since(1)).rows == {}
+    assert set(update_decoder.decode(canvas.since(0)).rows) == {0, 1, 2}
+    assert update_decoder.decode(canvas.since(1)).rows == {}
     for y in (1, 2):
         frame.text(0, y, f"row {y}")
         canvas.apply(drawn(frame, y))
-    assert set(drawings.decode(canvas.since(2)).rows) == {2}
-    assert set(drawings.decode(canvas.since(1)).rows) == {1, 2}
+    assert set(update_decoder.decode(canvas.since(2)).rows) == {2}
+    assert set(update_decoder.decode(canvas.since(1)).rows) == {1, 2}
 
 
 def test_another_size_is_told_whole() -> None:
     canvas = SvgCanvas()
     canvas.apply(drawn(Frame(10, 3)))
     canvas.apply(drawn(Frame(12, 5)))
-    told = drawings.decode(canvas.since(1))
+    told = update_decoder.decode(canvas.since(1))
     assert (told.width, told.height) == (12, 5)
     assert set(told.rows) == set(range(5))
 
@@ -69,7 +69,7 @@ def test_whatever_was_missed_all_see_the_same_in_the_end() -> None:
         canvas.apply(drawn(frame, y))
         for place, (seen, rows) in enumerate(pages):
             if draw.random() < 0.3 or number == 199:
-                rows |= drawings.decode(canvas.since(seen)).rows
+                rows |= update_decoder.decode(canvas.since(seen)).rows
                 pages[place] = (canvas.version, rows)
     whole = drawn(frame).rows
     assert all(rows == whole for _, rows in pages)

@@ -9,9 +9,9 @@ from contextlib import asynccontextmanager
 from cluster.config import MS, SECOND
 from talk.deck.model import Deck
 from talk.deck.parser import read_deck
-from talk.presenter.model import Do, PresenterMoment
+from talk.presenter.model import PresenterCommand, PresenterMoment
 from talk.presenter.server import Notes
-from talk.presenter.state import PerformanceFollower, presenter_moment, programme
+from talk.presenter.state import PerformanceFollower, build_programme, presenter_moment
 from talk.rehearsal import UNKNOWN, TalkTimings
 from talk.stage.measures import MEASURES
 from talk.stage.performance import Performance
@@ -93,9 +93,9 @@ class Hand:
         self.performance = performance
         self.black = False
         self.stilled = False
-        self.pressed: list[tuple[Do, int]] = []
+        self.pressed: list[tuple[PresenterCommand, int]] = []
 
-    def press(self, do: Do, slide: int = 0) -> None:
+    def press(self, do: PresenterCommand, slide: int = 0) -> None:
         """As a stage would."""
         self.pressed.append((do, slide))
         match do:
@@ -123,7 +123,7 @@ class PresentedTalk:
         self.performance = Performance(deck or small(), self.backend)
         self.hand = Hand(self.performance)
         self.pace = pace
-        self.programme = programme(self.performance.deck, pace)
+        self.programme = build_programme(self.performance.deck, pace)
         self.follower = PerformanceFollower(len(self.performance.deck.slides))
         self.now_s = 1_000.0
 
@@ -141,7 +141,7 @@ class PresentedTalk:
         self.now_s += seconds
         self.follower.observe(self.performance.director, self.backend.now, self.now_s)
 
-    async def press(self, do: Do, slide: int = 0) -> None:
+    async def press(self, do: PresenterCommand, slide: int = 0) -> None:
         """A key, and a tick."""
         self.hand.press(do, slide)
         await self.pass_time()

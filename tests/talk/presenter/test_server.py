@@ -10,12 +10,12 @@ import pytest
 from aiohttp import ClientSession, ClientWebSocketResponse, WSMsgType, WSServerHandshakeError
 
 from talk.presenter.server import (
-    ASKS_MAX,
     CONNECTIONS_MAX,
+    KEYS_PER_SECOND_MAX,
     VIEWS_MAX,
     Notes,
     NotesError,
-    fresh_token,
+    generate_token,
 )
 from talk.stage.app import StageApp, StageOptions
 from talk.stage.performance import NO_RECORDING, Performance
@@ -163,10 +163,10 @@ async def test_bytes_are_no_keys() -> None:
 async def test_a_view_that_presses_faster_than_anybody_is_let_go() -> None:
     async with served() as (notes, hand), ClientSession() as session:
         async with session.ws_connect(socket_of(notes)) as line:
-            for _ in range(ASKS_MAX + 10):
+            for _ in range(KEYS_PER_SECOND_MAX + 10):
                 await line.send_json({"do": "black"})
             assert await closed(line) == 1008
-        assert len(hand.pressed) <= ASKS_MAX
+        assert len(hand.pressed) <= KEYS_PER_SECOND_MAX
 
 
 async def test_only_so_many_views_are_connected_and_a_place_comes_free() -> None:
@@ -245,6 +245,6 @@ async def test_the_stage_does_what_a_view_asks() -> None:
 
 
 def test_tokens_differ_and_can_be_typed() -> None:
-    tokens = {fresh_token() for _ in range(100)}
+    tokens = {generate_token() for _ in range(100)}
     assert len(tokens) == 100
     assert all(len(token) == 14 and token.replace("-", "").isalnum() for token in tokens)

@@ -10,8 +10,8 @@ import pytest
 from cluster.config import SECOND
 from talk.deck.model import Deck, Slide
 from talk.deck.parser import read_deck
-from talk.presenter.model import StageMessage, asked
-from talk.presenter.state import plain, programme
+from talk.presenter.model import StageMessage, decode_key
+from talk.presenter.state import build_programme, plain_lines
 from talk.rehearsal import UNKNOWN, TalkTiming, TalkTimings
 from tests.talk.presenter.served_talk import presented, small
 
@@ -48,8 +48,8 @@ async def test_the_desk_says_what_to_say_what_is_shown_and_what_waits() -> None:
 def test_of_the_next_slide_s_code_the_first_line_is_told() -> None:
     code = "```elixir\ndef of(room) do\n  1\nend\n```"
     (slide,) = read_deck(f"Words.\n\n{code}\n", "deck.md").slides
-    assert plain(slide) == ["Words.", "def of(room) do", "  1", "end"]
-    assert plain(slide, code=False) == ["Words.", "def of(room) do …"]
+    assert plain_lines(slide) == ["Words.", "def of(room) do", "  1", "end"]
+    assert plain_lines(slide, code=False) == ["Words.", "def of(room) do …"]
 
 
 async def test_the_desk_foretells_what_the_one_key_does_and_it_does_it() -> None:
@@ -223,13 +223,13 @@ async def test_the_state_is_json_and_comes_back_the_same() -> None:
 
 def test_slides_that_answer_questions_are_called_as_the_slide_of_questions_counts_them() -> None:
     slides = [Slide(n, f"s{n}", question=q) for n, q in enumerate((0, 0, 1, 1, 12, 0), 1)]
-    cards = programme(Deck("t", tuple(slides)), UNKNOWN).cards
+    cards = build_programme(Deck("t", tuple(slides)), UNKNOWN).cards
     assert [card.label for card in cards] == ["1", "2", "1", "1b", "12", "6"]
     assert [card.number for card in cards] == [1, 2, 3, 4, 5, 6]
 
 
 def test_slides_without_a_plan_share_what_the_others_leave() -> None:
-    talk = programme(small(), REHEARSED)
+    talk = build_programme(small(), REHEARSED)
     assert [card.plan_s for card in talk.cards] == [0.0, 60.0, 120.0, 420.0]
     assert [card.usual_s for card in talk.cards] == [None, 40.0, 100.0, None]
     assert talk.total_s == 600
@@ -242,7 +242,7 @@ def test_slides_without_a_plan_share_what_the_others_leave() -> None:
 )
 def test_what_is_no_key_is_not_obeyed(text: str) -> None:
     with pytest.raises(msgspec.MsgspecError):
-        asked(text)
+        decode_key(text)
 
 
 @pytest.mark.wording

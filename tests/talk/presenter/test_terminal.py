@@ -12,7 +12,13 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from talk.presenter.server import NotesError
-from talk.presenter.terminal import TOKEN_REJECTED, PresenterApp, TerminalState, line_of, paint
+from talk.presenter.terminal import (
+    TOKEN_REJECTED,
+    PresenterApp,
+    TerminalState,
+    connection_from_url,
+    paint,
+)
 from talk.rehearsal import TalkTiming, TalkTimings
 from tests.talk.presenter.served_talk import PresentedTalk, presented, served
 from tests.tui.picture import assert_golden, assert_known_roles
@@ -114,7 +120,7 @@ async def test_ascii_pictures_are_ascii() -> None:
 )
 def test_an_address_without_a_token_is_no_address(address: str) -> None:
     with pytest.raises(NotesError, match="token="):
-        line_of(address)
+        connection_from_url(address)
 
 
 async def shown(app: PresenterApp, so: Callable[[str], bool]) -> None:
@@ -126,7 +132,9 @@ async def shown(app: PresenterApp, so: Callable[[str], bool]) -> None:
 
 async def test_the_twin_sees_the_talk_and_leads_it() -> None:
     async with served() as (notes, hand):
-        app = PresenterApp(line_of(notes.address), AppearanceOptions(), {"TERM": "xterm-256color"})
+        app = PresenterApp(
+            connection_from_url(notes.address), AppearanceOptions(), {"TERM": "xterm-256color"}
+        )
         async with app.run_test(size=(120, 36)) as pilot:
             await shown(app, lambda text: "A small talk" in text)
             await pilot.press("space")
@@ -147,7 +155,7 @@ async def test_the_twin_sees_the_talk_and_leads_it() -> None:
 
 async def test_a_twin_of_something_else_says_so_and_ends() -> None:
     async with TestServer(web.Application()) as other:
-        line = line_of(str(other.make_url("/notes?token=a")))
+        line = connection_from_url(str(other.make_url("/notes?token=a")))
         async with asyncio.timeout(20):
             await line.run(lambda _: None, lambda _: None)
         assert "HTTP 404" in line.refused
@@ -156,10 +164,10 @@ async def test_a_twin_of_something_else_says_so_and_ends() -> None:
 async def test_a_twin_with_a_wrong_token_says_so_and_ends() -> None:
     async with served() as (notes, _):
         app = PresenterApp(
-            line_of(notes.address[:-4] + "aaaa"), AppearanceOptions(), {"TERM": "xterm"}
+            connection_from_url(notes.address[:-4] + "aaaa"), AppearanceOptions(), {"TERM": "xterm"}
         )
         async with app.run_test(size=(80, 24)) as pilot:
             async with asyncio.timeout(20):
-                while not app.never:
+                while not app.exit_reason:
                     await pilot.pause(0.02)
-        assert app.never == TOKEN_REJECTED
+        assert app.exit_reason == TOKEN_REJECTED

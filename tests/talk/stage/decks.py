@@ -91,7 +91,7 @@ class Board:
             for number, run in enumerate(self.director.runs)
             if run.state == "running" and isinstance(run.step, Act)
         )
-        self.take(self.director.did(run, self.moment, said, done=done))
+        self.take(self.director.on_action_result(run, self.moment, said, done=done))
 
     def obey(self) -> None:
         """Answer all that can be answered now."""

@@ -23,7 +23,7 @@ from talk.deck.model import (
     Trigger,
     Wait,
 )
-from talk.stage.director import INSIST_US
+from talk.stage.director import SKIP_CONFIRM_US
 from tests.talk.stage.decks import Board, so
 
 NAMES = ("a", "b", "c")
@@ -103,7 +103,7 @@ def walk(board: Board) -> set[int]:
         if at_the_end(board):
             return seen
         board.space()
-        board.passes(INSIST_US // 4)
+        board.passes(SKIP_CONFIRM_US // 4)
         seen.add(board.director.slide.number)
     raise AssertionError(f"not at the end after {most} keys")
 

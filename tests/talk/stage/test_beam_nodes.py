@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from talk.stage.beam import BeamCluster, installed
+from talk.stage.beam import BeamCluster, is_elixir_installed
 from tui.status.rooms import check_rooms
 
 ROOT = Path(__file__).parents[3]
@@ -23,7 +23,8 @@ GONE_WITHIN_S = 20.0
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(
-        not installed(), reason="NO ELIXIR HERE: real BEAM nodes are not tested (mix, erl, epmd)"
+        not is_elixir_installed(),
+        reason="NO ELIXIR HERE: real BEAM nodes are not tested (mix, erl, epmd)",
     ),
 ]
 
@@ -45,7 +46,7 @@ async def test_they_do_as_they_are_told() -> None:
         assert re.findall(r"\S*\d", cluster.last) == ["room-11", "0", "20"]
         for words in (("partition", "n1"), ("heal",), ("kill", "n3")):
             await cluster.perform(words)
-        await cluster.noticed()
+        await cluster.wait_for_detection()
         kill = cluster.result.kill
         assert kill is not None
         assert (kill.known, kill.names) == (True, ("n1", "n2"))

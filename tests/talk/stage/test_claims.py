@@ -12,7 +12,15 @@ from cluster.facts import Fact, HintStored, Payload, RoomExited, WorkloadCounted
 from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import Token
 from talk.deck.model import ALL, DeckClaim, Predicate, Relation, Slide, When
-from talk.stage.claims import Judgement, SlideClaims, awaited, document, found, is_met, line
+from talk.stage.claims import (
+    Judgement,
+    SlideClaims,
+    claim_document,
+    describe_predicate,
+    format_claim,
+    format_measurement,
+    is_met,
+)
 from talk.stage.measures import FactsSince, MeasuredValue
 from tui.view.model import ClusterView
 
@@ -101,7 +109,7 @@ def test_a_bound_is_stretched_by_a_slow_machine_and_never_shrinks(
     for judgement in judged:
         if judgement.state == "broken":
             assert judgement.at > judgement.deadline
-            assert ("on this machine" in found(judgement)) == (judgement.stretch > 1)
+            assert ("on this machine" in format_measurement(judgement)) == (judgement.stretch > 1)
 
 
 @given(st.permutations(range(6)), st.integers(0, 6))
@@ -147,11 +155,11 @@ def test_what_could_not_be_known_at_the_end_is_judged_as_soon_as_it_can() -> Non
     late = docket(DeckClaim("one crash", Predicate("crashes", (), "=", 1.0), "at", "end"))
     late.close(VIEW, BEGAN + SECOND)
     assert late.judgements[0].state == "unknown"
-    assert late.unsure
+    assert late.has_undecided_end_claims
     late.observe([fact(1, BEGAN + SECOND)], VIEW, BEGAN + 2 * SECOND, 1.0)
     late.close(VIEW, BEGAN + 2 * SECOND)
     assert late.judgements[0].state == "held"
-    assert not late.unsure
+    assert not late.has_undecided_end_claims
 
 
 def test_what_is_not_so_yet_at_the_end_has_a_moment_to_come_to_rest() -> None:
@@ -162,7 +170,7 @@ def test_what_is_not_so_yet_at_the_end_has_a_moment_to_come_to_rest() -> None:
         for second in range(5):
             facts = [fact(2, BEGAN + second * SECOND)] if second == crash_after else []
             late.observe(facts, VIEW, BEGAN + second * SECOND, 1.0)
-            if late.unsure:
+            if late.has_undecided_end_claims:
                 late.close(VIEW, BEGAN + second * SECOND, left=False)
             states.append(late.judgements[0].state)
         return states
@@ -212,9 +220,11 @@ def test_as_much_more_may_go_unanswered_as_the_machine_is_slow_and_it_is_said() 
     assert answered(94, 1.0).state == "broken"
     assert answered(90, 2.0).state == "held"
     assert answered(89, 2.0).state == "broken"
-    assert found(answered(90, 2.0)).count("90%") == 2, "the value and the relaxed bound"
-    assert "90%" not in found(answered(95, 2.0))
-    assert document(answered(90, 2.0))["stretch"] == 2
+    assert format_measurement(answered(90, 2.0)).count("90%") == 2, (
+        "the value and the relaxed bound"
+    )
+    assert "90%" not in format_measurement(answered(95, 2.0))
+    assert claim_document(answered(90, 2.0))["stretch"] == 2
 
 
 def test_what_a_slow_machine_does_not_lower_keeps_its_bound() -> None:
@@ -243,8 +253,8 @@ def test_what_broke_it_is_kept_with_its_fact() -> None:
     assert judged.at == BEGAN + SECOND
     assert judged.measured is not None
     assert judged.measured.fact == crash
-    assert document(judged)["fact"] == ["n1", 1, 2]
-    assert line(judged).startswith("✕ rooms crash  1 ")
+    assert claim_document(judged)["fact"] == ["n1", 1, 2]
+    assert format_claim(judged).startswith("✕ rooms crash  1 ")
 
 
 def test_a_pair_brings_its_claims_once_and_a_claim_about_nothing_is_not_held() -> None:
@@ -277,16 +287,18 @@ def test_a_pair_brings_its_claims_once_and_a_claim_about_nothing_is_not_held() -
 def test_what_is_awaited_is_said_for_people(
     measure: str, args: tuple[str, ...], relation: Relation, bound: float, said: str
 ) -> None:
-    assert awaited(Predicate(measure, args, relation, bound)) == said
+    assert describe_predicate(Predicate(measure, args, relation, bound)) == said
 
 
 @pytest.mark.wording
 def test_measured_values_have_this_wording() -> None:
-    assert found(answered(90, 2.0)) == "90% of 100 operations, 90% asked of this machine"
-    assert found(answered(95, 2.0)) == "95% of 100 operations"
+    assert (
+        format_measurement(answered(90, 2.0)) == "90% of 100 operations, 90% asked of this machine"
+    )
+    assert format_measurement(answered(95, 2.0)) == "95% of 100 operations"
     claims = docket(claim(">=", 1, "within", 2 * SECOND))
     claims.observe([fact(1, BEGAN + SECOND)], VIEW, BEGAN + SECOND, 1.0)
-    assert found(claims.judgements[0]) == "1, after 1.00 s"
+    assert format_measurement(claims.judgements[0]) == "1, after 1.00 s"
     broken = docket(claim("=", 0, "always"))
     broken.observe([fact(1, BEGAN, HintStored(N1, "k", 1)), fact(2, BEGAN)], VIEW, BEGAN, 1.0)
-    assert line(broken.judgements[0]).startswith("✕ rooms crash  1 crash in 2 reports")
+    assert format_claim(broken.judgements[0]).startswith("✕ rooms crash  1 crash in 2 reports")

@@ -22,9 +22,9 @@ from talk.deck.model import (
 from talk.stage.director import (
     AT_FIRST_SLIDE,
     AT_LAST_SLIDE,
-    GIVE_UP,
-    INSIST_US,
-    INSISTED,
+    SKIP_CONFIRM_US,
+    SKIP_WARNING,
+    TIMEOUT_FACTOR,
     TOO_SOON,
     TURN_MAX,
     Enter,
@@ -127,7 +127,7 @@ def test_a_slow_machine_has_longer_to_wait() -> None:
 def test_told_to_nobody_a_wait_is_given_up_and_does_not_fall_back() -> None:
     board = on(slide(1, cue(Wait(so("x"), SECOND, fallback=True)), need=FIVE), alone=True)
     board.passes(2 * SECOND)
-    board.passes(SECOND * GIVE_UP)
+    board.passes(SECOND * TIMEOUT_FACTOR)
     assert board.states == ["failed"]
     assert board.director.runs[0].said.endswith(" x")
     assert not board.fallbacks
@@ -138,11 +138,11 @@ def test_one_key_while_something_is_awaited_warns_and_a_second_soon_after_goes_o
     board.did()
     board.space()
     assert board.states == ["waiting"]
-    assert board.director.notice == INSISTED
-    board.passes(INSIST_US + 1)
+    assert board.director.notice == SKIP_WARNING
+    board.passes(SKIP_CONFIRM_US + 1)
     board.space()
     assert board.states in (["waiting"], ["late"]), "the first key is forgotten by now"
-    board.passes(INSIST_US // 2)
+    board.passes(SKIP_CONFIRM_US // 2)
     board.space()
     assert board.director.slide.number == 2
 
@@ -379,9 +379,9 @@ def test_the_next_cue_is_done_to_the_node_that_the_audience_names() -> None:
     kill = cue(Act("kill", ("n3",)), Wait(gone, SECOND), Act("cut", ("n3", "n4")), on=KEY)
     board = Board(deck(slide(1, kill)))
     board.go()
-    assert board.director.aimed == "n3"
-    board.director.aim("n4")
-    assert board.director.aimed == "n4"
+    assert board.director.target_node == "n3"
+    board.director.retarget("n4")
+    assert board.director.target_node == "n4"
     board.space()
     waits = board.director.runs[0].cue.steps[1]
     assert isinstance(waits, Wait)
@@ -390,7 +390,7 @@ def test_the_next_cue_is_done_to_the_node_that_the_audience_names() -> None:
     board.true.add("believing-dead")
     board.passes()
     assert board.acts == ["kill n4", "cut n4 n3"]
-    assert board.director.aimed == "", "it has begun"
+    assert board.director.target_node == "", "it has begun"
 
 
 @pytest.mark.wording

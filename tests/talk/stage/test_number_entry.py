@@ -16,16 +16,16 @@ def test_digits_name_a_slide() -> None:
 
 
 def test_a_question_goes_to_the_first_slide_that_answers_it() -> None:
-    assert NumberEntry().asked().typed("4").place(DECK) == 2
-    assert NumberEntry().asked().place(DECK) == 2
+    assert NumberEntry().for_question().typed("4").place(DECK) == 2
+    assert NumberEntry().for_question().place(DECK) == 2
 
 
 @pytest.mark.wording
 def test_what_there_is_none_of_is_said() -> None:
     assert NumberEntry().typed("9").place(DECK) == "enter a slide from 1 to 5"
-    assert NumberEntry().asked().typed("9").place(DECK) == "enter a question from 4 to 4"
+    assert NumberEntry().for_question().typed("9").place(DECK) == "enter a question from 4 to 4"
     assert (
-        NumberEntry().asked().typed("1").place(Deck("t", (Slide(1),)))
+        NumberEntry().for_question().typed("1").place(Deck("t", (Slide(1),)))
         == "this deck has no question slides"
     )
 
@@ -41,19 +41,26 @@ def test_too_many_digits_begin_anew() -> None:
 @pytest.mark.wording
 def test_where_it_leads_is_said_while_it_is_typed() -> None:
     titled = Deck("t", (Slide(1, "One"), Slide(2, "Why so?", question=12), Slide(3, question=2)))
-    assert NumberEntry().says(titled) == ""
-    assert NumberEntry().asked().says(titled) == "enter a question, 2 to 12…"
-    assert NumberEntry().asked().typed("1").says(titled) == "enter a question from 2 to 12"
-    assert NumberEntry().asked().typed("1").typed("2").says(titled) == "question 12: Why so?"
-    assert NumberEntry().typed("1").says(titled) == "slide 1: One"
-    assert NumberEntry().typed("3").says(titled) == "slide 3"
-    assert NumberEntry().typed("9").says(titled) == "enter a slide from 1 to 3"
-    assert NumberEntry().asked().says(Deck("t", (Slide(1),))) == "this deck has no question slides"
+    assert NumberEntry().preview(titled) == ""
+    assert NumberEntry().for_question().preview(titled) == "enter a question, 2 to 12…"
+    assert (
+        NumberEntry().for_question().typed("1").preview(titled) == "enter a question from 2 to 12"
+    )
+    assert (
+        NumberEntry().for_question().typed("1").typed("2").preview(titled) == "question 12: Why so?"
+    )
+    assert NumberEntry().typed("1").preview(titled) == "slide 1: One"
+    assert NumberEntry().typed("3").preview(titled) == "slide 3"
+    assert NumberEntry().typed("9").preview(titled) == "enter a slide from 1 to 3"
+    assert (
+        NumberEntry().for_question().preview(Deck("t", (Slide(1),)))
+        == "this deck has no question slides"
+    )
 
 
 def test_arrows_choose_among_the_questions_and_leave_slides_alone() -> None:
     deck = Deck("t", (Slide(1), Slide(2, question=3), Slide(3, question=7), Slide(4, question=9)))
-    asked = NumberEntry().asked()
+    asked = NumberEntry().for_question()
     assert [asked.moved(1, deck).number, asked.moved(-1, deck).number] == [3, 9]
     assert asked.typed("7").moved(1, deck).number == 9
     assert asked.typed("9").moved(1, deck).number == 3

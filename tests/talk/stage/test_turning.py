@@ -67,7 +67,7 @@ async def play(told: Performance, us: int) -> None:
 async def test_at_a_key_the_recording_goes_on_where_the_slide_is(path: Path) -> None:
     told = await on(path, SimulatedBackend(7))
     step = told.director.step
-    assert told.turn()
+    assert told.toggle_recording()
     assert (told.backend.makes, told.backend.simulated) == (False, True)
     assert told.director.slide.number == 2
     assert told.director.step == step
@@ -101,8 +101,8 @@ async def test_a_cue_that_is_late_turns_to_it_by_itself_where_the_deck_says_so(p
         told.forward()
     await told.settled()
     told.tick()
-    assert told.turn()
-    assert told.turn(), "and back again"
+    assert told.toggle_recording()
+    assert told.toggle_recording(), "and back again"
     assert told.backend.makes
     assert told.director.preparing
     await told.stop()
@@ -130,8 +130,8 @@ async def test_the_wait_that_names_it_falls_back_to_it(path: Path) -> None:
 
 async def test_back_on_the_cluster_the_slide_begins_anew(path: Path) -> None:
     told = await on(path, SimulatedBackend(3))
-    told.turn()
-    told.turn()
+    told.toggle_recording()
+    told.toggle_recording()
     await told.settled()
     told.tick()
     assert (told.backend.makes, told.backend.simulated) == (True, True)
@@ -158,11 +158,11 @@ async def test_a_cluster_that_cannot_be_made_is_no_reason_to_stop(path: Path) ->
 
 async def test_without_a_recording_it_is_said(path: Path) -> None:
     told = Performance(DECK, SimulatedBackend(1))
-    assert not told.turn()
+    assert not told.toggle_recording()
     assert told.director.notice == NO_RECORDING
     await told.stop()
     alone = Performance(DECK, open_recording(path, DECK, real=False))
-    assert not alone.turn()
+    assert not alone.toggle_recording()
     assert alone.director.notice == ONLY_RECORDING
     await alone.stop()
 

@@ -9,7 +9,7 @@ import sys
 from cluster.experiments.pair_record import play
 from talk.stage.pair_worker import PairWorkers
 
-ENDLESS = "from cluster.sim.workers import work_at_most; work_at_most(1)\nwhile True: pass"
+ENDLESS = "from cluster.sim.workers import limit_cpu_time; limit_cpu_time(1)\nwhile True: pass"
 
 
 async def test_whoever_works_for_too_long_is_ended() -> None:
@@ -26,7 +26,7 @@ async def test_whoever_waits_is_not() -> None:
 async def test_a_pair_that_was_played_before_is_there_at_once_and_played_when_asked_again() -> None:
     record = play("three-ways", 1)
     players = PairWorkers(1)
-    players.know([record])
+    players.preload([record])
     steps: list[str] = []
     assert await players.play("three-ways", steps.append) is record
     assert steps == []

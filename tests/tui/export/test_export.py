@@ -18,7 +18,7 @@ import pytest
 import masterless
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tui.draw.svg import QUARTERS
-from tui.export.files import ExportOptions, export, frames, moving_svg, omission_notes
+from tui.export.files import ExportOptions, export, frames, omission_notes, render_animated_svg
 from tui.recording.reader import Recording
 
 ROOT = Path(__file__).parents[3]
@@ -32,7 +32,7 @@ def readme_animation() -> str:
     """Return the README's animation. It has two frames per second to keep the file small."""
     options = ExportOptions(width=120, height=36, at_us=500_000, lasting_us=12_000_000, live=True)
     with Recording(README_RECORDING) as recording:
-        return moving_svg(list(frames(recording, options))[::2], options.palette)
+        return render_animated_svg(list(frames(recording, options))[::2], options.palette)
 
 
 @pytest.mark.wording
@@ -176,7 +176,7 @@ def test_an_export_that_reaches_the_frame_limit_is_reported_as_partial(
     options = ExportOptions(at_us=100_000, lasting_us=60_000_000)
     with Recording(RECORDING) as recording:
         assert not omission_notes(recording, options)
-        monkeypatch.setattr("tui.export.files.PICTURES_MAX", 5)
+        monkeypatch.setattr("tui.export.files.EXPORT_FRAMES_MAX", 5)
         notes = omission_notes(recording, options)
     assert all("1.1 s" in note and "--at" in note for note in notes)
     assert len(notes[-1]) <= 78

@@ -67,7 +67,7 @@ def test_the_way_of_a_broadcast_is_its_links_in_order_of_hops() -> None:
         (N2, N3, 2, False),
         (N2, N4, 2, True),
     ]
-    assert (found.wire, found.handed) == (3, 240)
+    assert (found.network_messages, found.deliveries) == (3, 240)
 
 
 def test_one_sent_apart_shows_how_many_messages_went_to_each_node() -> None:
@@ -75,7 +75,10 @@ def test_one_sent_apart_shows_how_many_messages_went_to_each_node() -> None:
     telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
     telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60}), at=5)
     view = telling.view()
-    assert [(b.wire, b.handed) for b in view.broadcasts["show"]] == [(180, 240), (60, 120)]
+    assert [(b.network_messages, b.deliveries) for b in view.broadcasts["show"]] == [
+        (180, 240),
+        (60, 120),
+    ]
     assert [re.findall(r"\d+", line.text) for line in view.events] == [
         ["240", "180"],
         ["120", "60"],

@@ -24,15 +24,15 @@ from tests.tui.headless import (
 )
 from tests.tui.recording.test_recording import recorded as written
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, story
-from tui.dashboard import DashboardOptions, FactSource, MasterlessApp, RecordedFacts, Take
+from tui.dashboard import DashboardOptions, FactSink, FactSource, MasterlessApp, RecordedFacts
 from tui.keys import SCREENS
 from tui.recording.reader import Recording
-from tui.recording.timeline import TimelineView, has_picture
+from tui.recording.timeline import TimelineView, is_drawable
 from tui.saving import ALREADY_RECORDED
 from tui.view.model import ClusterView
 
 
-async def nothing(_take: Take) -> tuple[FactSource, None]:
+async def nothing(_take: FactSink) -> tuple[FactSource, None]:
     return RecordedFacts(()), None
 
 
@@ -65,7 +65,7 @@ def live(until: int = DEAD) -> MasterlessApp:
     """A cluster that is heard a few facts at a time."""
 
     class Slowly:
-        async def run(self, take: Take) -> None:
+        async def run(self, take: FactSink) -> None:
             told = [fact for fact in story() if fact.at <= until]
             for start in range(0, len(told), 250):
                 for fact in told[start : start + 250]:
@@ -73,7 +73,7 @@ def live(until: int = DEAD) -> MasterlessApp:
                 await asyncio.sleep(0)
             await asyncio.Event().wait()
 
-    async def begin(_take: Take) -> tuple[FactSource, None]:
+    async def begin(_take: FactSink) -> tuple[FactSource, None]:
         return Slowly(), None
 
     return MasterlessApp(
@@ -94,13 +94,16 @@ async def test_a_recording_plays_from_its_beginning_and_every_mark_can_be_jumped
             await see_text(pilot, "story.rec")
             await see_text(pilot, "REPLAY 1×")
             await pilot.press("space", "right_square_bracket")
-            await see(pilot, lambda: app.seen().now == KILLED)
+            await see(pilot, lambda: app.displayed_scene().now == KILLED)
             await pilot.press("right_square_bracket", "right_square_bracket")
             await see_text(pilot, timeline.marks[2].label)
-            assert (timeline.marks[2].kind, timeline.marks[2].t) == ("dead", app.seen().now)
+            assert (timeline.marks[2].kind, timeline.marks[2].t) == (
+                "dead",
+                app.displayed_scene().now,
+            )
             await see_text(pilot, "FROZEN")
             await pilot.press("L")
-            await see(pilot, lambda: app.seen().now == timeline.end_us)
+            await see(pilot, lambda: app.displayed_scene().now == timeline.end_us)
             await pilot.press("R")
             await see_text(pilot, ALREADY_RECORDED)
             assert "kill" not in shown(app).splitlines()[-1]
@@ -115,7 +118,7 @@ async def test_while_the_cluster_goes_on_its_past_is_looked_at_on_every_screen()
             if app.playback.moment(app.view, DEAD)[1] <= KILLED:
                 break
             await pilot.press("left_square_bracket")
-        assert app.seen().now == KILLED
+        assert app.displayed_scene().now == KILLED
         death = next(line.text for line in app.view.events[::-1] if line.tone == "bad")
         for key, screen in (("2", "ring"), ("3", "matrix"), ("5", "recovery"), ("6", "events")):
             await pilot.press(key)
@@ -217,18 +220,18 @@ async def test_a_recording_begins_where_there_is_something_to_see_also_the_secon
     tmp_path: Path,
 ) -> None:
     with Recording(slow_to_speak(tmp_path / "slow.rec")) as timeline:
-        assert not has_picture(timeline.view(timeline.first + 1))
+        assert not is_drawable(timeline.view(timeline.first + 1))
         playback = TimelineView(timeline)
-        assert has_picture(playback.moment(ClusterView(), 0)[0])
+        assert is_drawable(playback.moment(ClusterView(), 0)[0])
         assert playback.player.playing
         playback.press("live", 0)
         playback.press("freeze", 0)
         assert playback.player.playing
-        assert has_picture(playback.moment(ClusterView(), 0)[0])
+        assert is_drawable(playback.moment(ClusterView(), 0)[0])
 
 
 async def test_what_is_typed_before_there_is_a_picture_is_seen_and_can_be_given_up() -> None:
-    async def begin(_take: Take) -> tuple[FactSource, None]:
+    async def begin(_take: FactSink) -> tuple[FactSource, None]:
         await asyncio.Event().wait()
         return RecordedFacts(()), None
 

@@ -8,7 +8,7 @@ import pytest
 
 from tests.tui.recording.recorded_story import is_left_alone_by_repair
 from tests.tui.story import story
-from tui.app import STILL_WRITTEN, welcome
+from tui.app import STILL_RECORDING, welcome
 from tui.recording.reader import NotARecordingError, Recording, repair
 from tui.recording.writer import Recorder
 
@@ -32,7 +32,7 @@ def test_a_recording_that_is_still_written_says_so_and_nobody_mends_it(path: Pat
         before = path.read_bytes()
         with Recording(path) as timeline:
             assert timeline.count > 0, "what is there is shown"
-            assert welcome(timeline) == STILL_WRITTEN
+            assert welcome(timeline) == STILL_RECORDING
             assert "--repair" not in welcome(timeline)
         with pytest.raises(NotARecordingError, match=path.name) as caught:
             repair(path)
@@ -54,7 +54,7 @@ def test_a_record_that_is_half_written_is_no_damage(path: Path) -> None:
         path.write_bytes(whole[:-7])
         with Recording(path) as timeline:
             assert timeline.count > 0
-            assert welcome(timeline) == STILL_WRITTEN
+            assert welcome(timeline) == STILL_RECORDING
         path.write_bytes(whole)
     path.write_bytes(path.read_bytes()[:-90])
     with Recording(path) as timeline:
@@ -86,15 +86,15 @@ def test_many_may_read_a_recording_at_once(path: Path) -> None:
 
 def test_a_recorder_knows_what_became_of_its_files_name(path: Path) -> None:
     recorder = begun(path)
-    assert recorder.standing == ""
+    assert recorder.file_fate == ""
     path.rename(path.with_name("y.rec"))
-    assert recorder.standing == "moved"
+    assert recorder.file_fate == "moved"
     path.write_bytes(b"another file")
-    assert recorder.standing == "moved"
+    assert recorder.file_fate == "moved"
     path.with_name("y.rec").unlink()
-    assert recorder.standing == "replaced"
+    assert recorder.file_fate == "replaced"
     path.unlink()
-    assert recorder.standing == "removed"
+    assert recorder.file_fate == "removed"
     recorder.close()
     path.write_bytes(b"another file")
-    assert recorder.standing == "removed", "what comes after the end is somebody else's business"
+    assert recorder.file_fate == "removed", "what comes after the end is somebody else's business"

@@ -13,7 +13,7 @@ from cluster.inputs import Request
 from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.manual_requests import RequestResult
-from cluster.sim.watch import STANDS_US, Setup
+from cluster.sim.watch import WORKLOAD_START_US, Setup
 from cluster.store.versions import Sibling, Versions
 from tests.api.fake_node import FakeNode, window
 from tui.fold.fold import fold
@@ -71,7 +71,7 @@ async def test_simulation_returns_the_second_value_and_shows_its_replicas() -> N
     source, view = SimSource(Setup(1, 3, rooms=0, answers_per_s=0), speed=100), ClusterView()
     running = asyncio.create_task(source.run(lambda _fact: None))
     try:
-        while source.now - source.began < STANDS_US:  # noqa: ASYNC110
+        while source.now - source.began < WORKLOAD_START_US:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
         for value in ("one", "two"):
             assert (await source.perform(replace(PUT, value=value), view)).outcome == "ok"

@@ -30,7 +30,7 @@ from cluster.membership.members import Address, Claim, MemberState, NodeId
 from cluster.snapshot import KnownMember, OperationRates
 from tests.tui.story import table
 from tui.sources import live
-from tui.sources.live import LiveSource, snapshot_of
+from tui.sources.live import LiveSource, take_cluster_snapshot
 from tui.view.model import LAB, OBSERVER
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
@@ -207,7 +207,9 @@ async def test_two_addresses_of_one_node_are_followed_once() -> None:
         async with following(window.address, Address(f"localhost:{port}")) as source:
             facts = await until(source, from_node(N1, SnapshotTaken))
             await soon(
-                lambda: len(window.asked) == 2 and sum(line.open for line in source.lines()) == 1
+                lambda: (
+                    len(window.asked) == 2 and sum(line.open for line in source.connections()) == 1
+                )
             )
             facts += source.drain()
             assert not any(isinstance(f.payload, WindowClosed) for f in facts)
@@ -217,8 +219,8 @@ async def test_what_does_not_speak_in_facts_is_refused_with_a_reason() -> None:
     async with windows(N1) as (window,):
         window.junk = b"\xc1 nonsense"
         async with following(window.address) as source:
-            await soon(lambda: bool(source.lines()[0].refused))
-            assert source.lines()[0].failure_kind == "wrong-protocol"
+            await soon(lambda: bool(source.connections()[0].refused))
+            assert source.connections()[0].failure_kind == "wrong-protocol"
             assert source.drain() == []
 
 
@@ -229,7 +231,7 @@ async def test_a_token_that_is_missing_for_a_moment_is_looked_for_again(
     token = tmp_path / "token"
     monkeypatch.setenv(TOKEN_FILE, str(token))
     async with windows(N1) as (one,), following(one.address) as source:
-        (line,) = source.lines()
+        (line,) = source.connections()
         await soon(lambda: line.failure_kind == "auth")
         token.write_text("a-token-of-somebody")
         await soon(lambda: line.open)
@@ -238,8 +240,8 @@ async def test_a_token_that_is_missing_for_a_moment_is_looked_for_again(
 async def test_a_window_that_fails_new_connections_is_told_and_also_when_it_works_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(live, "TRY_EVERY_S", 0.3)
-    monkeypatch.setattr(live, "TRY_AGAIN_S", 0.01)
+    monkeypatch.setattr(live, "PROBE_INTERVAL_S", 0.3)
+    monkeypatch.setattr(live, "PROBE_RETRY_S", 0.01)
     async with windows(N1, N2) as (one, two):
         one.known = [(N2, Address("127.0.0.1:1"))]
         source = LiveSource([one.address], tries=True)
@@ -268,7 +270,7 @@ def test_a_window_that_means_another_one_here_is_not_tried() -> None:
 
 async def test_nobody_there_is_no_error() -> None:
     async with following(Address("127.0.0.1:1")) as source:
-        await soon(lambda: bool(source.lines()[0].refused))
+        await soon(lambda: bool(source.connections()[0].refused))
         assert source.drain() == []
 
 
@@ -318,7 +320,7 @@ async def test_one_look_has_every_node_and_names_who_did_not_answer() -> None:
     async with windows(N1, N2) as (one, two):
         gone = Address("127.0.0.1:1")
         one.known = [(N2, two.address), (N3, gone)]
-        look = await snapshot_of((one.address,), pulses=False)
+        look = await take_cluster_snapshot((one.address,), pulses=False)
         assert set(look.view.nodes) == {N1, N2, N3}
         assert look.unreachable == (gone,)
         assert not look.view.nodes[N3].connected
@@ -326,7 +328,7 @@ async def test_one_look_has_every_node_and_names_who_did_not_answer() -> None:
 
 async def test_a_look_may_wait_for_the_first_pulse() -> None:
     async with windows(N1) as (window,):
-        looking = asyncio.create_task(snapshot_of((window.address,), within_s=10))
+        looking = asyncio.create_task(take_cluster_snapshot((window.address,), within_s=10))
         await soon(lambda: bool(window.asked))
         await window.say(NodeStarted("demo", 1, 0), PULSE)
         look = await looking
@@ -338,5 +340,7 @@ async def test_message_for_a_server_that_sends_no_facts() -> None:
     async with windows(N1) as (window,):
         window.junk = b"\xc1 nonsense"
         async with following(window.address) as source:
-            await soon(lambda: bool(source.lines()[0].refused))
-            assert source.lines()[0].refused.startswith("the response is not a valid fact stream: ")
+            await soon(lambda: bool(source.connections()[0].refused))
+            assert source.connections()[0].refused.startswith(
+                "the response is not a valid fact stream: "
+            )

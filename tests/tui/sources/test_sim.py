@@ -13,7 +13,7 @@ from cluster.sim.watch import STILL_REWINDING, Setup
 from cluster.sim.world import START
 from tests.tui.test_app import see, see_text, shown
 from tui.actions import FaultInjector
-from tui.dashboard import DashboardOptions, FactSource, MasterlessApp, Take
+from tui.dashboard import DashboardOptions, FactSink, FactSource, MasterlessApp
 from tui.keys import KEYS, offered
 from tui.sources.simulated import SimSource
 
@@ -23,7 +23,7 @@ async def watching(setup: Setup, speed: float) -> AsyncGenerator[tuple[Pilot[int
     """A dashboard over a world."""
     source = SimSource(setup, speed)
 
-    async def begin(_take: Take) -> tuple[FactSource, FaultInjector]:
+    async def begin(_take: FactSink) -> tuple[FactSource, FaultInjector]:
         return source, source
 
     app = MasterlessApp(
@@ -33,7 +33,7 @@ async def watching(setup: Setup, speed: float) -> AsyncGenerator[tuple[Pilot[int
         clockwork=source,
         environ={},
     )
-    source.on_again = app.begin_again
+    source.on_again = app.reset_history
     try:
         async with app.run_test(size=(120, 36)) as pilot:
             yield pilot, source
@@ -96,7 +96,7 @@ async def test_while_it_goes_back_no_key_lets_it_go_on_or_hurts_it() -> None:
 
 
 async def test_without_a_world_its_keys_are_not_offered() -> None:
-    async def begin(_take: Take) -> tuple[FactSource, None]:
+    async def begin(_take: FactSink) -> tuple[FactSource, None]:
         from tui.dashboard import RecordedFacts
 
         return RecordedFacts(()), None

@@ -9,7 +9,7 @@ from tests.tui.sources.failover import AFTER, DEAD, S1
 from tests.tui.sources.judged.parting import HALVES, LONG_NAMES, PARTED, WHOLE, Parting, agreed
 from tests.tui.sources.judged.unheard import LOST, NAMES, PLACE, SUSPECTLESS, Watch, lone_node
 from tui.cli.status_text import status
-from tui.dashboard import DashboardOptions, waited_for
+from tui.dashboard import DashboardOptions, startup_progress
 from tui.sources.simulated import SimSource
 from tui.status.verdict import verdict
 from tui.view.model import ClusterView
@@ -154,7 +154,7 @@ def test_different_slot_table():
 
 def test_dashboard_while_no_node_responds():
     options = DashboardOptions(stage="waiting", trouble=lambda: "no response")
-    assert waited_for(options, ClusterView()) == "no response; retrying…"
+    assert startup_progress(options, ClusterView()) == "no response; retrying…"
 
 
 async def test_notices_when_a_simulation_is_paused_and_resumed():

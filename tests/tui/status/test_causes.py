@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cluster.api.routes_monitoring import unready
+from cluster.api.routes_monitoring import not_ready_reason
 from cluster.config import SECOND
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import LeaveCommand, SnapshotQuery
@@ -74,7 +74,7 @@ def replay_without_diagnosis(facts: list[Fact]) -> ClusterView:
 def is_ready(fact: object, **changes: Any) -> bool:
     assert isinstance(fact, Fact)
     assert isinstance(fact.payload, SnapshotTaken)
-    return not unready(replace(fact.payload, **changes))
+    return not not_ready_reason(replace(fact.payload, **changes))
 
 
 EVIDENCE: list[tuple[Changes, list[str]]] = [

@@ -358,13 +358,13 @@ def test_watch_reports_new_findings_and_ignores_ages_and_counts() -> None:
     watch = StatusWatch()
     first, later = (status(view_at(at), at) for at in (DEAD, DEAD + SECOND))
     assert first.verdict != later.verdict
-    assert watch.is_news(first)
+    assert watch.has_changed(first)
     assert watch.block(first, DEAD)[1] == first.verdict
-    assert not watch.is_news(later)
+    assert not watch.has_changed(later)
     draining = status(
         changed(view_at(DEAD), N1, drain=SCENARIOS["leaving"]()[0].nodes[N1].drain), DEAD
     )
-    assert watch.is_news(draining)
+    assert watch.has_changed(draining)
     assert watch.block(draining, DEAD)[0] == ""
 
 

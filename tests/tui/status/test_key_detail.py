@@ -200,15 +200,15 @@ def test_an_owner_that_is_dead_is_shown_dead() -> None:
 
 def test_a_name_is_typed_corrected_and_finished() -> None:
     inspector = KeyInspector(lambda: None)
-    inspector.ask_for_a_name()
+    inspector.open_prompt()
     keys = (("r", "r"), ("colon", ":"), ("x", "x"), ("backspace", None), ("up", None), ("7", "7"))
     for key, character in keys:
-        assert inspector.typed(key, character)
+        assert inspector.handle_key(key, character)
         assert inspector.typing
-    assert inspector.typed("enter", None)
+    assert inspector.handle_key("enter", None)
     assert (inspector.typing, inspector.seen.key) == (False, "r:7")
-    inspector.ask_for_a_name()
-    assert inspector.typed("escape", None), "the key that was looked at before still is"
+    inspector.open_prompt()
+    assert inspector.handle_key("escape", None), "the key that was looked at before still is"
 
 
 def test_keys_that_were_used_lately_are_offered_and_chosen_with_arrows() -> None:
@@ -216,16 +216,16 @@ def test_keys_that_were_used_lately_are_offered_and_chosen_with_arrows() -> None
     scene_of = Scene(seen, now, own=True)
     inspector = KeyInspector(lambda: None)
     inspector.follow(scene_of, looking=False)
-    inspector.ask_for_a_name()
+    inspector.open_prompt()
     first, *others = inspector.seen.offered
     assert first == "room:7/a1"
-    assert inspector.typed("down", None)
+    assert inspector.handle_key("down", None)
     shown = text(paint(replace(scene_of, inspection=inspector.seen), 80, 24))
     assert f"◆ {first}" in shown
-    assert inspector.typed("up", None)
+    assert inspector.handle_key("up", None)
     assert inspector.seen.typing == [first, *others][-1]
-    assert inspector.typed("down", None)
-    assert inspector.typed("enter", None)
+    assert inspector.handle_key("down", None)
+    assert inspector.handle_key("enter", None)
     assert inspector.seen.key == first
 
 

@@ -12,7 +12,7 @@ from tests.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
 from tests.tui.web.served_dashboard import Pages, served
 from tui.names import SCREEN_TITLES
 from tui.screens.layout import TIMELINE_MIN_HEIGHT
-from tui.web.options import ONLY_LOOKS
+from tui.web.options import TOKEN_REQUIRED_NOTICE
 
 pytestmark = [NEEDS_CHROMIUM, pytest.mark.real]
 
@@ -83,7 +83,7 @@ async def it_takes_keys_and_refuses_faults(page: Page) -> None:
     await page.press("2")
     await page.until(shows("Ownership"))
     await page.press("ArrowDown", "k")
-    await page.until(shows(ONLY_LOOKS))
+    await page.until(shows(TOKEN_REQUIRED_NOTICE))
     await page.press(":", *"add", "Enter")
     await page.press("1")
     await page.until(shows("Membership"))
@@ -124,7 +124,7 @@ async def the_token_lets_a_viewer_act(browser: Browser, pages: Pages, looking: P
     await looking.press("1")
     await looking.until(shows_alive(2))
     await looking.press("s")
-    await looking.until(shows(ONLY_LOOKS))
+    await looking.until(shows(TOKEN_REQUIRED_NOTICE))
     await acting.press("s")
     await acting.until(shows_alive(3))
     assert acting.errors == []

@@ -14,7 +14,7 @@ from aiohttp import ClientConnectionError, ClientSession, WSServerHandshakeError
 
 from tests.tui.web.served_dashboard import Pages, served, viewer
 from tui.web.dashboard_page import DashboardPage, ServeError, SiteProcess
-from tui.web.options import ONLY_LOOKS, SiteOptions
+from tui.web.options import TOKEN_REQUIRED_NOTICE, SiteOptions
 from tui.web.server import VIEWERS_MAX
 
 RECORDING = Path(__file__).parents[1] / "recording" / "killed-n3.rec"
@@ -156,7 +156,7 @@ async def test_who_looks_can_hurt_nothing_and_who_has_the_token_can() -> None:
                 ":isolate n2\r",
             ):
                 await looking.press(keys)
-            await looking.until(ONLY_LOOKS)
+            await looking.until(TOKEN_REQUIRED_NOTICE)
             await looking.press(">")
             await looking.press("b")
             for crafted in MEANINGLESS:

@@ -20,7 +20,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from cluster.snapshot import RunningApplication, SupervisedProcess
-from tui.engines.erlang.calls import CallAnswer, RemoteCall, count_of
+from tui.engines.erlang.calls import CallAnswer, RemoteCall, count_children_of
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.processes import (
     Run,
@@ -149,7 +149,7 @@ class TreeReader:
         wide: dict[Pid, _Links] = {}
         for process in level:
             if process in known and known[process].heap > LARGE_HEAP:
-                active = _active(await self._serve(count_of(process)))
+                active = _active(await self._serve(count_children_of(process)))
                 if not 0 <= active <= WIDE:
                     wide[process] = _Links(active, [])
         if wide:

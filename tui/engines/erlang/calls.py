@@ -13,7 +13,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from tui.engines.erlang.dist.terms import ATOM_MAX, Atom, ErlangRef, Pid, Term, encoded
+from tui.engines.erlang.dist.terms import ATOM_MAX, Atom, ErlangRef, Pid, Term, encode_term
 from tui.engines.erlang.programs import PROGRAMS
 
 PASS_THROUGH: Final = b"p"
@@ -21,7 +21,7 @@ REG_SEND: Final = 6
 ANYTHING: Final = None
 """Whatever the arguments: the function changes nothing for any."""
 Arguments = tuple[Term, ...]
-OWN_CHILDREN: Final = ".ProcessesSupervisor"
+LOCAL_SUPERVISOR_SUFFIX: Final = ".ProcessesSupervisor"
 """What Horde adds to a supervisor's name for the part that runs on one node."""
 
 
@@ -58,7 +58,7 @@ HORDE_NAMES: Final[Term] = [
     )
 ]
 """A match specification: of each name of a registry, the name and the node of its process."""
-PRESENCES_HERE: Final[Term] = [
+LOCAL_PRESENCES: Final[Term] = [
     (
         ((Atom("_"), Atom("$1"), Atom("_")), Atom("_"), Atom("_")),
         [(Atom("=:="), (Atom("node"), Atom("$1")), (Atom("node"),))],
@@ -152,7 +152,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     # Swarm 3.4: its table as a list. It is asked when its size is known to be small.
     ("Elixir.Swarm", "registered", 0): ANYTHING,
     ("ets", "info", 2): _words("size"),
-    ("ets", "select_count", 2): ((PRESENCES_HERE,),),
+    ("ets", "select_count", 2): ((LOCAL_PRESENCES,),),
     ("ets", "select", 2): (
         (LOST_TABLE, LOST_NODES),
         (MNESIA_STATE, READ_ELSEWHERE),
@@ -189,7 +189,7 @@ STARTED: Final = RemoteCall("application", "info")
 CODE_MODE: Final = RemoteCall("code", "get_mode")
 DISTRIBUTED: Final = RemoteCall("application", "get_env", (Atom("kernel"), Atom("distributed")))
 PERMISSIONS: Final = RemoteCall("application", "get_env", (Atom("kernel"), Atom("permissions")))
-MNESIA_PLACE: Final = RemoteCall("application", "get_env", (Atom("mnesia"), Atom("dir")))
+MNESIA_DIRECTORY: Final = RemoteCall("application", "get_env", (Atom("mnesia"), Atom("dir")))
 MNESIA_FLAGS: Final = RemoteCall("init", "get_argument", (Atom("mnesia"),))
 MNESIA_NODES: Final = RemoteCall("ets", "select", (MNESIA_STATE, RUNNING_NODES))
 MNESIA_SCHEMA: Final = RemoteCall("mnesia", "system_info", (Atom("db_nodes"),))
@@ -214,7 +214,7 @@ def whereis(name: Atom) -> RemoteCall:
     return RemoteCall("erlang", "whereis", (name,))
 
 
-def first_module(application: Atom) -> RemoteCall:
+def callback_module_of(application: Atom) -> RemoteCall:
     """{ok, {module, arguments}} of what an application begins with; a library has none."""
     return RemoteCall("application", "get_key", (application, Atom("mod")))
 
@@ -228,7 +228,7 @@ def schema_file(place: str) -> RemoteCall:
     return RemoteCall("filelib", "is_regular", ([*map(ord, f"{place}{SCHEMA_FILE}")],))
 
 
-def where_is(name: Term) -> RemoteCall:
+def global_whereis(name: Term) -> RemoteCall:
     """The process of a name that is registered in the whole cluster."""
     return RemoteCall("global", "whereis_name", (name,))
 
@@ -238,7 +238,7 @@ def members_of(group: Term) -> RemoteCall:
     return RemoteCall("pg", "get_members", (group,))
 
 
-def begun_by(process: Pid) -> RemoteCall:
+def initial_call_of(process: Pid) -> RemoteCall:
     """The initial call of a process, which has to run on the node that is asked."""
     return RemoteCall("proc_lib", "translate_initial_call", (process,))
 
@@ -247,7 +247,7 @@ def children_of(supervisor: Atom) -> RemoteCall:
     return RemoteCall("supervisor", "which_children", (supervisor,))
 
 
-def count_of(supervisor: Pid) -> RemoteCall:
+def count_children_of(supervisor: Pid) -> RemoteCall:
     """[{kind, how many}, ...] of a supervisor's children."""
     return RemoteCall("supervisor", "count_children", (supervisor,))
 
@@ -259,7 +259,7 @@ def horde_members(horde: Atom) -> RemoteCall:
 
 def horde_children(horde: Atom) -> RemoteCall:
     """The number of a supervisor's children on the node that is asked."""
-    own = Atom(f"{horde[: ATOM_MAX - len(OWN_CHILDREN)]}{OWN_CHILDREN}")
+    own = Atom(f"{horde[: ATOM_MAX - len(LOCAL_SUPERVISOR_SUFFIX)]}{LOCAL_SUPERVISOR_SUFFIX}")
     return RemoteCall("Elixir.Horde.ProcessesSupervisor", "count_children", (own,))
 
 
@@ -278,9 +278,9 @@ def table_size(table: Atom) -> RemoteCall:
     return RemoteCall("ets", "info", (table, Atom("size")))
 
 
-def presences_here(table: Atom) -> RemoteCall:
+def count_local_presences(table: Atom) -> RemoteCall:
     """The number of presences in a tracker's shard that belong to processes of the node that is asked."""
-    return RemoteCall("ets", "select_count", (table, PRESENCES_HERE))
+    return RemoteCall("ets", "select_count", (table, LOCAL_PRESENCES))
 
 
 def ring_members(table: Atom) -> RemoteCall:
@@ -321,6 +321,6 @@ def call_bytes(question: RemoteCall, myself: Pid, number: ErlangRef) -> bytes:
         list(question.arguments),
         myself,
     )
-    control = encoded((REG_SEND, myself, Atom(""), Atom("rex")))
-    message = encoded((Atom("$gen_call"), (myself, number), call))
+    control = encode_term((REG_SEND, myself, Atom(""), Atom("rex")))
+    message = encode_term((Atom("$gen_call"), (myself, number), call))
     return pack(">I", 1 + len(control) + len(message)) + PASS_THROUGH + control + message

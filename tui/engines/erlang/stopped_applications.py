@@ -106,7 +106,7 @@ class StoppedReader:
 
     async def _began(self, names: list[str]) -> set[str]:
         """The applications whose first module is loaded."""
-        modules = await self._ask([asking.first_module(Atom(name)) for name in names])
+        modules = await self._ask([asking.callback_module_of(Atom(name)) for name in names])
         known = {
             name: found[0]
             for name, answer in zip(names, modules, strict=True)
@@ -117,7 +117,7 @@ class StoppedReader:
 
     async def _schema_kept(self) -> bool:
         """Whether Mnesia's schema is on the disk, where it would be looked for."""
-        setting, flags = await self._ask([asking.MNESIA_PLACE, asking.MNESIA_FLAGS])
+        setting, flags = await self._ask([asking.MNESIA_DIRECTORY, asking.MNESIA_FLAGS])
         place = _text(_setting(setting)) or _flag(_setting(flags), "dir")
         (found,) = await self._ask([asking.schema_file(place or f"Mnesia.{self._node}")])
         return found == "true"

@@ -10,7 +10,7 @@ from struct import pack, unpack_from
 from typing import Final
 
 from tui.engines.erlang.dist.handshake import FLAGS, PUBLISHED
-from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid, Term, decoded, encoded
+from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid, Term, decode_term, encode_term
 
 HOST: Final = "127.0.0.1"
 COOKIE: Final = "crumbs"
@@ -145,8 +145,8 @@ class Fake:
                 writer.write(pack(">I", len(reply)) + reply)
 
     def _reply(self, frame: bytes) -> bytes:
-        control, at = decoded(frame, 1)
-        message, end = decoded(frame, at)
+        control, at = decode_term(frame, 1)
+        message, end = decode_term(frame, at)
         match (frame[0], control, message):
             case (
                 112,
@@ -159,7 +159,11 @@ class Fake:
             ) if end == len(frame):
                 call = (str(module), str(function), tuple(arguments))
                 self.calls.append(call)
-                return b"p" + encoded((2, Atom(""), caller)) + encoded((number, self.answers(call)))
+                return (
+                    b"p"
+                    + encode_term((2, Atom(""), caller))
+                    + encode_term((number, self.answers(call)))
+                )
             case _:
                 self.others.append(frame)
                 raise asyncio.IncompleteReadError(frame, None)

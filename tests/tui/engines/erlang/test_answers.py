@@ -19,7 +19,7 @@ LATER = Opaque(b"\xfe\x01\x02")
 async def test_an_answer_that_cannot_be_read_costs_that_answer_and_not_the_link(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(erlang_node, "REST_EVERY_S", 0.0)
+    monkeypatch.setattr(erlang_node, "SLOW_POLL_EVERY_S", 0.0)
     calm = plain(NAME)
     odd: set[str] = {"registered_names"}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, cast
 
 from tui.engines.erlang.applications import PROCESSES_MAX, TreeReader
-from tui.engines.erlang.calls import CallAnswer, RemoteCall, count_of
+from tui.engines.erlang.calls import CallAnswer, RemoteCall, count_children_of
 from tui.engines.erlang.dist.terms import Atom, Pid, Port, Term
 from tui.engines.erlang.programs import CHILDREN_MAX, LINKED, MASTERS, MET, SAMPLE, SAMPLED
 
@@ -49,7 +49,7 @@ class Node:
         return TreeReader(HERE, self.run, self.serve)
 
     async def serve(self, question: RemoteCall) -> CallAnswer | None:
-        assert question == count_of(pid(WIDE))
+        assert question == count_children_of(pid(WIDE))
         return self.active
 
     async def run(self, expression: Term, variables: list[Term]) -> object:

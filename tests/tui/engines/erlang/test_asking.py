@@ -26,11 +26,11 @@ from tui.engines.erlang.dist import handshake as erlang_handshake
 from tui.engines.erlang.dist.handshake import (
     PUBLISHED,
     CallerIdentity,
-    EndedError,
+    NodeExitedError,
     NoResponseError,
     StuckError,
 )
-from tui.engines.erlang.dist.terms import Atom, ErlangRef, Term, encoded
+from tui.engines.erlang.dist.terms import Atom, ErlangRef, Term, encode_term
 from tui.sources.polled import ForeignError, ForeignSource, open_adapter
 
 CHANGING = {
@@ -168,7 +168,13 @@ def test_failure_has_a_kind(fault: str) -> None:
 async def test_stuck_node_stays_stuck_when_its_backlog_is_full(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    errors = [NoResponseError(), StuckError(), NoResponseError(), EndedError(), NoResponseError()]
+    errors = [
+        NoResponseError(),
+        StuckError(),
+        NoResponseError(),
+        NodeExitedError(),
+        NoResponseError(),
+    ]
 
     async def connect(*_arguments):
         raise errors.pop(0)
@@ -244,9 +250,11 @@ async def test_ticks_are_answered() -> None:
 
 
 async def test_signals_that_are_for_nobody_are_passed_over() -> None:
-    exit_signal = b"p" + encoded((3, MYSELF, MYSELF, Atom("noproc")))
+    exit_signal = b"p" + encode_term((3, MYSELF, MYSELF, Atom("noproc")))
     stray = (
-        b"p" + encoded((2, Atom(""), MYSELF)) + encoded((ErlangRef(Atom("x@y"), 1, (9, 9, 9)), 1))
+        b"p"
+        + encode_term((2, Atom(""), MYSELF))
+        + encode_term((ErlangRef(Atom("x@y"), 1, (9, 9, 9)), 1))
     )
     fake = Fake(NAME, plain(NAME))
     fake.says += [pack(">I", len(raw)) + raw for raw in (exit_signal, stray)]

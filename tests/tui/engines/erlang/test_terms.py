@@ -27,8 +27,8 @@ from tui.engines.erlang.dist.terms import (
     Port,
     Term,
     TermError,
-    decoded,
-    encoded,
+    decode_term,
+    encode_term,
 )
 
 NODE = Atom("n1@127.0.0.1")
@@ -90,26 +90,26 @@ terms = st.recursive(cast("st.SearchStrategy[Term]", flat), deeper, max_leaves=2
 
 @given(terms)
 def test_what_goes_out_comes_back(term: Term) -> None:
-    raw = encoded(term)
-    assert decoded(raw) == (term, len(raw))
+    raw = encode_term(term)
+    assert decode_term(raw) == (term, len(raw))
 
 
 @pytest.mark.parametrize("term", ZOO, ids=lambda term: str(term)[:20])
 def test_every_kind_comes_back(term: Term) -> None:
-    raw = encoded(term)
-    assert decoded(b"x" + raw + b"rest", 1) == (term, 1 + len(raw))
+    raw = encode_term(term)
+    assert decode_term(b"x" + raw + b"rest", 1) == (term, 1 + len(raw))
 
 
 def test_forms_that_only_others_write_are_read() -> None:
-    assert decoded(b"\x83k\x00\x02ab")[0] == [97, 98], "a string is a list"
-    assert decoded(b"\x83d\x00\x02ok")[0] == Atom("ok")
-    assert decoded(b"\x83s\x01\xe4")[0] == Atom("ä"), "Latin-1"
-    assert decoded(b"\x83c" + b"1.50000000000000000000e+00\x00\x00\x00\x00\x00")[0] == 1.5
+    assert decode_term(b"\x83k\x00\x02ab")[0] == [97, 98], "a string is a list"
+    assert decode_term(b"\x83d\x00\x02ok")[0] == Atom("ok")
+    assert decode_term(b"\x83s\x01\xe4")[0] == Atom("ä"), "Latin-1"
+    assert decode_term(b"\x83c" + b"1.50000000000000000000e+00\x00\x00\x00\x00\x00")[0] == 1.5
     export = b"q" + b"w\x05lists" + b"w\x03map" + b"a\x02"
-    assert decoded(b"\x83" + export)[0] == Opaque(export)
+    assert decode_term(b"\x83" + export)[0] == Opaque(export)
     fun = b"p" + pack(">I", 8) + b"body"
-    assert decoded(b"\x83" + fun)[0] == Opaque(fun)
-    assert decoded(encoded([Opaque(fun), 1]))[0] == [Opaque(fun), 1]
+    assert decode_term(b"\x83" + fun)[0] == Opaque(fun)
+    assert decode_term(encode_term([Opaque(fun), 1]))[0] == [Opaque(fun), 1]
 
 
 def test_native_records_as_otp_29_wrote_them_are_read() -> None:
@@ -117,16 +117,16 @@ def test_native_records_as_otp_29_wrote_them_are_read() -> None:
         6
     )
     fields = (Atom("name"), Atom("players"))
-    assert decoded(private) == (
+    assert decode_term(private) == (
         ErlangRecord(Atom("nr"), Atom("room"), fields, (Atom("a"), 1.5)),
         len(private),
     )
     public = b"\x83C\x00\x00\x00\x02\x01w\x02nrw\x03pubw\x01aw\x01ba\x01k\x00\x01\x02"
     fields = (Atom("a"), Atom("b"))
-    assert decoded(public)[0] == ErlangRecord(Atom("nr"), Atom("pub"), fields, (1, [2]), 1)
+    assert decode_term(public)[0] == ErlangRecord(Atom("nr"), Atom("pub"), fields, (1, [2]), 1)
     empty = b"\x83C\x00\x00\x00\x00\x00w\x01mw\x01e"
-    assert decoded(empty)[0] == ErlangRecord(Atom("m"), Atom("e"), (), ())
-    assert encoded(decoded(empty)[0]) == empty
+    assert decode_term(empty)[0] == ErlangRecord(Atom("m"), Atom("e"), (), ())
+    assert encode_term(decode_term(empty)[0]) == empty
 
 
 @pytest.mark.parametrize(
@@ -159,20 +159,20 @@ def test_native_records_as_otp_29_wrote_them_are_read() -> None:
 )
 def test_what_is_no_term_or_too_much_is_one_error(raw: bytes) -> None:
     with pytest.raises(TermError):
-        decoded(raw)
+        decode_term(raw)
 
 
 def test_nothing_too_large_is_written() -> None:
     with pytest.raises(TermError):
-        encoded(1 << 9_000)
+        encode_term(1 << 9_000)
     with pytest.raises(TermError):
-        encoded(Atom("a" * 256))
+        encode_term(Atom("a" * 256))
 
 
 def fuzz(seed: int, count: int) -> tuple[int, int]:
     """Real terms with bytes changed, cut off and put in, and plain noise: (terms, errors)."""
     chance = Random(seed)
-    seeds = [encoded(term) for term in ZOO] + [encoded(ZOO), encoded(tuple(ZOO))]
+    seeds = [encode_term(term) for term in ZOO] + [encode_term(ZOO), encode_term(tuple(ZOO))]
     tags = bytes((67, *range(70, 122)))
     good = bad = 0
     for _ in range(count):
@@ -191,13 +191,13 @@ def fuzz(seed: int, count: int) -> tuple[int, int]:
                 case _:
                     raw[place:place] = chance.choice(seeds)[1:40]
         try:
-            term, end = decoded(bytes(raw))
+            term, end = decode_term(bytes(raw))
         except TermError:
             bad += 1
         else:
             good += 1
             assert end <= len(raw)
-            assert decoded(encoded(term))[0] == term
+            assert decode_term(encode_term(term))[0] == term
     return good, bad
 
 
@@ -233,7 +233,7 @@ async def test_terms_that_erlang_wrote_are_read() -> None:
     )
     out, _ = await process.communicate()
     raw = bytes.fromhex(out.decode())
-    found, end = decoded(raw)
+    found, end = decode_term(raw)
     assert end == len(raw)
     assert isinstance(found, list)
     plain: list[Term] = [1, -5, 300, 1 << 70, 2.5, Atom("ok"), Atom("Ä"), b"bin", Bits(b"\xa0", 3)]
@@ -242,4 +242,4 @@ async def test_terms_that_erlang_wrote_are_read() -> None:
     assert kinds[:-1] == [list, Improper, Map, Pid, ErlangRef, Opaque, Opaque, Port]
     record = ErlangRecord(Atom("m"), Atom("r"), (Atom("k"),), (1,), 1)
     assert found[-1] in (record, "none"), "OTP 29 has native records, older ones have none"
-    assert decoded(encoded(found))[0] == found
+    assert decode_term(encode_term(found))[0] == found

@@ -14,7 +14,7 @@ from cluster.runtime import clock
 from tests.tui.engines.serf.fake import Agent, Deaf, free_ports
 from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
 from tests.tui.sources.diagnosis import diagnoses, reasons
-from tui.cli.errors import NOT_FINE, CommandError
+from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.live_text import record_cluster
 from tui.cli.status_text import status
 from tui.engines.serf import client
@@ -64,7 +64,7 @@ async def test_a_recording_that_was_removed_meanwhile_is_not_said_to_be_there(
         kept.unlink()
         with pytest.raises(CommandError, match=kept.name) as raised:
             await taping
-    assert raised.value.code == NOT_FINE
+    assert raised.value.code == EXIT_FAILURE
     assert kept.name not in capsys.readouterr().out
 
 
@@ -78,7 +78,7 @@ async def test_a_recording_whose_file_was_replaced_ends_at_once_and_says_so(tmp_
         other.replace(kept)
         with pytest.raises(CommandError, match=kept.name) as raised:
             await taping
-    assert raised.value.code == NOT_FINE
+    assert raised.value.code == EXIT_FAILURE
     assert kept.read_bytes() == b"somebody else's"
 
 

@@ -31,11 +31,11 @@ from tui.engines.errors import PollError, PollErrorKind
 WITHIN_S: Final = 1.5
 """For the handshake, and for an answer."""
 PORT: Final = 4_369
-SPEAKS: Final = 6
+PROTOCOL_VERSION: Final = 6
 """The version of the distribution protocol that is spoken here: OTP 23 and later."""
 ANSWER_MAX: Final = 4_096
-PORT_PLEASE: Final = 122
-HERE_IT_IS: Final = 119
+PORT_PLEASE2_REQ: Final = 122
+PORT2_RESP: Final = 119
 ALL_NAMES: Final = b"\x00\x01n"
 NODE: Final = re.compile(r"[A-Za-z0-9_.+~-]{1,120}@[A-Za-z0-9_.:\[\]-]{1,120}\Z")
 """A node's name. What is listed and is none is not spoken of, and nobody is called by it."""
@@ -54,17 +54,17 @@ class ErlangError(PollError):
         """A short form of `detail` for narrow terminals. Empty if there is none."""
 
 
-class EndedError(ErlangError):
+class NodeExitedError(ErlangError):
     """The node's host is up, and the node is not."""
 
     default_kind = "unreachable"
 
 
-class LastingError(ErlangError):
+class PersistentError(ErlangError):
     """A cause that will last, and of which the node logs each attempt: another cookie, TLS."""
 
 
-class CookieError(LastingError):
+class CookieError(PersistentError):
     """The node knows another cookie than we do."""
 
     default_kind = "auth"
@@ -103,16 +103,16 @@ def epmd_port(text: str) -> int:
 
 def epmd_request(name: str) -> bytes:
     raw = name.encode()
-    return pack(">HB", len(raw) + 1, PORT_PLEASE) + raw
+    return pack(">HB", len(raw) + 1, PORT_PLEASE2_REQ) + raw
 
 
-def port_in_answer(raw: bytes, node: str) -> int:
+def parse_port_response(raw: bytes, node: str) -> int:
     """Raises ErlangError."""
     name, _, host = node.partition("@")
-    if len(raw) < 2 or raw[0] != HERE_IT_IS:
+    if len(raw) < 2 or raw[0] != PORT2_RESP:
         raise not_found(node, f"the server at {host} is not a port mapper (epmd)", "wrong-protocol")
     if raw[1]:
-        raise EndedError(
+        raise NodeExitedError(
             f"{node} is not running: {name} is not registered with the port mapper (epmd) on {host}"
         )
     if len(raw) < 10:
@@ -122,19 +122,23 @@ def port_in_answer(raw: bytes, node: str) -> int:
             "closed",
         )
     port, highest, lowest = *unpack_from(">H", raw, 2), *unpack_from(">HH", raw, 6)
-    if highest < SPEAKS:
+    if highest < PROTOCOL_VERSION:
         short = f"{node} uses version {highest} of the Erlang distribution protocol"
-        detail = f"{short}, but masterless supports only version {SPEAKS} (OTP 23 and later)"
+        detail = (
+            f"{short}, but masterless supports only version {PROTOCOL_VERSION} (OTP 23 and later)"
+        )
         raise ErlangError(detail, "wrong-protocol", short)
-    if lowest > SPEAKS:
+    if lowest > PROTOCOL_VERSION:
         short = f"{node} requires version {lowest} or later of the Erlang distribution protocol"
         raise ErlangError(
-            f"{short}, but masterless supports only version {SPEAKS}", "wrong-protocol", short
+            f"{short}, but masterless supports only version {PROTOCOL_VERSION}",
+            "wrong-protocol",
+            short,
         )
     return int(port)
 
 
-def names_in_answer(raw: bytes, host: str) -> frozenset[str]:
+def parse_names_response(raw: bytes, host: str) -> frozenset[str]:
     """The nodes that a port mapper lists: its port, then lines as "name shop at port 39001"."""
     lines = raw[4:].decode(errors="replace").splitlines()
     found = {
@@ -147,7 +151,7 @@ async def names_at(host: str, epmd: int) -> frozenset[str]:
     """All nodes that are up on a host and registered; nobody where no port mapper answers."""
     try:
         async with asyncio.timeout(WITHIN_S):
-            return names_in_answer(await _answer_of_epmd(host, epmd, ALL_NAMES), host)
+            return parse_names_response(await _answer_of_epmd(host, epmd, ALL_NAMES), host)
     except (OSError, UnicodeError):
         return frozenset()
 
@@ -178,7 +182,7 @@ async def port_of(node: str, epmd: int) -> int:
         step = "; start epmd, and running nodes will register again" if ended else ""
         cause = f"no port mapper (epmd) responds at {host}:{epmd} ({why})"
         raise not_found(node, cause, connect_failure_kind(error), step) from None
-    return port_in_answer(raw, node)
+    return parse_port_response(raw, node)
 
 
 def connect_failure_kind(error: OSError | UnicodeError) -> PollErrorKind:
@@ -198,7 +202,7 @@ def epmd_timeout(node: str, epmd: int) -> ErlangError:
     return not_found(node, cause, "wrong-protocol")
 
 
-def epmd_silent(node: str, epmd: int) -> str:
+def epmd_timeout_message(node: str, epmd: int) -> str:
     """Return the message of `epmd_timeout`."""
     return epmd_timeout(node, epmd).detail
 
@@ -214,15 +218,15 @@ def reason(error: OSError | UnicodeError) -> str:
 # --- the cookie ------------------------------------------------------------------------------------
 
 SIZE_MAX: Final = 255
-HOW: Final = "specify the cookie file with --cookie FILE (- for standard input)"
-TYPED: Final = "-"
+COOKIE_ADVICE: Final = "specify the cookie file with --cookie FILE (- for standard input)"
+STDIN_NAME: Final = "-"
 COOKIE: Final = re.compile(rf"([ -~]{{1,{SIZE_MAX}}})(?:[\r\n][\r\n ]*)?\Z")
 """As OTP reads it: blanks before and after are part of it."""
 
 
 def cookie(file: str) -> str:
     """The cookie in a file; no name: where Erlang looks. Raises ErlangError."""
-    return _typed() if file == TYPED else _kept(Path(file)) if file else _found()
+    return _typed() if file == STDIN_NAME else _kept(Path(file)) if file else _found()
 
 
 def _found() -> str:
@@ -234,21 +238,21 @@ def _found() -> str:
         if path.is_file():
             return _kept(path)
     raise ErlangError(
-        f"cannot connect to Erlang nodes because ~/.erlang.cookie does not exist; {HOW}"
+        f"cannot connect to Erlang nodes because ~/.erlang.cookie does not exist; {COOKIE_ADVICE}"
     )
 
 
 def _kept(path: Path) -> str:
     if "\0" in str(path):
-        raise ErlangError(f"the name of the cookie file contains a null byte; {HOW}")
+        raise ErlangError(f"the name of the cookie file contains a null byte; {COOKIE_ADVICE}")
     try:
         if path.exists() and not path.is_file():  # a pipe's other end may never come
-            raise ErlangError(f"the cookie file {path} is not a regular file; {HOW}")
+            raise ErlangError(f"the cookie file {path} is not a regular file; {COOKIE_ADVICE}")
         with path.open("rb") as opened:
             raw = opened.read(2 * SIZE_MAX)
     except OSError as error:
         raise ErlangError(
-            f"cannot read the cookie file {path}: {error.strerror or error}; {HOW}"
+            f"cannot read the cookie file {path}: {error.strerror or error}; {COOKIE_ADVICE}"
         ) from None
     return _checked(raw.decode("latin-1"), str(path))
 
@@ -269,7 +273,7 @@ def _checked(text: str, where: str) -> str:
     if found is None:
         raise ErlangError(
             f"{where} does not contain a cookie (a line of 1 to {SIZE_MAX} printable ASCII "
-            f"characters); {HOW}"
+            f"characters); {COOKIE_ADVICE}"
         )
     return found[1]
 
@@ -317,13 +321,13 @@ class Challenge(Struct, frozen=True):
     name: str
 
 
-def greeting(myself: CallerIdentity) -> bytes:
+def encode_name_message(myself: CallerIdentity) -> bytes:
     """The first message: who we are."""
     raw = myself.name.encode()
     return b"N" + pack(">QIH", FLAGS, myself.creation, len(raw)) + raw
 
 
-def welcomed(raw: bytes, node: str) -> bool:
+def parse_handshake_status(raw: bytes, node: str) -> bool:
     """Whether the other goes on; False: it thinks that we are connected already. Raises ErlangError."""
     status = raw[1:].decode("latin-1") if raw[:1] == b"s" else ""
     if status in ("ok", "ok_simultaneous"):
@@ -339,7 +343,7 @@ def welcomed(raw: bytes, node: str) -> bool:
     raise ErlangError(f"the server listening for {node} is not an Erlang node", "wrong-protocol")
 
 
-def challenged(raw: bytes, node: str) -> Challenge:
+def parse_challenge(raw: bytes, node: str) -> Challenge:
     """The other's challenge. Raises ErlangError."""
     if raw[:1] != b"N" or len(raw) < NAME_AT:
         raise ErlangError(
@@ -369,7 +373,7 @@ def reply(cookie: str, challenge: int, ours: int) -> bytes:
     return b"r" + pack(">I", ours) + proof(cookie, challenge)
 
 
-def proved(raw: bytes, cookie: str, ours: int, node: str) -> None:
+def verify_challenge_ack(raw: bytes, cookie: str, ours: int, node: str) -> None:
     """Raises ErlangError unless the other knows the cookie too."""
     if raw[:1] != b"a" or not compare_digest(raw[1 : 1 + DIGEST], proof(cookie, ours)):
         short = f"{node} could not prove that it knows the cookie"

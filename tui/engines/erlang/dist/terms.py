@@ -108,7 +108,7 @@ INT_MIN: Final = -(1 << 31)
 INT_END: Final = 1 << 31
 
 
-def encoded(term: Term) -> bytes:
+def encode_term(term: Term) -> bytes:
     """A whole term, with the version before it. Raises TermError."""
     parts = [bytes((VERSION,))]
     _write(term, parts)
@@ -213,7 +213,7 @@ FLOAT: Final = Layout(">d")
 FLOAT_TEXT: Final = 31
 
 
-def decoded(data: bytes, at: int = 0) -> tuple[Term, int]:
+def decode_term(data: bytes, at: int = 0) -> tuple[Term, int]:
     """(the term that begins at `at`, where it ends). Raises TermError."""
     reader = TermReader(data, at)
     if reader.byte() != VERSION:
@@ -221,7 +221,7 @@ def decoded(data: bytes, at: int = 0) -> tuple[Term, int]:
     return reader.term(0), reader.at
 
 
-def addressed(data: bytes, at: int = 0) -> Term:
+def decode_pair_head(data: bytes, at: int = 0) -> Term:
     """The first of the two parts of a pair, whatever the second is. Raises TermError."""
     reader = TermReader(data, at)
     if reader.take(3) != bytes((VERSION, 104, 2)):
@@ -278,7 +278,7 @@ class TermReader:
             raise TermError("a name that is not an atom")
         return found
 
-    def named(self, raw: bytes, encoding: str = "utf-8") -> Atom:
+    def decode_atom(self, raw: bytes, encoding: str = "utf-8") -> Atom:
         try:
             text = raw.decode(encoding)
         except UnicodeDecodeError:
@@ -287,18 +287,18 @@ class TermReader:
             raise TermError("an oversized atom")
         return Atom(text)
 
-    def several(self, count: int, depth: int) -> list[Term]:
+    def read_terms(self, count: int, depth: int) -> list[Term]:
         return [self.term(depth) for _ in range(count)]
 
-    def listed(self, depth: int) -> Term:
+    def read_list(self, depth: int) -> Term:
         """A list, and how it ends."""
-        items = self.several(self.count(U32, 1), depth)
+        items = self.read_terms(self.count(U32, 1), depth)
         tail = self.term(depth)
         if isinstance(tail, list) and not tail:
             return items
         return Improper(tuple(items), tail)
 
-    def mapped(self, depth: int) -> Term:
+    def read_map(self, depth: int) -> Term:
         count = self.count(U32, 2)
         return Map(tuple((self.term(depth), self.term(depth)) for _ in range(count)))
 
@@ -308,7 +308,7 @@ class TermReader:
         flags = self.byte()
         module, name = self.atom(), self.atom()
         fields = tuple(self.atom() for _ in range(count))
-        return ErlangRecord(module, name, fields, tuple(self.several(count, depth)), flags)
+        return ErlangRecord(module, name, fields, tuple(self.read_terms(count, depth)), flags)
 
     def integer(self, size: int) -> int:
         """A large one: its sign, then its bytes from the lowest."""
@@ -389,24 +389,24 @@ KINDS: Final[dict[int, Read]] = {
     97: lambda r, _: r.byte(),
     98: lambda r, _: r.number(I32),
     99: lambda r, _: r.float_text(),
-    100: lambda r, _: r.named(r.take(r.number(U16)), "latin-1"),
+    100: lambda r, _: r.decode_atom(r.take(r.number(U16)), "latin-1"),
     102: lambda r, _: r.port(U32, U8),
     103: lambda r, _: r.pid(U8),
-    104: lambda r, depth: tuple(r.several(r.count(U8, 1), depth)),
-    105: lambda r, depth: tuple(r.several(r.count(U32, 1), depth)),
+    104: lambda r, depth: tuple(r.read_terms(r.count(U8, 1), depth)),
+    105: lambda r, depth: tuple(r.read_terms(r.count(U32, 1), depth)),
     106: lambda _r, _: [],
     107: lambda r, _: list(r.take(r.number(U16))),
-    108: lambda r, depth: r.listed(depth),
+    108: lambda r, depth: r.read_list(depth),
     109: lambda r, _: r.take(r.number(U32)),
     110: lambda r, _: r.integer(r.byte()),
     111: lambda r, _: r.integer(r.number(U32)),
     112: lambda r, _: r.function(),
     113: lambda r, _: r.export(),
     114: lambda r, _: r.reference(r.number(U16), U8),
-    115: lambda r, _: r.named(r.take(r.byte()), "latin-1"),
-    116: lambda r, depth: r.mapped(depth),
-    118: lambda r, _: r.named(r.take(r.number(U16))),
-    119: lambda r, _: r.named(r.take(r.byte())),
+    115: lambda r, _: r.decode_atom(r.take(r.byte()), "latin-1"),
+    116: lambda r, depth: r.read_map(depth),
+    118: lambda r, _: r.decode_atom(r.take(r.number(U16))),
+    119: lambda r, _: r.decode_atom(r.take(r.byte())),
     120: lambda r, _: r.port(U64, U32),
 }
 """By tag."""
