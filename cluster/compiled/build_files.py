@@ -22,8 +22,14 @@ def make_stub(source: str) -> str:
     for node in ast.parse(source).body:
         match node:
             case ast.If(test=ast.Name(id="TYPE_CHECKING")):
-                imports = [each for each in node.body if isinstance(each, ast.ImportFrom)]
-                lines += [ast.unparse(each) for each in imports if each.module != "cluster.version"]
+                imports = [
+                    statement for statement in node.body if isinstance(statement, ast.ImportFrom)
+                ]
+                lines += [
+                    ast.unparse(statement)
+                    for statement in imports
+                    if statement.module != "cluster.version"
+                ]
             case ast.Assign(targets=[ast.Name(id="__all__")]):
                 lines.append(ast.unparse(node))
             case ast.FunctionDef(name=name) if not name.startswith("_"):

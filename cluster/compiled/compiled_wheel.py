@@ -109,7 +109,7 @@ def compile_core(tree: Path) -> None:
             (tree / f"{structs_module}.py").write_text(structs)
     remaining = set(sources)
     while rejected := _mypyc(tree, sorted(remaining)):
-        sys.stdout.write(f"stays Python: {' '.join(sorted(rejected))}\n")
+        sys.stdout.write(f"not compiled: {' '.join(sorted(rejected))}\n")
         remaining -= rejected
         for name in rejected:
             (tree / name).write_text(sources[name])

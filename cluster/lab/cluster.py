@@ -86,12 +86,10 @@ def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> Archite
             root, _decoder.decode(read_file(file, METADATA_FILE_BYTES_MAX)), wanted
         )
     except OSError as error:
-        raise LabError(
-            f"{file} cannot be used ({error.strerror}).", kind="directory-unusable"
-        ) from None
+        raise LabError(f"Cannot use {file}: {error.strerror}.", kind="directory-unusable") from None
     except UNDECODABLE:
         raise LabError(
-            f"{file} is damaged; name another directory.", kind="cluster-file-damaged"
+            f"{file} is damaged. Choose another data directory.", kind="cluster-file-damaged"
         ) from None
 
 
@@ -100,9 +98,9 @@ def _check_architecture(
 ) -> ArchitectureConfig:
     if stored.kind == wanted.kind:
         return stored
-    advice = f"start it with --architecture {stored.kind}, or name another directory"
+    advice = f"Use --architecture {stored.kind} or choose another data directory"
     raise LabError(
-        f"{root} holds a {stored.kind} cluster, not a {wanted.kind} one; {advice}.",
+        f"{root} contains a {stored.kind} cluster, not a {wanted.kind} cluster. {advice}.",
         kind="other-architecture",
     )
 
@@ -231,7 +229,8 @@ class Lab:
         """Create the lab without starting any node. The lab takes ownership of `server`, if given."""
         if not 1 <= options.nodes <= NODES_MAX:
             raise LabError(
-                f"Ask for 1 to {NODES_MAX} nodes, not {options.nodes}.", kind="bad-node-count"
+                f"The number of nodes must be between 1 and {NODES_MAX}, not {options.nodes}.",
+                kind="bad-node-count",
             )
         self.options = options
         self.root = Path(options.data).absolute() if options.data else fresh_directory()
@@ -408,8 +407,8 @@ class Lab:
             self.nodes.drop(node)
             raise
         await self.links.sync_faults()
-        self._push_undo(f"send {node.name} away", node.name, self._leave, running=True)
-        return f"{node.name} was started and joins."
+        self._push_undo(f"remove {node.name}", node.name, self._leave, running=True)
+        return f"{node.name} was started and is joining the cluster."
 
     async def leave(self, name: NodeId) -> str:
         """Make a node leave the cluster gracefully with SIGTERM, and return a status message."""
@@ -455,12 +454,12 @@ class Lab:
         self._facts.emit(FaultInjected("wipe", name))
         node.wiped = True
         await asyncio.to_thread(shutil.rmtree, node.data, ignore_errors=True)
-        return f"{name} was killed and its disk wiped."
+        return f"{name} was killed and its data was deleted."
 
     async def _restart(self, name: NodeId) -> str:
         node = self.nodes.get(name)
         if node.process is not None or node.starting:
-            raise LabError(f"{name} is running already.", kind="already-running")
+            raise LabError(f"{name} is already running.", kind="already-running")
         seeds = self.nodes.seeds(name)
         try:
             await self._run_all([self._start_node(node, seeds)])
@@ -475,12 +474,14 @@ class Lab:
         if wiped:
             self._facts.emit(FaultHealed("wipe", name))
         await self.links.sync_faults()
-        return f"{name} was started again on {'an empty' if wiped else 'its old'} disk."
+        return (
+            f"{name} was restarted with {'an empty' if wiped else 'its existing'} data directory."
+        )
 
     async def _pause(self, name: NodeId) -> str:
         process = self.nodes.process(name)
         if process.paused:
-            raise LabError(f"{name} is paused already.", kind="already-paused")
+            raise LabError(f"{name} is already paused.", kind="already-paused")
         self._facts.emit(FaultInjected("pause", name))
         process.pause()
         self._emit_process_state(name, process)
@@ -494,14 +495,14 @@ class Lab:
         self._facts.emit(FaultHealed("pause", name))
         self._emit_process_state(name, process)
         await self.links.sync_faults()
-        return f"{name} runs again (SIGCONT)."
+        return f"{name} was resumed (SIGCONT)."
 
     async def _leave(self, name: NodeId) -> str:
         process = self.nodes.process(name)
         node = self.nodes.get(name)
         if process.paused:
             raise LabError(
-                f"{name} is paused and cannot say farewell; resume it first.", kind="paused"
+                f"{name} cannot leave while it is paused. Resume it first.", kind="paused"
             )
         node.left = True
         process.terminate()
@@ -512,9 +513,10 @@ class Lab:
         except TimeoutError:
             node.left = False
             raise LabError(
-                f"{name} has not left in {within_s:.0f} s; kill it.", kind="leave-timeout"
+                f"{name} did not leave within {within_s:.0f} s. Kill it instead.",
+                kind="leave-timeout",
             ) from None
-        return f"{name} said farewell and left."
+        return f"{name} left the cluster."
 
     # --- starting and monitoring processes -------------------------------------------------------
 
@@ -572,7 +574,7 @@ class Lab:
     def _check_not_stopped(self) -> None:
         """Raise `LabError` if the lab has stopped, because a node started now would be orphaned."""
         if self._stopped:
-            raise LabError("The lab was stopped meanwhile.", kind="lab-stopped")
+            raise LabError("The local cluster has been stopped.", kind="lab-stopped")
 
     async def _run_all(self, coroutines: Iterable[Coroutine[None, None, None]]) -> None:
         """Run coroutines concurrently, wait for all of them, and then raise the first error.
@@ -612,5 +614,6 @@ def _make_directory(path: Path) -> None:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
         raise LabError(
-            f"{path} cannot be used ({error.strerror}); name another.", kind="directory-unusable"
+            f"Cannot use {path}: {error.strerror}. Choose another directory.",
+            kind="directory-unusable",
         ) from None

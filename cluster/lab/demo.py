@@ -163,7 +163,8 @@ class Demo:
                 return await self.lab.links.slow(name, int(late_ms))
             case _:
                 raise LabError(
-                    f"A live cluster cannot {order} {' '.join(nodes)}.", kind="unsupported-order"
+                    f"A live cluster does not support the command `{order} {' '.join(nodes)}`.",
+                    kind="unsupported-order",
                 )
 
     async def kill(self, name: NodeId) -> str:
@@ -216,7 +217,9 @@ class Demo:
     async def quiz(self, room: str, keep: Keep) -> str:
         """Open a quiz room with the state retention mode `keep`, and submit answers to it."""
         if room in self._quizzes:
-            raise LabError(f"{room} is open already: name another.", kind="room-already-open")
+            raise LabError(
+                f"Room {room} is already open. Choose another name.", kind="room-already-open"
+            )
         acknowledged = await self.players.quiz(room, keep)
         self._quizzes[room] = (keep, acknowledged)
         await self.count(room)
@@ -226,7 +229,7 @@ class Demo:
         """Report how many acknowledged answers a room that `quiz` opened still has."""
         if room not in self._quizzes:
             raise LabError(
-                f"Nobody knows what {room} had: `fill {room} heir` opens it.",
+                f"Room {room} has no recorded answers. Open it first with `fill {room} heir`.",
                 kind="room-state-unknown",
             )
         keep, acknowledged = self._quizzes[room]
@@ -348,7 +351,7 @@ class UpCommand:
             starting = asyncio.ensure_future(self._lab.start())
             stopped = asyncio.ensure_future(stopping.wait())
             try:
-                with self._progress_if_slow("the nodes are starting; still waiting"):
+                with self._progress_if_slow("waiting for the nodes to start"):
                     await asyncio.wait((starting, stopped), return_when=asyncio.FIRST_COMPLETED)
                 if starting.done():
                     nodes = starting.result()
@@ -359,7 +362,7 @@ class UpCommand:
                     await stopped
             finally:
                 stopping.set()
-                with self._progress_if_slow("the nodes are told to end; still waiting"):
+                with self._progress_if_slow("waiting for the nodes to stop"):
                     await self._lab.stop()
                 await asyncio.gather(starting, stopped, return_exceptions=True)
         if stopping.interrupted:
@@ -369,12 +372,15 @@ class UpCommand:
     async def _until_served(self, stopped: asyncio.Future[Literal[True]]) -> None:
         """Wait until the cluster accepts writes, so that a printed address is usable immediately."""
         serving = asyncio.ensure_future(self._lab.wait_until_serving(others_away=True))
-        with self._progress_if_slow("the nodes run and find each other; still waiting"):
+        with self._progress_if_slow("waiting for the nodes to form a cluster"):
             await asyncio.wait((serving, stopped), return_when=asyncio.FIRST_COMPLETED)
         if not serving.done():
             serving.cancel()
         elif not serving.result():
-            self._warn("the nodes run, but not all of them serve clients yet; `status` says why.")
+            self._warn(
+                "the nodes are running, but some are not serving clients yet. Run `status` for "
+                "details."
+            )
 
     @contextmanager
     def _progress_if_slow(self, message: str) -> Generator[None]:
@@ -395,9 +401,9 @@ class UpCommand:
             return
         if isinstance(payload, ProcessObserved) and payload.state == "gone":
             exit_reason = self._lab.nodes.get(payload.subject).last_words
-            self._warn(f"{payload.subject} (process {payload.pid}) ended: {exit_reason}")
+            self._warn(f"{payload.subject} (process {payload.pid}) exited: {exit_reason}")
             if not self._lab.http_addresses_by_node():
-                self._warn("no node is left; starting the same command again brings them back.")
+                self._warn("all nodes have exited. Run the same command again to restart them.")
                 self._all_exited = True
                 stopping.set()
 

@@ -107,7 +107,9 @@ class LinkCuts:
         return isolation if isolation in self.acts else None
 
 
-NO_LOSS_MESSAGE: Final = "No packet is lost on purpose; say how many: 20 % of them."
+NO_LOSS_MESSAGE: Final = (
+    "No packet loss is being injected. To inject some, specify a percentage, such as 20 %."
+)
 
 
 def loss_at_each_end(percent: int) -> float:
@@ -135,7 +137,7 @@ class LabLinks:
     async def isolate(self, name: NodeId) -> str:
         """Cut all links between a node and its peers. Clients can still reach the node."""
         self._nodes.process(name)
-        return await self._cut(LinkCut("isolate", frozenset((name,))), f"{name} was cut off.")
+        return await self._cut(LinkCut("isolate", frozenset((name,))), f"{name} was isolated.")
 
     async def partition(self, side: tuple[NodeId, ...]) -> str:
         """Cut every link between `side` and the rest."""
@@ -144,7 +146,7 @@ class LabLinks:
         rest = [name for name in self._nodes.names() if name not in side]
         if not side or not rest:
             raise LabError("A partition needs nodes on both sides.", kind="one-sided-partition")
-        message = f"{' '.join(side)} and {' '.join(rest)} were cut off from each other."
+        message = f"{' '.join(side)} and {' '.join(rest)} were partitioned from each other."
         return await self._cut(LinkCut("partition", frozenset(side)), message)
 
     async def cut(self, a: NodeId, b: NodeId) -> str:
@@ -152,7 +154,9 @@ class LabLinks:
         self._nodes.get(a)
         self._nodes.get(b)
         if a == b:
-            raise LabError("A link has two ends; name two nodes.", kind="bad-link")
+            raise LabError(
+                "Specify two different nodes to cut the link between them.", kind="bad-link"
+            )
         cut = LinkCut("cut", frozenset((a,)), frozenset((b,)))
         return await self._cut(cut, f"The link between {a} and {b} was cut.")
 
@@ -166,9 +170,9 @@ class LabLinks:
         if not cuts:
             commands = ["lose nothing"] * bool(self._loss_percent)  # verbatim
             commands += [f"slow {n} nothing" for n in self._delays_ms]  # verbatim
-            advice = f" Other faults end with: {', '.join(commands)}." if commands else ""
+            advice = f" To end the other faults, use: {', '.join(commands)}." if commands else ""
             raise LabError(
-                f"No link is cut.{advice}" if name is None else f"{name} is not cut off.",
+                f"No link is cut.{advice}" if name is None else f"{name} is not isolated.",
                 kind="not-cut",
             )
         message = await self._heal_cuts(cuts)
@@ -185,18 +189,18 @@ class LabLinks:
         """Drop `percent` of the packets between any two nodes. A value of 0 ends the loss."""
         if not 0 <= percent <= LOST_PERCENT_MAX:
             raise LabError(
-                f"Between 0 and {LOST_PERCENT_MAX} % of all packets can be lost.", kind="bad-loss"
+                f"Packet loss must be between 0 and {LOST_PERCENT_MAX} %.", kind="bad-loss"
             )
         before = self._loss_percent
         if percent == before:
             raise LabError(
-                f"{percent} % of all packets are lost already." if percent else NO_LOSS_MESSAGE,
+                f"Packet loss is already {percent} %." if percent else NO_LOSS_MESSAGE,
                 kind="loss-unchanged",
             )
         message = await self._lose(percent)
         if not before:
             undo_step = UndoStep(
-                "lose no more packets", lambda: self._lose(0), lambda: self._loss_percent > 0
+                "stop the packet loss", lambda: self._lose(0), lambda: self._loss_percent > 0
             )
             self._undo_stack.push(undo_step)
         return message
@@ -205,15 +209,18 @@ class LabLinks:
         """Delay a node's outgoing packets by `late_ms` milliseconds. A value of 0 ends the delay."""
         if not 0 <= late_ms <= DELAY_MS_MAX:
             raise LabError(
-                f"A node is slowed down by at most {DELAY_MS_MAX // 1_000} s.", kind="bad-delay"
+                f"The delay must be between 0 and {DELAY_MS_MAX // 1_000} s.", kind="bad-delay"
             )
         self._nodes.process(name)
         if not late_ms and name not in self._delays_ms:
-            raise LabError(f"{name} is not slowed down; say by how much: 1 s.", kind="not-delayed")
+            raise LabError(
+                f"{name} has no injected delay. To inject one, specify a duration, such as 1 s.",
+                kind="not-delayed",
+            )
         message = await self._slow(name, late_ms)
         if late_ms:
             undo_step = UndoStep(
-                f"let {name} send at once",
+                f"remove the delay of {name}",
                 lambda: self._slow(name, 0),
                 lambda: name in self._delays_ms,
             )
@@ -265,7 +272,7 @@ class LabLinks:
             if not self._loss_percent:
                 for name in names:
                     self._facts.emit(FaultHealed("loss", name))
-        return f"{percent} % of all packets are lost." if percent else "No more packets are lost."
+        return f"Packet loss is now {percent} %." if percent else "Packet loss was stopped."
 
     async def _slow(self, name: NodeId, late_ms: int) -> str:
         before = self._delays_ms.pop(name, 0)
@@ -283,12 +290,12 @@ class LabLinks:
             if name not in self._delays_ms:
                 self._facts.emit(FaultHealed("delay", name))
         if not late_ms:
-            return f"{name} sends at once again."
-        return f"What {name} sends leaves {late_ms:,} ms later."
+            return f"The delay of {name} was removed."
+        return f"Packets from {name} are now delayed by {late_ms:,} ms."
 
     async def _cut(self, cut: LinkCut, message: str) -> str:
         if not self._cuts.add(cut):
-            raise LabError("That is cut already; heal it first.", kind="already-cut")
+            raise LabError("Those links are already cut. Heal them first.", kind="already-cut")
         self._facts.emit(FaultInjected(cut.kind, *self._ends(cut)))
         try:
             await self.sync_faults()
@@ -314,7 +321,7 @@ class LabLinks:
             raise
         for active_cut in cuts:
             self._facts.emit(FaultHealed(active_cut.kind, *self._ends(active_cut)))
-        return "The links are whole again."
+        return "The links were healed."
 
     async def _restore_cuts(self, cuts: list[LinkCut]) -> str:
         for active_cut in cuts:

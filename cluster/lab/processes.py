@@ -308,7 +308,10 @@ def _decode_failure(line: bytes) -> NodeFailure | None:
 def _start_failure_message(start: NodeStart, last_line: str) -> str:
     if last_line:
         return f"{start.name} did not start: {last_line}"
-    return f"{start.name} did not start within {READY_WITHIN_S:.0f} s; is this machine overloaded?"
+    return (
+        f"{start.name} did not start within {READY_WITHIN_S:.0f} s. Check whether this machine "
+        "is overloaded."
+    )
 
 
 ANY_PORT: Final = Address("127.0.0.1:0")
@@ -323,9 +326,11 @@ async def await_node_response(window: Address, request: Awaitable[T]) -> T:
         return await request
     except HttpApiError as error:
         if not error.status:
-            message = f"The node at {window} does not answer; is it paused?"
+            message = f"The node at {window} is not responding. Check whether it is paused."
             raise LabError(message, kind="no-answer") from None
-        raise LabError(f"The node at {window} refused: {error}", kind="node-refused") from None
+        raise LabError(
+            f"The node at {window} rejected the request: {error}", kind="node-refused"
+        ) from None
 
 
 class NodeAddresses(Struct, frozen=True):
@@ -374,7 +379,7 @@ class LabNodes:
         """Create the entry for a new node with an unused name."""
         if len(self.present()) >= NODES_MAX:
             raise LabError(
-                f"{NODES_MAX} nodes are as many as this lab runs.", kind="too-many-nodes"
+                f"A local cluster cannot have more than {NODES_MAX} nodes.", kind="too-many-nodes"
             )
         self._last_number += 1
         name = NodeId(f"n{self._last_number}")
@@ -406,7 +411,7 @@ class LabNodes:
         node = self._by_name.get(name)
         if node is None:
             raise LabError(
-                f"There is no node {name} here, only {', '.join(self.names())}.",
+                f"There is no node named {name}. The nodes are {', '.join(self.names())}.",
                 kind="unknown-node",
             )
         return node
@@ -415,7 +420,7 @@ class LabNodes:
         """Return a node's process. Raise `LabError` if the node is not running."""
         process = self.get(name).process
         if process is None:
-            raise LabError(f"{name} is not running; start it again first.", kind="not-running")
+            raise LabError(f"{name} is not running. Restart it first.", kind="not-running")
         return process
 
     def seeds(self, name: NodeId) -> tuple[Address, ...]:

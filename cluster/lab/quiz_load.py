@@ -95,10 +95,10 @@ class Audit(Struct, frozen=True):
 
     def __str__(self) -> str:
         if not self.unreadable:
-            return f"all {self.asked} acknowledged answers asked for are readable"
+            return f"all {self.asked} acknowledged answers that were checked are readable"
         examples = ", ".join(self.unreadable[:5])
         more = f" and {len(self.unreadable) - 5} more" if len(self.unreadable) > 5 else ""
-        return f"{len(self.unreadable)} of {self.asked} are unreadable: {examples}{more}"
+        return f"{len(self.unreadable)} of {self.asked} answers are unreadable: {examples}{more}"
 
 
 class AnswerLedger:

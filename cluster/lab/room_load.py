@@ -164,7 +164,8 @@ class RoomPlayers:
                 return response.reply
             await asyncio.sleep(OPEN_AGAIN_S)
         raise LabError(
-            f"{request.room} does not answer: see `:rooms` who runs it.", kind="room-no-answer"
+            f"Room {request.room} is not responding. Use `:rooms` to see which node hosts it.",
+            kind="room-no-answer",
         )
 
     async def _call(self, room: str, message: dict[str, Any]) -> bool:

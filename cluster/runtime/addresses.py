@@ -132,7 +132,8 @@ def bind_pair(address: str) -> tuple[socket.socket, socket.socket]:
     endpoint = None if numeric is None else parse_address(numeric)
     if endpoint is None:
         raise BindError(
-            f"{address} is not an address; write it as 127.0.0.1:7400.", kind="bad-address"
+            f"{address} is not a valid address. Use HOST:PORT, for example 127.0.0.1:7400.",
+            kind="bad-address",
         )
     host, requested_port = endpoint
     for _ in range(BIND_TRIES):
@@ -146,7 +147,8 @@ def bind_pair(address: str) -> tuple[socket.socket, socket.socket]:
             if requested_port:
                 raise
     raise BindError(
-        f"No port on {host} is free for both UDP and TCP; try again.", kind="no-free-port"
+        f"Cannot find a port on {host} that is free for both UDP and TCP. Try again.",
+        kind="no-free-port",
     )
 
 
@@ -155,7 +157,8 @@ def bind_listener(address: str) -> socket.socket:
     endpoint = None if numeric is None else parse_address(numeric)
     if endpoint is None:
         raise BindError(
-            f"{address} is not an address; write it as 127.0.0.1:7500.", kind="bad-address"
+            f"{address} is not a valid address. Use HOST:PORT, for example 127.0.0.1:7500.",
+            kind="bad-address",
         )
     return _bind_socket(*endpoint, socket.SOCK_STREAM)
 
@@ -189,16 +192,19 @@ def _bind_error(address: Address, error: OSError) -> BindError:
     match error.errno:
         case errno.EADDRINUSE:
             return BindError(
-                f"{address} is in use by another program; if that is this node already, stop it first, "
-                "else choose another port, or 0 for any.",
+                f"{address} is in use by another program. Stop that program, choose another "
+                "port, or use port 0 to select a free one.",
                 kind="address-in-use",
             )
         case errno.EADDRNOTAVAIL:
-            message = f"{address} is not an address of this computer; choose one that is."
+            message = (
+                f"{address} is not an address of this computer. Use the address of a local "
+                "network interface."
+            )
             return BindError(message, kind="foreign-address")
         case errno.EACCES | errno.EPERM:
-            message = f"This user may not listen at {address}; choose a port above 1023."
+            message = f"Cannot listen on {address}: permission denied. Choose a port above 1023."
             return BindError(message, kind="port-not-permitted")
         case _:
-            message = f"Cannot listen at {address} ({error.strerror}); choose another address."
+            message = f"Cannot listen on {address}: {error.strerror}. Choose another address."
             return BindError(message, kind="cannot-listen")

@@ -62,17 +62,18 @@ def classify_os_error(path: Path, error: OSError) -> StoreError:
     match error.errno:
         case errno.ENOSPC | errno.EDQUOT:
             message = (
-                f"The disk that holds {path} is full; free some space or choose another --data."
+                f"The disk that contains {path} is full. Free some space or choose another "
+                "--data directory."
             )
             return StoreError(message, kind="disk-full")
         case errno.EACCES | errno.EPERM | errno.EROFS:
-            message = f"{path} cannot be written by this user; choose another --data."
+            message = f"{path} is not writable by this user. Choose another --data directory."
             return StoreError(message, kind="not-writable")
         case errno.ENOTDIR | errno.EEXIST:
-            message = f"{path} is not a directory; choose another --data."
+            message = f"{path} is not a directory. Choose another path for --data."
             return StoreError(message, kind="not-a-directory")
         case _:
-            message = f"{path} cannot be used ({error.strerror}); choose another --data."
+            message = f"Cannot use {path}: {error.strerror}. Choose another --data directory."
             return StoreError(message, kind="directory-unusable")
 
 
@@ -143,8 +144,8 @@ def describe_lock_conflict(path: Path) -> str:
 
 
 def _in_use_message(path: Path, owner: str) -> str:
-    alternative = "another node needs a name and a --data of its own"
-    return f"{path} is in use by process {owner}; stop that node first; {alternative}."
+    alternative = "give this node its own name and --data directory"
+    return f"{path} is in use by process {owner}. Stop that node first, or {alternative}."
 
 
 def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
@@ -160,8 +161,9 @@ def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
     stored = _read_identity(path)
     if (path / OLDER_COPY_FILE).exists():
         raise StoreError(
-            f"{path} is an older copy of what {wanted.name} had; choose an empty --data, the other nodes fill it. Only "
-            f"if none of them has its keys any more, delete {path / OLDER_COPY_FILE} and start it again.",
+            f"{path} is an older copy of the data of {wanted.name}. Choose an empty --data "
+            "directory, and the other nodes will restore the data. Only if no other node "
+            f"has the data, delete {path / OLDER_COPY_FILE} and restart the node.",
             kind="older-copy",
         )
     if stored is not None:
@@ -206,13 +208,14 @@ def _read_identity(path: Path) -> Identity | None:
     except FileNotFoundError:
         return None
     except InputLimitError as error:
-        message = f"{error}; restore it or choose an empty --data."
+        message = f"{error}. Restore the file or choose an empty --data directory."
         raise StoreError(message, kind="identity-damaged") from None
     except OSError as error:
         raise classify_os_error(path, error) from None
     except UNDECODABLE:
         raise StoreError(
-            f"{path / IDENTITY_FILE} is damaged; restore it or choose an empty --data.",
+            f"{path / IDENTITY_FILE} is damaged. Restore the file or choose an empty --data "
+            "directory.",
             kind="identity-damaged",
         ) from None
 
@@ -220,25 +223,28 @@ def _read_identity(path: Path) -> Identity | None:
 def _check_identity(path: Path, expected: Identity, stored: Identity) -> None:
     if stored.name != expected.name:
         raise StoreError(
-            f"{path} belongs to node {stored.name}, not {expected.name}; choose another --data.",
+            f"{path} belongs to node {stored.name}, not {expected.name}. Choose another --data "
+            "directory.",
             kind="other-node",
         )
     if stored.cluster != expected.cluster:
         raise StoreError(
-            f"{path} belongs to cluster {stored.cluster}, not {expected.cluster}; "
-            "choose another --data or --cluster.",
+            f"{path} belongs to cluster {stored.cluster}, not {expected.cluster}. Change --data "
+            "or --cluster.",
             kind="other-cluster",
         )
     if stored.format != expected.format:
         raise StoreError(
-            f"{path} lies in format {stored.format}, this program reads {expected.format}; choose an "
-            "empty --data, the other nodes fill it.",
+            f"{path} uses storage format {stored.format}, but this version requires format "
+            f"{expected.format}. Choose an empty --data directory, and the other nodes will "
+            "restore the data.",
             kind="other-format",
         )
     if stored.partitions != expected.partitions:
         raise StoreError(
-            f"{path} was made for {stored.partitions} partitions, not {expected.partitions}; "
-            f"start with --partitions {stored.partitions} or choose another --data.",
+            f"{path} was created with {stored.partitions} partitions, not "
+            f"{expected.partitions}. Use --partitions {stored.partitions} or choose another "
+            "--data directory.",
             kind="other-partitions",
         )
 

@@ -80,8 +80,8 @@ DISK_FULL: Final = "the disk is full"  # verbatim
 
 def _corruption_message(path: Path) -> str:
     return (
-        f"{path / 'data.mdb'} is damaged; move it away and start the node again: "
-        "the others will give it everything anew."
+        f"{path / 'data.mdb'} is damaged. Move the file away and restart the node. The "
+        "other nodes will restore its data."
     )
 
 
@@ -93,7 +93,7 @@ def _classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
     for number in (errno.ENOSPC, errno.EACCES, errno.EROFS):
         if os.strerror(number) in text:
             return classify_os_error(path, OSError(number, text))
-    message = f"{path} cannot be opened as a store ({text}); choose another --data."
+    message = f"Cannot open the store in {path}: {text}. Choose another --data directory."
     return StoreError(message, kind="directory-unusable")
 
 
@@ -484,7 +484,7 @@ class Store:
         try:
             self._env.set_mapsize(self._env.info()["map_size"] * 2)
         except (lmdb.Error, OverflowError) as error:
-            self._on_commit_failed(batch, f"the map cannot grow: {error}")
+            self._on_commit_failed(batch, f"cannot grow the LMDB memory map: {error}")
             return
         self._work.put(batch)
 
@@ -513,7 +513,7 @@ class Store:
         if self._missing_file_error or self._has_space():
             return str(error)
         self._disk_full_error = (
-            f"{DISK_FULL}: free some space where {self._path.name} keeps its data"
+            f"{DISK_FULL}: free some space on the data volume of {self._path.name}"
         )
         return self._disk_full_error
 
@@ -538,8 +538,7 @@ class Store:
         except OSError:
             exists = True  # The state is unknown. The next write reports any disk error.
         self._missing_file_error = "" if exists else (
-            f"the data directory is gone: {self._path} was deleted, moved or unmounted while the node ran. Put it back; "
-            "or start the node again while the others run, which give it everything anew (one node at a time)"
+            f"the data directory is gone: {self._path} was deleted, moved or unmounted " "while the node was running. Restore the directory, or restart the node so " "that the other nodes restore its data (one node at a time)"
         )  # fmt: skip
         return self._missing_file_error
 

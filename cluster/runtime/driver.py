@@ -161,7 +161,9 @@ PULSE: Final[TimerKey] = ("pulse",)
 CLIENTS_MAX: Final = 512
 WARNINGS_MAX: Final = 32
 
-_STOPPED: Final = Refusal(503, "stopped", "This node is ending; ask another.")
+_STOPPED: Final = Refusal(
+    503, "stopped", "This node is shutting down. Send the request to another node."
+)
 
 
 def _interrupted_response(request: Request) -> Response:
@@ -172,9 +174,11 @@ def _interrupted_response(request: Request) -> Response:
     """
     match request:
         case PutRequest() | DeleteRequest() | UpdateRequest():
-            return WriteResponse("maybe written", (), 0, {}, 0, "the node ended meanwhile")
+            return WriteResponse(
+                "maybe written", (), 0, {}, 0, "the node stopped while it was handling the write"
+            )
         case RoomRequest():
-            return Refusal(504, "unknown", "nobody knows whether it was done: the node ended")
+            return Refusal(504, "unknown", "the outcome is unknown because the node stopped")
         case _:
             return _STOPPED
 
@@ -378,8 +382,8 @@ class Driver:
 
     def halt_on_error(self, error: BaseException) -> None:
         """Log an unexpected exception and halt the node, because its state may be inconsistent."""
-        LOG.error("stops because of a defect:", exc_info=error)
-        self._halt(Halt("a defect", failed=True))
+        LOG.error("stopping because of an internal error:", exc_info=error)
+        self._halt(Halt("an internal error", failed=True))
 
     # --- callbacks from timers, storage and transport --------------------------------------------
 
@@ -458,7 +462,7 @@ class Driver:
         if reason == "secret":
             self._warn_once(f"{peer.rpartition(':')[0]} {detail}")
         elif reason == "family":
-            self._warn_once(f"{peer} {detail}; let every node listen at [::]")
+            self._warn_once(f"{peer} {detail}. Configure every node to listen on [::]")
         if isinstance(detail, CodedDetail):
             self.feed(Rejected(reason, peer, detail.message, detail.code))
         else:

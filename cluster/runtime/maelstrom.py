@@ -440,7 +440,7 @@ class MaelstromAdapter:
         try:
             line = decode(data)
         except MalformedLineError as error:
-            self._log_error(f"not a message: {error}: {data[:120]!r}")
+            self._log_error(f"invalid message: {error}: {data[:120]!r}")
             if error.asker and error.msg_id is not None:
                 self._send_error(error.asker, error.msg_id, Code.MALFORMED_REQUEST, str(error))
             return self._drain()
@@ -477,7 +477,9 @@ class MaelstromAdapter:
             self._handle_init(line)
             return
         if self._host is None:
-            raise AdapterError(Code.TEMPORARILY_UNAVAILABLE, "there was no init yet")
+            raise AdapterError(
+                Code.TEMPORARILY_UNAVAILABLE, "the node has not received an init message yet"
+            )
         if body.type == PEER:
             self._handle_packet(self._host, line)
         elif body.in_reply_to is None:
@@ -487,7 +489,7 @@ class MaelstromAdapter:
         try:
             packet = decode_packet(line.body.packet)
         except MalformedMessageError as error:
-            self._log_error(f"not a packet, from {line.src}: {error}")
+            self._log_error(f"invalid packet from {line.src}: {error}")
             return
         host.arrived(packet, line.src, len(line.body.packet), self._now)
 
@@ -507,7 +509,9 @@ class MaelstromAdapter:
     def _handle_init(self, line: MaelstromMessage) -> None:
         body = line.body
         if self._host is not None:
-            raise AdapterError(Code.PRECONDITION_FAILED, f"this node is {self._name} already")
+            raise AdapterError(
+                Code.PRECONDITION_FAILED, f"this node is already initialized as {self._name}"
+            )
         if body.node_id not in body.node_ids:
             raise AdapterError(Code.MALFORMED_REQUEST, "node_id is not among node_ids")
         self._name = body.node_id
@@ -555,7 +559,7 @@ class MaelstromAdapter:
                 request = self._translate_request(body)
                 host.ask(request, lambda response: self._respond(line, response), self._now)
             case _:
-                raise AdapterError(Code.NOT_SUPPORTED, f"no {body.type!r} here")
+                raise AdapterError(Code.NOT_SUPPORTED, f"unsupported message type {body.type!r}")
 
     def _translate_request(self, body: Body) -> Request:
         match body.type, self._workload:
@@ -572,7 +576,7 @@ class MaelstromAdapter:
             case "add", "g-counter" | "pn-counter":
                 return UpdateRequest(KEY, CounterAdd(self._validate_delta(body)))
             case _:
-                text = f"no {body.type!r} in the workload {self._workload}"
+                text = f"the {self._workload} workload does not support {body.type!r} messages"
                 raise AdapterError(Code.NOT_SUPPORTED, text)
 
     def _validate_delta(self, body: Body) -> int:
@@ -580,7 +584,9 @@ class MaelstromAdapter:
         if isinstance(delta, UnsetType):
             raise AdapterError(Code.MALFORMED_REQUEST, "'delta' is missing")
         if abs(delta) > AMOUNT_MAX or (delta < 0 and self._workload == "g-counter"):
-            raise AdapterError(Code.MALFORMED_REQUEST, f"{delta} cannot be added here")
+            raise AdapterError(
+                Code.MALFORMED_REQUEST, f"delta {delta} is out of range for this workload"
+            )
         return delta
 
     def _respond(self, line: MaelstromMessage, response: Response) -> None:
@@ -604,7 +610,7 @@ def element_from_json(element: Raw) -> int | str:
     """
     text = bytes(element).decode()
     if len(text) > ELEMENT_CHARACTERS_MAX:
-        limit = f"an element has at most {ELEMENT_CHARACTERS_MAX} characters"
+        limit = f"an element must not be longer than {ELEMENT_CHARACTERS_MAX} characters"
         raise AdapterError(Code.MALFORMED_REQUEST, limit)
     is_integer = len(text) <= DIGITS_MAX and text.lstrip("-").isdigit()
     return int(text) if is_integer and abs(int(text)) <= AMOUNT_MAX else text
@@ -634,7 +640,7 @@ def answer_body(response: Response, workload: Workload) -> Answer:
             code = Code.TEMPORARILY_UNAVAILABLE if status == 503 else Code.MALFORMED_REQUEST
             raise AdapterError(code, f"{error}: {detail}")
         case _:
-            raise AssertionError(f"no request of ours is answered so: {response}")
+            raise AssertionError(f"unexpected response type: {response}")
 
 
 def _decode_value(versions: Versions, workload: Workload) -> object:
@@ -685,7 +691,10 @@ def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
             *lines, rest = buffer.split(b"\n")
             buffer = bytearray(rest)
             if len(buffer) > LINE_BYTES_MAX:
-                log_error(f"a line of more than {LINE_BYTES_MAX} bytes: this is not Maelstrom")
+                log_error(
+                    f"an input line exceeds {LINE_BYTES_MAX} bytes. This command expects "
+                    "Maelstrom's protocol on standard input."
+                )
                 return 1
             for line in lines:
                 if line.strip():
@@ -693,7 +702,7 @@ def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
         output += adapter.tick(now())
         if output:
             _write(b"".join(output))
-    log_error(f"the node ended: {adapter.halted}")
+    log_error(f"the node stopped: {adapter.halted}")
     return 1
 
 

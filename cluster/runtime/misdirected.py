@@ -22,7 +22,7 @@ def is_http_client(first_bytes: bytes) -> bool:
 
 def misdirected_response(http_address: str) -> bytes:
     """Return a complete HTTP response, which names the node's HTTP address unless that is empty."""
-    advice = f", {http_address}" if http_address else " (its --window option)"
+    advice = f", {http_address}" if http_address else " (its --http option)"
     problem = {"error": "gossip port", "detail": f"Use the node's HTTP address{advice}."}
     body = json.dumps(problem).encode() + b"\n"
     head = (

@@ -91,8 +91,10 @@ class Names(Struct, frozen=True):
             return ""
         if endpoint is None or not is_local(endpoint[0]):
             return ""
-        advice = f"write its real address above that in /etc/hosts, or --advertise that instead of {host}"
-        return f"{host} stands for {endpoint[0]} here, where no other computer finds it; {advice}."
+        advice = (
+            f"Map {host} to its network address in /etc/hosts, or pass that address to --advertise"
+        )
+        return f"{host} resolves to {endpoint[0]}, which other computers cannot reach. {advice}."
 
 
 def advertised_names(
@@ -166,10 +168,11 @@ async def resolve_own_addresses(names: Names, say: Callable[[str], None]) -> Nam
     while (resolved := await _resolve_in_thread(names)) is None:
         if loop.time() > deadline:
             raise BindError(
-                f"Nobody knows the name in {names.gossip} or {names.window}.", kind="unknown-host"
+                f"Cannot resolve the host name in {names.gossip} or {names.window}.",
+                kind="unknown-host",
             )
         if not warned:
-            say(f"nobody knows the name in {names.gossip} or {names.window} yet; waiting for it")
+            say(f"cannot resolve the host name in {names.gossip} or {names.window} yet; retrying")
             warned = True
         await asyncio.sleep(RETRY_S)
     if message := names.describe_unreachable(resolved):

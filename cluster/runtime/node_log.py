@@ -213,8 +213,9 @@ async def log_open_files() -> None:
                 next_warning_at = monotonic() + REPEAT_INTERVAL_US / 1e6
                 limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
                 LOG.warning(
-                    "can open no more files (ulimit -n is %d), and answers no new connections: "
-                    "close some at its clients, or start it with a higher limit",
+                    "cannot accept connections because too many files are open (ulimit -n "
+                    "is %d). Close some client connections, or restart the node with a "
+                    "higher limit.",
                     limit,
                 )
 
@@ -222,7 +223,7 @@ async def log_open_files() -> None:
 _STATE_PHRASES: Final = {
     MemberState.ALIVE: "is alive",
     MemberState.DEAD: "is dead",
-    MemberState.REMOVED: "is off the ring",
+    MemberState.REMOVED: "was removed from the ring",
     MemberState.LEFT: "has left",
 }
 
@@ -239,12 +240,12 @@ def _describe_fact(fact: Fact) -> str:
             location = f" at {claim.gossip}" if claim.state is MemberState.ALIVE else ""
             return f"{claim.name} {_STATE_PHRASES[claim.state]}{location}"
         case SuspicionRefuted(was=was, accuser=accuser) if was is not MemberState.SUSPECT:
-            return f"was called {was.word} by {accuser}, and lives"
+            return f"refuted a report from {accuser} that this node was {was.word}"
         case PersistFailed(reason):
-            return f"its disk refused a write: {reason}"
+            return f"a disk write failed: {reason}"
         case RecordCorrupted(what=what, count=count):
-            return f"something on its disk is damaged ({what}: {count})"
+            return f"found corrupt data on disk ({what}: {count})"
         case StallNoticed(late_us) if late_us >= STALL_US:
-            return f"did not run for {late_us / 1e6:.1f} s"
+            return f"the process stalled for {late_us / 1e6:.1f} s"
         case _:
             return ""

@@ -80,17 +80,17 @@ def load_rooms(path: Path, run: Run = lambda method: method()) -> None:
 def read_source(path: Path) -> bytes:
     """Return the content of a rooms file. Raises `RoomFileError`."""
     if path.suffix != ".py":
-        raise RoomFileError("it is no Python file; call it NAME.py", kind="not-python")
+        raise RoomFileError("not a Python file; the name must end in .py", kind="not-python")
     try:
         source = read_file(path, SOURCE_BYTES_MAX)
     except OSError as error:
         too_large = isinstance(error, InputLimitError) and error.kind == "too-large"
         raise RoomFileError(
-            error.strerror or "it cannot be read",
+            error.strerror or "cannot read the file",
             kind="rooms-too-large" if too_large else "rooms-unreadable",
         ) from None
     if not _is_text(source):
-        raise RoomFileError("it is not saved as UTF-8; save it so", kind="not-utf-8")
+        raise RoomFileError("the file is not UTF-8; save it with UTF-8 encoding", kind="not-utf-8")
     return source
 
 
@@ -117,7 +117,7 @@ def load_kinds(
     ]
     if not kinds:
         raise RoomFileError(
-            "it defines no class of rooms; derive one from JsonRoom", kind="no-room-class"
+            "the file defines no room class; define a subclass of JsonRoom", kind="no-room-class"
         )
     behaviours: dict[str, JsonBehaviour] = {}
     for kind in kinds:
@@ -127,7 +127,7 @@ def load_kinds(
             raise RoomFileError(_describe_error(error, filename), kind="bad-room-class") from error
         if behaviour.name in BEHAVIOURS or behaviour.name in behaviours:
             raise RoomFileError(
-                f"there are rooms called {behaviour.name!r} already", kind="duplicate-room-kind"
+                f"a room type named {behaviour.name!r} already exists", kind="duplicate-room-kind"
             )
         behaviours[behaviour.name] = behaviour
     return behaviours

@@ -97,7 +97,7 @@ class CodedDetail(str):
         return detail
 
 
-NO_SECRET_HERE: Final = CodedDetail("speaks under a secret, and this node has none", "no-secret")
+NO_SECRET_HERE: Final = CodedDetail("uses a cluster secret, but this node has none", "no-secret")
 
 
 class PacketReceiver(Protocol):
@@ -142,7 +142,7 @@ class Datagrams(asyncio.DatagramProtocol):
     def send(self, to: NodeId, address: Address, packet: Packet) -> None:
         destination = parse_address(address)
         if destination is None:
-            self._listener.rejected("unknown", address, "not an address that can be sent to")
+            self._listener.rejected("unknown", address, "invalid destination address")
             return
         data = encode(packet)
         self.sent_bytes.add(packet, len(data))
@@ -151,10 +151,14 @@ class Datagrams(asyncio.DatagramProtocol):
         faults = self._faults
         if faults.active:
             if faults.is_cut(to, address, "out"):
-                self._listener.rejected("cut", to or address, "sent into a cut")
+                self._listener.rejected(
+                    "cut", to or address, "outgoing packet dropped by an injected cut"
+                )
                 return
             if faults.should_drop(to, address):
-                self._listener.rejected("loss", to or address, "lost on the way out")
+                self._listener.rejected(
+                    "loss", to or address, "outgoing packet dropped by injected loss"
+                )
                 return
             delay_us = faults.delay_for_packet_us(to, address, stream=False)
             if delay_us:
@@ -176,7 +180,7 @@ class Datagrams(asyncio.DatagramProtocol):
             host = mapped_host(host)
         elif (":" in host) != (":" in self._bound_host):
             families = ("IPv6", "IPv4") if ":" in host else ("IPv4", "IPv6")
-            detail = "has an {} address, and this node sends from an {} one".format(*families)
+            detail = "has an {} address, but this node sends from an {} address".format(*families)
             self._listener.rejected("family", format_address(*destination), detail)
             return
         self.bytes_out += len(data)
@@ -208,7 +212,9 @@ class Datagrams(asyncio.DatagramProtocol):
             if plaintext is None:
                 return
             if len(plaintext) > PACKET_BYTES_MAX:
-                listener.rejected("oversized", source, f"a datagram of {len(data)} bytes")
+                listener.rejected(
+                    "oversized", source, f"the datagram is too large ({len(data)} bytes)"
+                )
                 return
             packet = decode(plaintext)
         except SealError as error:
@@ -223,10 +229,14 @@ class Datagrams(asyncio.DatagramProtocol):
         faults = self._faults
         if faults.active:
             if faults.is_cut(packet.sender, source, "in"):
-                listener.rejected("cut", packet.sender or source, "arrived through a cut")
+                listener.rejected(
+                    "cut", packet.sender or source, "incoming packet dropped by an injected cut"
+                )
                 return
             if faults.should_drop(packet.sender, source):
-                listener.rejected("loss", packet.sender or source, "lost on the way in")
+                listener.rejected(
+                    "loss", packet.sender or source, "incoming packet dropped by injected loss"
+                )
                 return
         listener.datagram_from(packet.sender, source)
         listener.arrived([Received(packet, source, len(data))])
@@ -786,7 +796,9 @@ class PeerLinks:
             if peer.enqueue(framed) and not peer.dialling:
                 self._dial(peer)
         elif faults.is_cut(peer.name, address, "out"):
-            self._events.rejected("cut", peer.name or address, "sent into a cut")
+            self._events.rejected(
+                "cut", peer.name or address, "outgoing packet dropped by an injected cut"
+            )
         elif delay_us := self._injected_delay_us(peer, stream):
             stream.write_late(framed, delay_us)
         else:
@@ -848,7 +860,7 @@ class PeerLinks:
 
     def _new_peer(self, address: Address) -> PeerLink | None:
         if parse_address(address) is None:
-            self._events.rejected("unknown", address, "not an address that can be dialled")
+            self._events.rejected("unknown", address, "invalid peer address")
             return None
         if len(self._peers) >= PEERS_MAX:
             for idle in [a for a, p in self._peers.items() if p.stream is None and not p.dialling]:
@@ -881,7 +893,7 @@ class PeerLinks:
             )
         except Exception:
             # A dial changes no state of the node, so the node can continue.
-            LOG.exception("could not connect to %s because of a defect:", peer.address)
+            LOG.exception("could not connect to %s because of an internal error:", peer.address)
             self._on_dial_failed(peer, "closed", check_only=check_only)
         else:
             self._on_dial_succeeded(peer, stream)
@@ -999,7 +1011,11 @@ class PeerLinks:
             if packet.sender:
                 peer.name = packet.sender
             if faults.active and faults.is_cut(packet.sender, peer.address, "in"):
-                self._events.rejected("cut", packet.sender or peer.address, "arrived through a cut")
+                self._events.rejected(
+                    "cut",
+                    packet.sender or peer.address,
+                    "incoming packet dropped by an injected cut",
+                )
             elif type(packet.body) is Hello:
                 peer = self._on_hello(stream, peer, packet.body)
             else:
@@ -1058,7 +1074,9 @@ class PeerLinks:
                 f"{packet.sender or 'a client'} belongs to cluster {packet.cluster[:64]}"
             )
             self._events.rejected(
-                "foreign", stream.source, f"{their_cluster}, this node to {self._cluster}"
+                "foreign",
+                stream.source,
+                f"{their_cluster}, but this node belongs to {self._cluster}",
             )
             stream.abort()
             return
@@ -1078,7 +1096,9 @@ class PeerLinks:
                 stream.restrict(CLIENT_FRAME_BYTES_MAX)
                 reader.frames(stream, frames)
             case _:
-                self._events.rejected("unknown", stream.source, "did not say who it is")
+                self._events.rejected(
+                    "unknown", stream.source, "did not identify itself as a node or a client"
+                )
                 stream.abort()
 
     def _accept_peer(self, stream: FramedStream, name: NodeId, hello: Hello) -> None:
@@ -1220,7 +1240,10 @@ _CLIENT_RESPONSE_TYPES: Final = (ReadResponse, WriteResponse, RoomResponse, Refu
 which costs as much as encoding it.
 """
 _OVERLOAD: Final = Refusal(
-    503, "overload", f"More than {CALLS_OPEN_MAX} calls are open on this connection; not done."
+    503,
+    "overload",
+    f"The request was rejected because {CALLS_OPEN_MAX} requests are already pending on "
+    "this connection.",
 )
 
 
@@ -1274,7 +1297,7 @@ class ClientConnection:
                 calls = recover_valid_calls(data)
             for call in calls:
                 if type(call) is not ClientCall:
-                    self._node.rejected("unknown", stream.source, "not a client's call")
+                    self._node.rejected("unknown", stream.source, "expected a client request")
                 elif len(self._open) >= CALLS_OPEN_MAX:
                     self._send(call.number, _OVERLOAD)
                 else:

@@ -67,7 +67,9 @@ class TransportFaults:
         peers = fault.peers or (EVERYONE,)
         rules = len(self._cut) + len(self._loss) + len(self._delay_us)
         if fault.kind != "heal" and rules + len(peers) > PEERS_MAX:
-            raise FaultError(f"more than {PEERS_MAX} rules; heal some first")
+            raise FaultError(
+                f"cannot have more than {PEERS_MAX} fault rules; heal some faults first"
+            )
         match fault.kind:
             case "cut":
                 self._cut |= dict.fromkeys(peers, fault.direction)
@@ -84,7 +86,7 @@ class TransportFaults:
                 self.active = bool(self._cut or self._loss or self._delay_us)
                 return healed
             case _:  # All other kinds apply to processes or machines.
-                raise FaultError(f"{fault.kind} is not a fault of a transport")
+                raise FaultError(f"{fault.kind} is not a network fault")
         self.active = True
         return ((fault.kind, fault.peers),)
 

@@ -1,4 +1,4 @@
-"""One worker process, as its node sees it: start it, exchange frames under a deadline, kill it.
+"""A handle to a room worker process, which exchanges frames with the node under a deadline.
 
 The worker shares a process group with a guard, which is a tiny process that blocks on a pipe from
 the node. When the node exits for any reason, the pipe closes and the guard kills the group. That

@@ -95,7 +95,7 @@ class SimulatedCluster:
 
     def node(self, name: str) -> Node:
         node = self.world.host(name).node
-        assert node is not None, f"{name} does not run"
+        assert node is not None, f"{name} is not running"
         return node
 
     def running(self) -> list[Node]:
@@ -183,7 +183,7 @@ class SimulatedCluster:
         world, started_at = self.world, self.world.now
         while not condition():
             if world.now - started_at >= within_us:
-                raise NotReachedError(f"not within {within_us / SECOND:g} s: {what}")
+                raise NotReachedError(f"timed out after {within_us / SECOND:g} s: {what}")
             world.run(world.now + look_us)
         return world.now - started_at
 
@@ -226,5 +226,5 @@ class SimulatedCluster:
         while len(responses) < sent:
             before = len(responses)
             if not world.until(lambda before=before: len(responses) > before, RESPONSE_TIMEOUT_US):
-                raise NotReachedError(f"no answer within {RESPONSE_TIMEOUT_US / SECOND:g} s")
+                raise NotReachedError(f"no response within {RESPONSE_TIMEOUT_US / SECOND:g} s")
         return [responses[number] for number in sorted(responses)]

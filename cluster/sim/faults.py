@@ -522,7 +522,9 @@ class EpisodeInjector:
                     for other in others:
                         network.slow(subject, other, episode.amount)
                 case unhandled:
-                    raise NotImplementedError(f"{unhandled!r} does nothing to simulated links yet")
+                    raise NotImplementedError(
+                        f"the link fault {unhandled!r} is not implemented in the simulator"
+                    )
 
     def _update_disk(self, name: str) -> None:
         episodes = [e for e in self._active.values() if e.subject == name]

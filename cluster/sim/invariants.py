@@ -232,8 +232,9 @@ class AnswerInvariant(Invariant):
             holders_text = f"{len(holders)} ({' '.join(holders)})" if holders else "none"
             raise InvariantBrokenError(
                 "durability",
-                f"write {op.number} of {op.key} was acknowledged for "
-                f"{' '.join(response.replicas)} while {holders_text} of {needed} disks had it",
+                f"write {op.number} of {op.key} was acknowledged by "
+                f"{' '.join(response.replicas)}, but only {holders_text} of the required {needed} "
+                "disks had it",
                 "write-not-durable",
                 copies=len(holders),
                 needed=needed,
@@ -257,7 +258,8 @@ class AnswerInvariant(Invariant):
             if op is None:
                 raise InvariantBrokenError(
                     "values",
-                    f"{where} shows {text_of(sibling.value)} in {key}: nobody wrote it",
+                    f"{where} shows {text_of(sibling.value)} in {key}, but no client wrote "
+                    "that value",
                     "unexplained-value",
                 )
             self.found.setdefault(op.number, where)
@@ -276,8 +278,8 @@ class AnswerInvariant(Invariant):
     def _check_not_rejected(self, op: KeyOperation) -> None:
         raise InvariantBrokenError(
             "outcome",
-            f'write {op.number} of {op.key} was answered with "not written", '
-            f"and {self.found[op.number]} shows it",
+            f"write {op.number} of {op.key} was rejected, but {self.found[op.number]} shows "
+            "its value",
             "rejected-write-visible",
         )
 
@@ -289,8 +291,8 @@ class AnswerInvariant(Invariant):
                 old = "a tombstone" if other.value is None else text_of(other.value)
                 raise InvariantBrokenError(
                     "siblings",
-                    f"{where} shows {old} beside write {op.number} of {key}, whose "
-                    "client had read it: one supersedes the other",
+                    f"{where} shows {old} as a sibling of write {op.number} of {key}, "
+                    "although that write had read it and supersedes it",
                     "superseded-sibling",
                 )
 
@@ -326,8 +328,8 @@ class AbsenceInvariant(Invariant):
             if self.judged.gentle or len(durable_owners) >= self.judged.write_quorum:
                 raise InvariantBrokenError(
                     "absences",
-                    f"read {op.number} of {op.key} was told by {op.node} that it was never written; "
-                    f"{change.kind} {change.number} had been acknowledged for "
+                    f"{op.node} reported {op.key} as absent to read {op.number}, but "
+                    f"{change.kind} {change.number} had been acknowledged by "
                     f"{' '.join(change.proof)}",
                     "false-absence",
                 )
@@ -367,14 +369,14 @@ class QueueInvariant(Invariant):
         _check_range(host, "rooms", len(node.rooms.running), rooms.rooms_max)
         _check_range(host, "rumours", len(node.members.rumours), members)
         ring = node.placement.ring
-        _check_range(host, "partitions being filled", len(node.transfers.filling), ring.partitions)
+        _check_range(host, "partition transfers", len(node.transfers.filling), ring.partitions)
 
 
 def _check_range(host: Host, what: str, count: int, limit: int) -> None:
     if count > limit:
         raise InvariantBrokenError(
             "bounds",
-            f"{host.name} has {count} {what}, and at most {limit} may be",
+            f"{host.name} has {count} {what}, which exceeds the limit of {limit}",
             "limit-exceeded",
         )
 
@@ -407,8 +409,8 @@ class DeletionInvariant(Invariant):
             return
         raise InvariantBrokenError(
             "deletion",
-            f"{host.name} drops {text_of(key)} of partition {partition} while no other disk has all "
-            "of it",
+            f"{host.name} deleted {text_of(key)} in partition {partition}, but no other "
+            "disk has all its versions",
             "last-copy-dropped",
         )
 
@@ -454,8 +456,8 @@ class DotInvariant(Invariant):
             a, b = _describe_sibling(before), _describe_sibling(sibling)
             raise InvariantBrokenError(
                 "dots",
-                f"{host.name} stores {b} under {sibling.actor}:{sibling.counter} of "
-                f"{text_of(key)}, which already stood for {a}: one of them will be taken as seen",
+                f"{host.name} stored {b} with the dot {sibling.actor}:{sibling.counter} of "
+                f"{text_of(key)}, which already identifies {a}",
                 "dot-reused",
             )
 
@@ -550,9 +552,9 @@ class TypedValueInvariant(Invariant):
         if not low <= total <= high:
             raise InvariantBrokenError(
                 "exact",
-                f"{where} shows {total} in the counter {key}: {len(certain)} acknowledged "
-                f"additions make {known}, with {len(unknown)} more that may have happened it is "
-                f"from {low} to {high}",
+                f"{where} shows {total} in the counter {key}, but it must be from {low} to "
+                f"{high}: {len(certain)} acknowledged increments total {known}, and "
+                f"{len(unknown)} more have an unknown outcome",
                 "counter-out-of-range",
                 low=low,
                 high=high,
@@ -570,7 +572,7 @@ class TypedValueInvariant(Invariant):
             if op is None:
                 raise InvariantBrokenError(
                     "exact",
-                    f"{where} shows {element} in the set {key}: nobody added it",
+                    f"{where} shows {element} in the set {key}, but no client added it",
                     "unexplained-element",
                 )
             self._first_read_at.setdefault(op.number, where)
@@ -580,8 +582,8 @@ class TypedValueInvariant(Invariant):
         if not op.possible:
             raise InvariantBrokenError(
                 "exact",
-                f'addition {op.number} to the set {op.key} was answered with "not '
-                f'written", and {where} shows it',
+                f"addition {op.number} to the set {op.key} was rejected, but {where} shows "
+                "its element",
                 "rejected-write-visible",
             )
 
@@ -610,8 +612,8 @@ class TypedValueInvariant(Invariant):
                     raise InvariantBrokenError(
                         "exact",
                         f"addition {op.number} of {element} to the set {op.key} was "
-                        f"acknowledged and is gone at {where}: no removal that may have happened "
-                        f"had seen it",
+                        f"acknowledged, but the element is missing at {where} and no "
+                        "removal can have seen it",
                         "element-lost",
                     )
 
@@ -628,8 +630,8 @@ class TypedValueInvariant(Invariant):
             if acknowledged and self._may_have_seen(removal, op):
                 raise InvariantBrokenError(
                     "exact",
-                    f"{element} is back in the set {op.key} at {where}: removal "
-                    f"{removal.number}, which was acknowledged, had seen addition {op.number}",
+                    f"{element} reappeared in the set {op.key} at {where}, although the "
+                    f"acknowledged removal {removal.number} had seen addition {op.number}",
                     "element-resurrected",
                 )
 
@@ -660,7 +662,7 @@ def _typed_value(key: str, versions: Versions, expected_type: str, where: str) -
     if decoded is None and not any(s.value is not None for s in versions.siblings):
         return None
     if decoded is None or decoded[0] != expected_type:
-        kind = "values in conflict" if decoded is None else f"a {decoded[0]}"
+        kind = "conflicting values" if decoded is None else f"a {decoded[0]}"
         raise InvariantBrokenError(
             "exact",
             f"{where} shows {kind} in {key}, which was only ever used as a {expected_type}",
@@ -734,7 +736,7 @@ class FactInvariant(Invariant):
         if fact.seq != expected:
             raise InvariantBrokenError(
                 "facts",
-                f"{fact.node} numbered a fact {fact.seq} where {expected} was next",
+                f"{fact.node} emitted fact number {fact.seq}, but {expected} was expected",
                 "fact-gap",
             )
 
@@ -745,8 +747,8 @@ class FactInvariant(Invariant):
         if fact.epoch <= before:
             raise InvariantBrokenError(
                 "epochs",
-                f"{fact.node} began a life with boot epoch {fact.epoch} after one with {before}: "
-                "the two can be taken for each other",
+                f"{fact.node} started with boot epoch {fact.epoch}, which is not higher "
+                f"than its previous epoch {before}",
                 "epoch-not-rising",
             )
 
@@ -757,7 +759,7 @@ class FactInvariant(Invariant):
         if incarnation < before:
             raise InvariantBrokenError(
                 "incarnations",
-                f"{fact.node} fell from incarnation {before} to {incarnation}",
+                f"the incarnation of {fact.node} decreased from {before} to {incarnation}",
                 "incarnation-fell",
             )
 
@@ -766,8 +768,9 @@ class FactInvariant(Invariant):
         if claim.state is MemberState.DEAD and payload.via == "pushpull":
             raise InvariantBrokenError(
                 "membership",
-                f"{fact.node} took from {payload.teller}'s push/pull that {claim.name} is dead; "
-                "a whole view may be stale and is only reason to suspect",
+                f"{fact.node} marked {claim.name} as dead after a push/pull with "
+                f"{payload.teller}, but a push/pull can be stale and may only cause a "
+                "suspicion",
                 "death-from-push-pull",
             )
         key = (fact.node, fact.epoch, claim.name)
@@ -775,8 +778,8 @@ class FactInvariant(Invariant):
         if before is not None and claim.order < before:
             raise InvariantBrokenError(
                 "membership",
-                f"{fact.node} went back from {before} to {claim.order} in what it holds of "
-                f"{claim.name} (epoch, incarnation, state)",
+                f"{fact.node}'s view of {claim.name} moved backwards from {before} to "
+                f"{claim.order} (epoch, incarnation, state)",
                 "belief-went-back",
             )
         self._beliefs[key] = claim.order
@@ -784,8 +787,8 @@ class FactInvariant(Invariant):
         if own is not None and claim.incarnation > own:
             raise InvariantBrokenError(
                 "incarnations",
-                f"{fact.node} heard of incarnation {claim.incarnation} of {claim.name}, which "
-                f"itself is only at {own}: somebody else raised it",
+                f"{fact.node} received incarnation {claim.incarnation} of {claim.name}, "
+                f"whose own incarnation is {own}, so another node raised it",
                 "incarnation-raised-by-peer",
             )
 
@@ -795,7 +798,8 @@ class FactInvariant(Invariant):
         if known.owners != ring.owners or known.digest != ring.digest:
             raise InvariantBrokenError(
                 "ring",
-                f"{fact.node} has other owners for the same members: {' '.join(ring.members)}",
+                f"{fact.node} computed different partition owners for the same members: "
+                f"{' '.join(ring.members)}",
                 "owners-differ",
             )
 
@@ -828,8 +832,8 @@ class HistoryInvariant(Invariant):
             if not self.judged.excused(op):
                 raise InvariantBrokenError(
                     "judged",
-                    f"write {op.number} of {op.key} was acknowledged and is lost: what is there, "
-                    f"{list(loss.found)}, does not come from anybody who had seen it",
+                    f"acknowledged write {op.number} of {op.key} was lost: none of the "
+                    f"remaining values {list(loss.found)} supersedes it",
                     "write-lost",
                 )
             self.excused += 1
@@ -866,12 +870,12 @@ class IncidentInvariant(Invariant):
         return [i for i in self.incident_log.incidents if not i.ended]
 
     def trouble(self) -> str:
-        """Describe the first incident that is still open, or return "" if all are closed."""
+        """Describe the first incident that is still open, or return "" if there is none."""
         for incident in self.open():
-            waits = [f"{s.name} waits for {s.waiting_on}" for s in incident.stages if s.open]
+            waits = [f"{s.name} is waiting for {s.waiting_on}" for s in incident.stages if s.open]
             return (
-                f"the incident of {incident.subject} ({incident.fault or 'nobody said why'}) is "
-                f"still open: {'; '.join(waits) or 'no stage is open'}"
+                f"the incident of {incident.subject} ({incident.fault or 'unknown cause'}) "
+                f"is still open: {'; '.join(waits) or 'no stage is open'}"
             )
         return ""
 
@@ -898,7 +902,7 @@ class IncidentInvariant(Invariant):
         ]
         if not incidents:
             raise InvariantBrokenError(
-                "detection", f"the crash of {subject} left no incident", "no-incident"
+                "detection", f"no incident was recorded for the crash of {subject}", "no-incident"
             )
         self.checked += 1
         dead = incidents[-1].stage("dead")
@@ -906,8 +910,8 @@ class IncidentInvariant(Invariant):
         if took > within_us:
             raise InvariantBrokenError(
                 "detection",
-                f"after the crash of {subject} it took more than {within_us / SECOND:g} s "
-                f"until every live view had it dead",
+                f"the live nodes took more than {within_us / SECOND:g} s to mark {subject} "
+                "as dead after it crashed",
                 "detection-late",
             )
 
@@ -945,12 +949,16 @@ class SurvivalInvariant(Invariant):
         if self.judged.excused(op):
             self.excused += 1
             return
-        disks = f"it was proved by {' '.join(op.proof)}"
-        disks += f", of whom only {' '.join(lost)} lost a disk" if lost else ", who lost no disk"
+        disks = f"it was persisted by {' '.join(op.proof)}"
+        disks += (
+            f", of which only {' '.join(lost)} lost a disk"
+            if lost
+            else ", none of which lost a disk"
+        )
         raise InvariantBrokenError(
             "survival",
-            f"write {op.number} of {op.key} was acknowledged and is gone at {where}: "
-            f"nobody who could have replaced it had seen it; {disks}",
+            f"acknowledged write {op.number} of {op.key} is missing at {where}, and no "
+            f"later write superseded it; {disks}",
             "write-lost",
         )
 
@@ -961,8 +969,8 @@ class SurvivalInvariant(Invariant):
                 verb = "deleted" if op.kind == "delete" else "replaced"
                 raise InvariantBrokenError(
                     "resurrection",
-                    f"{what} of {op.key} was {verb} by acknowledged write {op.number}, "
-                    f"whose client had read it, and is back at {where}",
+                    f"{what} of {op.key} reappeared at {where}, although the acknowledged "
+                    f"write {op.number} had read and {verb} it",
                     "value-resurrected",
                 )
 
@@ -1009,8 +1017,8 @@ class OwnerInvariant(Invariant):
             if known is not None and host.disk.load(partition, raw) is None:
                 raise InvariantBrokenError(
                     "readable",
-                    f"{fact.node} answers for partition {partition} and has nothing of "
-                    f"{key}, where write {known.number} was acknowledged",
+                    f"{fact.node} serves partition {partition} but lacks {key}, although "
+                    f"write {known.number} was acknowledged",
                     "owner-lacks-key",
                 )
 

@@ -87,14 +87,15 @@ class TermInvariant(Invariant):
             first = self._masters.setdefault(payload.term, (fact.node, fact.epoch))
             if first != (fact.node, fact.epoch):
                 message = (
-                    f"{fact.node} serves in term {payload.term}, in which {first[0]} has served"
+                    f"{fact.node} became master in term {payload.term}, in which {first[0]} "
+                    "was already master"
                 )
                 raise InvariantBrokenError(self.name, message, "term-shared")
         elif type(payload) is MasterChosen and payload.master:
             self.checked += 1
             own, theirs = self._founders_of(fact.node), self._founders_of(payload.master)
             if own and theirs and own != theirs:
-                message = f"{fact.node} follows {payload.master}, which has other founders"
+                message = f"{fact.node} follows {payload.master}, which has different founders"
                 raise InvariantBrokenError(self.name, message, "founders-differ")
 
     def _founders_of(self, name: NodeId) -> frozenset[str]:

@@ -88,9 +88,10 @@ class RoomsDrawn(Struct, frozen=True):
 
     def line(self) -> str:
         return (
-            f"{self.count} rooms, {self.hosts} hosts, {self.players} players, "
-            f"{self.think_us // MS} ms apart, mailboxes of {self.mailbox_max}, "
-            f"{self.claims_parallel} claims and {self.moves_parallel} moves at once"
+            f"{self.count} rooms, {self.hosts} hosts, {self.players} players, think time "
+            f"{self.think_us // MS} ms, mailbox size {self.mailbox_max}, "
+            f"{self.claims_parallel} concurrent claims, {self.moves_parallel} concurrent "
+            "moves"
         )
 
 
@@ -231,13 +232,13 @@ class WorldOptions(Struct, frozen=True):
             ("architecture majority, " if self.faults == "voters" else "")
             + f"N={self.replicas} R={self.read_quorum} W={self.write_quorum}, "
             f"{self.partitions} partitions, evicted after {self.evict_after_us / SECOND:g} s",
-            f"at most {self.hints_max} hints a member, {self.hint_batch} a batch, "
-            f"pages of {self.page_bytes} bytes",
+            f"at most {self.hints_max} hints per member, {self.hint_batch} per batch, pages "
+            f"of {self.page_bytes} bytes",
             f"{self.clients} clients on {self.keys} keys, {self.counters} counters and "
-            f"{self.sets} sets, {self.think_us / MS:g} ms apart",
-            f"latency {conditions.latency_us[0] / MS:g} to {conditions.latency_us[1] / MS:g} ms, "
-            f"loss {conditions.loss:.1%}, doubled {conditions.duplicate:.1%}, "
-            f"reordered {conditions.reorder:.1%}",
+            f"{self.sets} sets, think time {self.think_us / MS:g} ms",
+            f"latency {conditions.latency_us[0] / MS:g} to "
+            f"{conditions.latency_us[1] / MS:g} ms, loss {conditions.loss:.1%}, duplicated "
+            f"{conditions.duplicate:.1%}, reordered {conditions.reorder:.1%}",
             *([self.rooms.line()] if self.rooms.count else []),
         ]
 

@@ -93,7 +93,8 @@ class TokenInvariant:
                 if over >= token:
                     raise InvariantBrokenError(
                         "tokens",
-                        f"{fact.node} claims {room} under {token}, not above {over}",
+                        f"{fact.node} claimed {room} with token {token}, which is not "
+                        f"higher than {over}",
                         "token-not-rising",
                     )
             case SupervisorEscalated(level=2, room=room):
@@ -106,13 +107,14 @@ class TokenInvariant:
         if (token.node, token.epoch) != (fact.node, fact.epoch):
             raise InvariantBrokenError(
                 "tokens",
-                f"{fact.node} has {how} {room} under a token of another life, {token}",
+                f"{fact.node} {how} {room} with token {token}, which belongs to another "
+                "node or boot",
                 "token-of-other-epoch",
             )
         if (how, room, token) in self._announcements:
             raise InvariantBrokenError(
                 "tokens",
-                f"{fact.node} has {how} {room} under {token} for the second time",
+                f"{fact.node} {how} {room} with token {token} for the second time",
                 "token-reused",
             )
         self._announcements[how, room, token] = None
@@ -132,7 +134,7 @@ class TokenInvariant:
             if other != node:
                 raise InvariantBrokenError(
                     "tokens",
-                    f"{other} and {node} both run {room} under {process.token}",
+                    f"{other} and {node} both run {room} with token {process.token}",
                     "token-shared",
                 )
 
@@ -142,8 +144,8 @@ class TokenInvariant:
         if others:
             raise InvariantBrokenError(
                 "twins",
-                f"{fact.node} begins to serve {room} while {' '.join(others)} does, and nothing "
-                "is wrong with anybody",
+                f"{fact.node} started serving {room} while {' '.join(others)} was serving "
+                "it, although no fault was injected",
                 "room-served-twice",
             )
 
@@ -163,9 +165,9 @@ class TokenInvariant:
         if response.token < asked.before:
             raise InvariantBrokenError(
                 "fences",
-                f"{op.who} was answered by {op.key} at {response.node} under token "
-                f"{response.token}, through {asked.life[0]}, which had been answered under "
-                f"{asked.before} before it was asked",
+                f"{op.who} received a response from {op.key} on {response.node} with token "
+                f"{response.token} through {asked.life[0]}, which had already returned "
+                f"token {asked.before}",
                 "stale-token-answered",
             )
         at = (asked.life, op.key)
@@ -224,8 +226,8 @@ class RoomPlacementInvariant:
             if len(serving) > 1:
                 raise InvariantBrokenError(
                     "twins",
-                    f"{' and '.join(serving)} serve {room}, and for "
-                    f"{(self._world.now - self._calm_since) / SECOND:g} s nothing was wrong",
+                    f"{' and '.join(serving)} both serve {room} after "
+                    f"{(self._world.now - self._calm_since) / SECOND:g} s without faults",
                     "room-served-twice",
                 )
 
@@ -242,7 +244,8 @@ class RoomPlacementInvariant:
                 if load > limit:
                     raise InvariantBrokenError(
                         "bounds",
-                        f"{load} messages wait in {name} at {host.name}, of {limit}",
+                        f"{load} messages are queued for {name} on {host.name}, which "
+                        f"exceeds the limit of {limit}",
                         "limit-exceeded",
                     )
 
@@ -262,12 +265,13 @@ class RoomPlacementInvariant:
         return not self.trouble(nodes)
 
     def trouble(self, nodes: list[Node]) -> str:
-        """Describe the first room that has not settled, or return "" if all have."""
+        """Describe the first room that has not settled, or return "" if there is none."""
         open_rooms = set(self.open)
         for room in self._clients.rooms:
             processes = running(self._world, room)
             where = [
-                f"{node} ({process.status} under {process.token})" for node, process in processes
+                f"{node} ({process.status} with token {process.token})"
+                for node, process in processes
             ]
             if any(room in node.rooms.claims.open for node in nodes):
                 return f"{room} is not settled: {_describe_claims(nodes, room)}"
@@ -275,18 +279,20 @@ class RoomPlacementInvariant:
                 return f"{room} has {len(processes)} processes: {', '.join(where)}"
             if not processes:
                 if room in open_rooms:
-                    return f"{room} runs nowhere; {_describe_claims(nodes, room)}"
+                    return f"{room} is not running on any node; {_describe_claims(nodes, room)}"
                 continue
             ((host_name, process),) = processes
             if process.status != "serving":
-                return f"{room} does not serve: {where[0]}"
+                return f"{room} is not serving: {where[0]}"
             question = process.state.question
             closes = question is not None and not question.closed and question.closes_at >= 0
             if closes and ("room", room, CLOSE) not in self._world.hosts[host_name].timers:
-                return f"nothing will close question {question.number} of {room} at {host_name}"
+                return (
+                    f"question {question.number} of {room} on {host_name} has no timer to close it"
+                )
             homes = sorted({str(node.rooms.homes.home(room)) for node in nodes})
             if homes != [host_name]:
-                return f"{room} runs at {host_name}, and its home is {' or '.join(homes)}"
+                return f"{room} runs on {host_name}, but its home node is {' or '.join(homes)}"
         return ""
 
     def check_room_lists(self, nodes: list[Node], within_us: int) -> None:
@@ -300,7 +306,7 @@ class RoomPlacementInvariant:
             if self._world.now >= end:
                 raise InvariantBrokenError(
                     "names",
-                    f"{trouble}, {within_us / SECOND:g} s after all was healed",
+                    f"{trouble}, {within_us / SECOND:g} s after all faults were healed",
                     "room-not-settled",
                 )
             self._world.run(self._world.now + ROOM_LIST_RETRY_US)
@@ -316,16 +322,16 @@ class RoomPlacementInvariant:
         for name in names:
             room_list = responses.get(name)
             if not isinstance(room_list, ClusterRooms) or room_list.silent:
-                return f"{name} cannot tell all rooms"
+                return f"{name} could not list all rooms"
             rooms_by_node[name] = [
-                (row.room, f"{at} under {row.token}") for at, row in room_list.rooms
+                (row.room, f"{at} with token {row.token}") for at, row in room_list.rooms
             ]
         first = names[0]
         for name, rows in rooms_by_node.items():
             self.checked += len(rows)
             if rows != rooms_by_node[first]:
                 difference = min(set(rows) ^ set(rooms_by_node[first]))
-                return f"{first} and {name} differ about {difference[0]}: {difference[1]}"
+                return f"{first} and {name} disagree about {difference[0]}: {difference[1]}"
         listed = [room for room, _ in rooms_by_node[first]]
         for room in self.open:
             if listed.count(room) != 1:
@@ -350,7 +356,7 @@ def _describe_claims(nodes: list[Node], room: str) -> str:
         if room in node.rooms.claims.open
     ]
     known = [node.name for node in nodes if room in node.rooms.registry.known]
-    return f"{', '.join(claims) or 'nobody claims it'}, known to {' '.join(known) or 'nobody'}"
+    return f"{', '.join(claims) or 'no node claims it'}, known to {' '.join(known) or 'no node'}"
 
 
 Tally = Annotated[int, Meta(ge=0)]
@@ -406,7 +412,9 @@ class ScoreInvariant:
             player_range.most += count.most * op.points
         for player in sorted({*points, *state.scores}):
             allowed = points.get(player, AllowedRange())
-            self._check_range(room, where, f"{player} with", state.scores.get(player, 0), allowed)
+            self._check_range(
+                room, where, f"a score for {player} of", state.scores.get(player, 0), allowed
+            )
         self._check_range(room, where, "answers:", state.answers, answers)
         cheers = sum(op.wish == "cheer" and op.possible for op in operations)
         self._check_range(room, where, "cheers:", state.cheers, AllowedRange(0, cheers))
@@ -435,8 +443,8 @@ class ScoreInvariant:
         if state.players < len(acknowledged_players):
             raise InvariantBrokenError(
                 "scores",
-                f"{room.name} has {state.players} players at {where}, and {len(acknowledged_players)} were told "
-                f"that they take part: {' '.join(sorted(acknowledged_players))}",
+                f"{room.name} reports {state.players} players on {where}, but {len(acknowledged_players)} "
+                f"were acknowledged: {' '.join(sorted(acknowledged_players))}",
                 "wrong-player-count",
             )
 
@@ -446,8 +454,8 @@ class ScoreInvariant:
         if not allowed.least <= value <= allowed.most:
             raise InvariantBrokenError(
                 "scores",
-                f"{room.name} shows {what} {value} at {where}, where clients were told of "
-                f"{allowed.least}, and {allowed.most} are possible",
+                f"{room.name} reports {what} {value} on {where}, but the clients' history "
+                f"allows only {allowed.least} to {allowed.most}",
                 "score-out-of-range",
             )
 
@@ -483,7 +491,7 @@ class RoomsUnderTest:
         self.tokens.on_fact(fact)
 
     def trouble(self, nodes: list[Node]) -> str:
-        """Describe the first room that has not settled, or return "" if all have."""
+        """Describe the first room that has not settled, or return "" if there is none."""
         return self.names.trouble(nodes)
 
     def look(self, *, calm: bool) -> None:
@@ -513,7 +521,7 @@ class RoomsUnderTest:
         if not responses or not isinstance(responses[0], RoomResponse):
             raise InvariantBrokenError(
                 "names",
-                f"{node} has no answer from {room} although all is healed: {responses}",
+                f"{node} got no reply from {room} after all faults were healed: {responses}",
                 "room-unresponsive",
             )
         return responses[0].reply

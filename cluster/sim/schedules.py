@@ -189,33 +189,33 @@ _SWARM: Final = "https://github.com/bitwalker/swarm/issues/"
 REPORTED_FAILURES: Final[dict[FaultsName, ReportedFailure]] = {
     "vanish": ReportedFailure(
         (f"{_HORDE}186",),
-        "four nodes, one name: after the split had healed, the process was sometimes in nobody's "
-        "registry and under nobody's supervisor any more",
+        "with four nodes and one name, the process was sometimes missing from every "
+        "registry and supervisor after a partition healed",
         _splits,
     ),
     "multiply": ReportedFailure(
         (f"{_HORDE}207",),
-        "one process became up to eight while two of three nodes were removed: each survivor "
-        "restarted what it believed lost, under a new identity",
+        "one process became up to eight when two of three nodes were removed, because each "
+        "survivor restarted it under a new identity",
         _removals,
     ),
     "forget": ReportedFailure(
         (f"{_HORDE}161", f"{_SWARM}47"),
-        "counters went on on both sides of a split, and the one that lost its name was killed with "
-        "what it had counted; a process whose node died started elsewhere without its state, and "
-        "an old state came back with the old node",
+        "counters kept running on both sides of a partition, and the one that lost its "
+        "name was killed along with its count; a process whose node died restarted "
+        "elsewhere without its state, and stale state returned with the old node",
         _splits_with_crashes,
     ),
     "stuck": ReportedFailure(
         (f"{_SWARM}130",),
-        "when many nodes crashed and restarted, trackers stayed in `syncing` for ever, waiting for "
-        "processes of nodes that were gone",
+        "when many nodes crashed and restarted, trackers stayed in `syncing` forever, "
+        "waiting for processes on nodes that no longer existed",
         _crashes,
     ),
     "twins": ReportedFailure(
         (f"{_SWARM}86",),
-        "two nodes were disconnected, each ran the process, and when they were connected again both "
-        "kept running",
+        "two disconnected nodes each ran the process, and both copies kept running after "
+        "the nodes reconnected",
         _long_splits,
     ),
 }

@@ -148,7 +148,7 @@ class LivenessPhase:
         while description := problem():
             if world.now - start >= within_us:
                 done = list(self.took)
-                after = f"the cluster had reached {done[-1]!r}" if done else "everything was healed"
+                after = f"recovery step {done[-1]!r}" if done else "all faults were healed"
                 raise InvariantBrokenError(
                     judge, f"{within_us / SECOND:g} s after {after}: {description}", "recovery-late"
                 )
@@ -159,7 +159,11 @@ class LivenessPhase:
 
     def _pending_requests(self) -> str:
         keys, rooms = self._clients.unanswered, self._rooms.clients.unanswered
-        return f"{keys} requests and {rooms} calls of rooms have no answer" if keys or rooms else ""
+        return (
+            f"{keys} key requests and {rooms} room requests have no response"
+            if keys or rooms
+            else ""
+        )
 
     def _disagreement(self) -> str:
         if self._cluster.agreed():
@@ -167,19 +171,19 @@ class LivenessPhase:
         nodes = self._cluster.running()
         missing = set(self._cluster.expected) - {node.name for node in nodes}
         if missing:
-            return f"{' '.join(sorted(missing))} does not run"
+            return f"not running: {' '.join(sorted(missing))}"
         rows = [
             f"{node.name}: view {node.members.digest()}, ring of {len(node.placement.ring.members)}"
             for node in nodes
         ]
-        return f"there is no one view of all; {'; '.join(rows)}"
+        return f"the nodes disagree on the membership; {'; '.join(rows)}"
 
     def _missing_master(self) -> str:
-        return "" if self._cluster.one_master() else "the nodes don't follow one serving master"
+        return "" if self._cluster.one_master() else "the nodes do not all follow one active master"
 
     def _pending_transfers(self) -> str:
         filling = [
-            f"{node.name} still fills {len(node.transfers.filling)} partitions"
+            f"{node.name} is still receiving {len(node.transfers.filling)} partitions"
             for node in self._cluster.running()
             if node.transfers.filling
         ]
@@ -191,8 +195,10 @@ class LivenessPhase:
             on_disk = self._cluster.world.hosts[node.name].disk.durable.hints
             in_memory = {depth.target: depth.count for depth in node.hints.depths()}
             if in_memory or on_disk:
-                rows.append(f"{node.name} keeps {in_memory or 0}, {len(on_disk)} on disk")
-        return f"hints wait: {'; '.join(rows)}" if rows else ""
+                rows.append(
+                    f"{node.name} has {in_memory or 0} in memory and {len(on_disk)} on disk"
+                )
+        return f"hints are undelivered: {'; '.join(rows)}" if rows else ""
 
     def _divergent_keys(self) -> str:
         keys = [key.encode() for key in self._clients.log.changes]
@@ -205,7 +211,10 @@ class LivenessPhase:
             for name, v in self._cluster.copies(different[0]).items()
         ]
         first = different[0].decode("latin-1")
-        return f"{len(different)} keys differ between their owners, as {first}: {'; '.join(rows)}"
+        return (
+            f"{len(different)} keys differ between their owners, for example {first}: "
+            f"{'; '.join(rows)}"
+        )
 
     # --- final reads ---------------------------------------------------------------------------
 
@@ -226,12 +235,12 @@ class LivenessPhase:
             if not isinstance(response, ReadResponse):
                 raise InvariantBrokenError(
                     "liveness",
-                    f"{name} cannot read {key} although all is healed: {response}",
+                    f"{name} cannot read {key} after all faults were healed: {response}",
                     "key-unreadable",
                 )
             final[key] = response.versions
             for invariant in self._invariants:
-                invariant.judge_key(key, response.versions, f"the last read at {name}")
+                invariant.judge_key(key, response.versions, f"the final read on {name}")
         for invariant in self._invariants:
             invariant.judge_all(final)
         self.took["read"] = world.now - start
@@ -308,7 +317,7 @@ class Trial:
         self.faults.start_initial_nodes(node_names(options.nodes))
         if not world.until(agreed, FORMED_WITHIN_US):
             raise InvariantBrokenError(
-                "formed", f"{options.nodes} nodes did not find each other", "not-formed"
+                "formed", f"the {options.nodes} nodes did not form a cluster", "not-formed"
             )
         self.faults.schedule_episodes()
         self.clients.start()
@@ -515,7 +524,7 @@ def first_difference(
             return RunDifference(
                 (first.result.digest, second.result.digest), block * 1_000 + offset + 1, (a, b)
             )
-    explanation = "the same inputs, and other effects or another disk"
+    explanation = "the inputs are the same, but the effects or the disk contents differ"
     digests = (first.result.digest, second.result.digest)
     return RunDifference(digests, (block + 1) * 1_000, (explanation, explanation))
 

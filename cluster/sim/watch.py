@@ -337,7 +337,7 @@ def _key(index: int) -> str:
 
 # --- commands and manual faults -------------------------------------------------------------------
 
-STILL_REWINDING: Final = "the past is still being played again: wait for it"
+STILL_REWINDING: Final = "a rewind is in progress; wait until it finishes"
 """The rejection message for a fault or a step that is requested while a rewind is in progress."""
 FACTS_MAX: Final = 1_500
 """Approximate maximum number of facts per response, which keeps the simulation from outrunning the
@@ -500,21 +500,21 @@ class ManualFaults:
             raise FaultRefusedError("no link is cut", "nothing-to-undo")
         for episode in cuts:
             self._faults.end(episode.number)
-        return "mended every link"
+        return "healed all links"
 
     def _lose(self, percent: int) -> str:
         if not 0 <= percent <= LOST_PERCENT_MAX:
             raise FaultRefusedError(
-                f"between 0 and {LOST_PERCENT_MAX} % of all packets can be lost", "out-of-range"
+                f"packet loss must be between 0 and {LOST_PERCENT_MAX} %", "out-of-range"
             )
         lossy = self._end_loss()
         if not percent:
             if not lossy:
-                raise FaultRefusedError("no packet is lost on purpose", "nothing-to-undo")
-            return "no more packets are lost"
+                raise FaultRefusedError("no packet loss is being injected", "nothing-to-undo")
+            return "stopped the packet loss"
         for name in self._faults.expected:
             self._begin("loss", name, amount=percent * 10)
-        return f"{percent} % of all packets are lost"
+        return f"packet loss is now {percent} %"
 
     def _end_loss(self) -> bool:
         """End the packet loss episodes of all nodes, and return whether there were any."""
@@ -528,44 +528,46 @@ class ManualFaults:
             raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
         if not 0 <= late_ms <= DELAY_MS_MAX:
             raise FaultRefusedError(
-                f"a node is slowed down by at most {DELAY_MS_MAX // 1_000} s", "out-of-range"
+                f"the delay must be between 0 and {DELAY_MS_MAX // 1_000} s", "out-of-range"
             )
         slow = self._end(name, frozenset({"delay"}))
         if not late_ms:
             if not slow:
-                raise FaultRefusedError(f"{name} is not slowed down", "nothing-to-undo")
-            return f"{name} sends at once again"
+                raise FaultRefusedError(f"{name} has no injected delay", "nothing-to-undo")
+            return f"removed the delay of {name}"
         self._begin("delay", name, amount=late_ms * MS)
-        return f"what {name} sends leaves {late_ms:,} ms later"
+        return f"packets from {name} are now delayed by {late_ms:,} ms"
 
     def _split(self, verb: FaultOrder, names: tuple[str, ...]) -> str:
         if verb == "cut":
             if len(set(names)) != 2:
-                raise FaultRefusedError("a link has two ends: name two nodes", "invalid-link")
+                raise FaultRefusedError(
+                    "specify two different nodes to cut the link between them", "invalid-link"
+                )
             self._begin("cut", *names, amount=1)
             return f"cut the link between {names[0]} and {names[1]}"
         if len(set(names)) >= len(self._faults.expected):
             raise FaultRefusedError("a partition needs nodes on both sides", "one-sided-partition")
         self._begin("partition", *names)
-        return f"cut {' '.join(names)} off from all others"
+        return f"partitioned {' '.join(names)} from the other nodes"
 
     def _drain(self, name: str) -> str:
         def on_response(response: Response | None) -> None:
             """Ignore the response, because facts report the progress of the drain."""
 
         self._world.ask(name, DrainCommand(on=True), on_response)
-        return f"{name} gives up its places"
+        return f"{name} is moving its partitions to other nodes"
 
     def _apply_to_node(self, verb: FaultOrder, name: str) -> str:
         host = self._world.host(name)
         if verb == "start":
             if host.node is not None:
-                raise FaultRefusedError(f"{name} runs already", "already-running")
+                raise FaultRefusedError(f"{name} is already running", "already-running")
             self._end(name, HELD_DOWN)
-            return f"started {name} again"
+            return f"restarted {name}"
         if verb == "isolate":
             if self._end(name, frozenset({"isolate"})):
-                return f"mended the links of {name}"
+                return f"healed the links of {name}"
             self._begin("isolate", name)
             return f"cut the links of {name}"
         if verb == "wipe":
@@ -576,14 +578,14 @@ class ManualFaults:
             self._begin(cast("LastingFault", fault.kind), name)
             return f"{name} {fault.done}"
         if host.node is None:
-            raise FaultRefusedError(f"{name} does not run: s starts it", "not-running")
+            raise FaultRefusedError(f"{name} is not running; press s to start it", "not-running")
         if verb == "drain":
             return self._drain(name)
         if verb == "kill" or verb == "leave":
             self._begin(verb, name)
-            return f"killed {name}" if verb == "kill" else f"sent {name} away"
+            return f"killed {name}" if verb == "kill" else f"{name} is leaving the cluster"
         if self._end(name, frozenset({"pause"})):
-            return f"{name} goes on"
+            return f"resumed {name}"
         if verb == "resume":
             raise FaultRefusedError(f"{name} is not paused", "not-paused")
         self._begin("pause", name)
@@ -592,7 +594,9 @@ class ManualFaults:
     def _add(self) -> str:
         number = len(self._world.hosts) + 1
         if number > NODES_MAX:
-            raise FaultRefusedError(f"a world has at most {NODES_MAX:,} nodes", "too-many-nodes")
+            raise FaultRefusedError(
+                f"a simulation cannot have more than {NODES_MAX:,} nodes", "too-many-nodes"
+            )
         while f"n{number}" in self._world.hosts:
             number += 1
         self._begin("join", f"n{number}")
@@ -605,10 +609,10 @@ class ManualFaults:
         while self._undo_stack:
             episode = self._undo_stack.pop()
             if episode.kind == "loss" and self._end_loss():
-                return "took back: loss"
+                return "undid: loss"
             if self._faults.end(episode.number):
-                return f"took back: {episode.kind} {episode.subject}"
-        raise FaultRefusedError("nothing to take back", "nothing-to-undo")
+                return f"undid: {episode.kind} {episode.subject}"
+        raise FaultRefusedError("nothing to undo", "nothing-to-undo")
 
     def _begin(self, kind: LastingFault, name: str, *peers: str, amount: int = 0) -> None:
         self._last_number += 1
@@ -880,7 +884,7 @@ class WatchSession:
 
     @property
     def watched(self) -> WatchedWorld:
-        assert self._world is not None, "the first order is a setup"
+        assert self._world is not None, "the first command must be a Setup"
         return self._world
 
     def answer(self, order: WatchOrder) -> WatchAnswer:
@@ -939,5 +943,5 @@ class WatchSession:
 
 def _parse_number(text: str) -> int:
     if not text.isdecimal():
-        raise FaultRefusedError(f"{text!r} is no whole number", "not-a-number")
+        raise FaultRefusedError(f"{text!r} is not a whole number", "not-a-number")
     return int(text)

@@ -271,7 +271,7 @@ class World:
     def start(self, name: str, seeds: tuple[str, ...] = (), *, restored: bool = False) -> None:
         """Start a node with its host's existing disk. `restored` corresponds to `--restored`."""
         host = self.host(name)
-        assert host.node is None, f"{name} runs already"
+        assert host.node is None, f"{name} is already running"
         host.boots += 1
         host.clock.boot(self.now)
         host.timers.clear()
@@ -336,7 +336,7 @@ class World:
     def wipe(self, name: str) -> None:
         """Replace the disk of a stopped node with an empty one."""
         host = self.host(name)
-        assert host.node is None, f"{name} runs on that disk"
+        assert host.node is None, f"{name} is still running on that disk"
         host.disk = Disk()
 
     def pause(self, name: str) -> None:

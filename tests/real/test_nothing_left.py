@@ -131,7 +131,7 @@ def test_a_second_owner_of_a_disk_is_refused_in_one_sentence(tmp_path: Path) -> 
         assert refused.returncode == 1
         assert refused.stdout == ""
         owner = (Path(data) / "n1" / "lock").read_text()
-        assert f" {owner};" in refused.stderr
+        assert f" {owner}." in refused.stderr
         assert len(refused.stderr.splitlines()) == 1
         # Nothing was started on the disks that were free.
         disks = sorted(path.name for path in Path(data).iterdir() if path.is_dir())

@@ -481,7 +481,7 @@ def test_a_directory_in_use_is_refused_and_says_by_whom(tmp_path: Path) -> None:
     store = Store(tmp_path, "n1", "test", 64)
     with raises_kind(StoreError, "directory-in-use", os.getpid()):
         Store(tmp_path, "n1", "test", 64)
-    assert f" {os.getpid()};" in describe_lock_conflict(tmp_path)
+    assert f" {os.getpid()}." in describe_lock_conflict(tmp_path)
     store.close()
     assert describe_lock_conflict(tmp_path) == describe_lock_conflict(tmp_path / "new") == ""
 
@@ -638,7 +638,7 @@ def test_a_directory_of_an_older_format_is_refused_with_a_sentence(tmp_path: Pat
     Store(tmp_path, "n1", "test", 64).close()
     identity = tmp_path / "node.json"
     identity.write_bytes(identity.read_bytes().replace(b'"format":2', b'"format":1'))
-    with raises_kind(StoreError, "other-format", " 1,", " 2;"):
+    with raises_kind(StoreError, "other-format", " 1,", " 2."):
         Store(tmp_path, "n1", "test", 64)
 
 

@@ -130,7 +130,7 @@ def test_a_second_process_in_the_same_directory_is_refused_by_name(tmp_path: Pat
         done = subprocess.run(command(tmp_path, "--json-errors"), capture_output=True, check=False)
         assert done.returncode == 1
         assert json.loads(done.stdout)["error"] == "directory-in-use"
-        assert f" {first.pid};" in done.stderr.decode()
+        assert f" {first.pid}." in done.stderr.decode()
 
 
 @pytest.mark.slow

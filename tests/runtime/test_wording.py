@@ -74,7 +74,7 @@ def store_messages(path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]
     for number in (errno.ENOSPC, errno.EACCES, errno.ENOTDIR, errno.EIO):
         yield explain_os_error(path, OSError(number, "REASON"))
     store = Store(path, "n1", "test", 64)
-    yield rejection().replace(f" {os.getpid()};", " PID;")
+    yield rejection().replace(f" {os.getpid()}.", " PID.")
     monkeypatch.setattr(Store, "_has_space", lambda _store: False)
     yield store._describe_commit_error(OSError())
     moved = path.rename(path.with_name("moved"))

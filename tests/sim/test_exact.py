@@ -216,10 +216,10 @@ def test_wording_of_violations() -> None:
     added.outcome = "failed"
     messages.append(finds(lambda: story.holds(element), "rejected-write-visible"))
     assert messages == [
-        "n3 shows 7 in the counter c0: 1 acknowledged additions make 5, with 0 more that may have happened it is from 5 to 5",
+        "n3 shows 7 in the counter c0, but it must be from 5 to 5: 1 acknowledged increments total 5, and 0 more have an unknown outcome",
         "n3 shows a set in c0, which was only ever used as a counter",
-        f"addition 2 of {element} to the set s1 was acknowledged and is gone at n3: no removal that may have happened had seen it",
-        "n3 shows w9 in the set s1: nobody added it",
-        f"{element} is back in the set s1 at n3: removal 3, which was acknowledged, had seen addition 2",
-        'addition 2 to the set s1 was answered with "not written", and n3 shows it',
+        f"addition 2 of {element} to the set s1 was acknowledged, but the element is missing at n3 and no removal can have seen it",
+        "n3 shows w9 in the set s1, but no client added it",
+        f"{element} reappeared in the set s1 at n3, although the acknowledged removal 3 had seen addition 2",
+        "addition 2 to the set s1 was rejected, but n3 shows its element",
     ]

@@ -415,12 +415,12 @@ def test_an_owner_that_answers_for_what_it_does_not_have_is_found() -> None:
 @pytest.mark.parametrize(
     ("scenario", "phrase"),
     [
-        (reuse_a_dot, "w2 under n1.1.1:1"),
-        (acknowledge_too_early, "1 (n1) of 2 disks"),
-        (lose_a_write_at_one_node, "is gone at n3"),
-        (lose_a_write_from_the_history, "is lost"),
-        (show_an_unwritten_value, "nobody wrote it"),
-        (serve_a_missing_key, "has nothing of r1"),
+        (reuse_a_dot, "w2 with the dot n1.1.1:1"),
+        (acknowledge_too_early, "1 (n1) of the required 2 disks"),
+        (lose_a_write_at_one_node, "is missing at n3"),
+        (lose_a_write_from_the_history, "was lost"),
+        (show_an_unwritten_value, "'junk' was found in 'r1'"),
+        (serve_a_missing_key, "but lacks r1"),
     ],
 )
 def test_wording_of_violations(scenario: Callable[[], InvariantBrokenError], phrase: str) -> None:

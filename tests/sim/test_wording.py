@@ -12,23 +12,23 @@ from cluster.sim.world import START, World
 pytestmark = pytest.mark.wording
 
 RESPONSES = [
-    (ManualFault("undo"), "nothing to take back"),
+    (ManualFault("undo"), "nothing to undo"),
     (ManualFault("kill", "n2"), "killed n2"),
-    (ManualFault("start", "n2"), "started n2 again"),
+    (ManualFault("start", "n2"), "restarted n2"),
     (ManualFault("cut", "n1,n2"), "cut the link between n1 and n2"),
     (ManualFault("partition", "n1,n9"), "there is no node 'n9'"),
     (ManualFault("partition", "n1,n2,n3"), "a partition needs nodes on both sides"),
-    (ManualFault("heal"), "mended every link"),
+    (ManualFault("heal"), "healed all links"),
     (ManualFault("heal"), "no link is cut"),
-    (ManualFault("lose", "20"), "20 % of all packets are lost"),
-    (ManualFault("undo"), "took back: loss"),
-    (ManualFault("lose", "0"), "no packet is lost on purpose"),
-    (ManualFault("lose", "91"), "between 0 and 90 % of all packets can be lost"),
-    (ManualFault("lose", "half"), "'half' is no whole number"),
+    (ManualFault("lose", "20"), "packet loss is now 20 %"),
+    (ManualFault("undo"), "undid: loss"),
+    (ManualFault("lose", "0"), "no packet loss is being injected"),
+    (ManualFault("lose", "91"), "packet loss must be between 0 and 90 %"),
+    (ManualFault("lose", "half"), "'half' is not a whole number"),
     (ManualFault("add"), "added n4"),
-    (ManualFault("leave", "n3"), "sent n3 away"),
+    (ManualFault("leave", "n3"), "n3 is leaving the cluster"),
     (Rewind(START + SECOND), ""),
-    (ManualFault("add"), "the past is still being played again: wait for it"),
+    (ManualFault("add"), "a rewind is in progress; wait until it finishes"),
 ]
 """Commands for one session, in order, and the text of each response."""
 
@@ -43,5 +43,5 @@ def test_wording_of_manual_faults() -> None:
 
 def test_wording_of_a_timeout() -> None:
     cluster = SimulatedCluster(World(1, DEMO), [])
-    with pytest.raises(NotReachedError, match="not within 2 s: n3 is back"):
+    with pytest.raises(NotReachedError, match="timed out after 2 s: n3 is back"):
         cluster.wait(lambda: False, 2 * SECOND, "n3 is back")
