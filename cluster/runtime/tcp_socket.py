@@ -17,8 +17,8 @@ from contextlib import suppress
 from typing import Final, Literal, NamedTuple
 
 _SOCKET_GONE: Final = (OSError, ValueError)
-KEEPALIVE: Final = {"TCP_KEEPIDLE": 3, "TCP_KEEPALIVE": 3, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 4}
-"""Socket options with which the kernel closes an idle connection 7 seconds after the last packet from the
+KEEPALIVE: Final = {"TCP_KEEPIDLE": 2, "TCP_KEEPALIVE": 2, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 3}
+"""Socket options with which the kernel closes an idle connection 5 seconds after the last packet from the
 peer. `TCP_KEEPALIVE` is the name of `TCP_KEEPIDLE` on macOS."""
 _TCP_INFO: Final = struct.Struct("=2xB13xI")
 """`tcpi_retransmits` and `tcpi_snd_mss` of Linux's `struct tcp_info`."""

@@ -701,7 +701,7 @@ may then still be unread.
 """
 DIAL_LOST_US: Final = 200_000
 """Duration after which a connection attempt has probably lost its SYN packet."""
-CHECK_AGAIN_US: Final = SECOND
+CHECK_AGAIN_US: Final = 500_000
 """Pause after a failed dial before the next dial that only checks whether TCP passes."""
 LARGE_BYTES: Final = 536
 """Segment size in bytes that every IPv4 path carries (RFC 9293, 3.7.1)."""

@@ -7,6 +7,8 @@ import pytest
 from cluster.config import SECOND
 from cluster.membership.members import Address, NodeId
 from cluster.runtime.reachability import Reachability
+from cluster.runtime.tcp_socket import KEEPALIVE
+from cluster.runtime.transport import CHECK_AGAIN_US, DIAL_AGAIN_US, DIAL_TIMEOUT_S
 
 PEER, ADDRESS = NodeId("n2"), Address("127.0.0.1:7400")
 
@@ -66,3 +68,16 @@ def test_problem_needs_a_contrast_between_two_kinds_of_traffic(
     events: str, kinds: list[str]
 ) -> None:
     assert replay(events) == kinds
+
+
+def test_timeouts_report_dropped_tcp_on_an_idle_link_within_ten_seconds() -> None:
+    peer, paths = NodeId("n2"), Reachability()
+    paths.probe_sent(peer, Address("127.0.0.1:7402"))
+    now = (
+        KEEPALIVE["TCP_KEEPIDLE"] + KEEPALIVE["TCP_KEEPINTVL"] * KEEPALIVE["TCP_KEEPCNT"]
+    ) * SECOND
+    while (now := now + int(DIAL_TIMEOUT_S * SECOND)) <= 10 * SECOND:
+        paths.datagram_received(peer)
+        paths.tcp_failed(peer, "timeout", now)
+        now += DIAL_AGAIN_US + CHECK_AGAIN_US
+    assert [problem.kind for problem in paths.problems(10 * SECOND)] == ["tcp-blocked"]
