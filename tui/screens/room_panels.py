@@ -16,7 +16,7 @@ from tui.screens.chrome import fit
 from tui.screens.parts import TONE_ROLE, keeps
 from tui.screens.wrapping import wrap
 from tui.status.agreement import agreement
-from tui.status.rooms import check_rooms, counting, home_of, moving_now, runs
+from tui.status.rooms import check_rooms, counting, home_of, is_recovering, moving_now, runs
 from tui.view.format import counted, duration, joined, latency, listed, size
 from tui.view.model import Memo, RoomPlace, RoomsRecovery, RoomView
 
@@ -236,7 +236,8 @@ def _recovery(scene: Scene, recovery: RoomsRecovery, width: int) -> StyledText:
     elif recovery.basis == "believed dead":
         line.append((f" declared dead: {restarted:,} of {rooms} restarted", "muted"))
     else:
-        line.append((f"'s {rooms}: {restarted:,} restarted", "muted" if recovery.ended else "warn"))
+        role = "warn" if is_recovering(scene.view, scene.now, recovery) else "muted"
+        line.append((f"'s {rooms}: {restarted:,} restarted", role))
     nodes = list(recovery.nodes)
     where = f" on {joined(nodes) if len(nodes) <= 2 else listed(nodes, 2)}" if restarted else ""
     # The lanes also show the new nodes, so the list is omitted instead of being truncated.
