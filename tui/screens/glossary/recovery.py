@@ -18,7 +18,7 @@ _LOGS: Final[tuple[ScreenName, ...]] = ("home", "events", "node", "recovery", "r
 """Screens that show lines of the event log."""
 
 ENTRIES: Final = (
-    E(("Recovery", "stage", "stages", "Stages", "on one time axis", "idle", "Outcome", "How recovery works"),
+    E(("Recovery", "stage", "stages", "Stages", "on one time axis", "idle", "Outcome", "How recovery works", "run independently"),
       "A failure passes through stages, from the first missed probe until all nodes agree. Stages can overlap.",
       incidents_now, screens=_RECOVERY),
     E(("Silent", "went silent"), "The node has stopped responding, but no node suspects it yet.",
