@@ -211,7 +211,7 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
     if len(side) < 2 or not others:
         return stage
 
-    def declarations() -> dict[NodeId, int]:
+    def logged_declarations() -> dict[NodeId, int]:
         return {
             line.node: line.at
             for line in reversed(view.events)
@@ -220,9 +220,10 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
             and stage.began <= line.at <= (stage.ended or line.at)
         }
 
-    declared = _DECLARED.get(
-        view.events, (incident.subject, stage.began, stage.ended), declarations
-    )
+    declared = dict(incident.declarations)
+    if not all(name in declared for name in others):  # Earlier releases recorded no declarations.
+        period = incident.subject, stage.began, stage.ended
+        declared = _DECLARED.get(view.events, period, logged_declarations) | declared
     if not all(name in declared for name in others):
         opinions = view.casebook.lives.observers(incident.subject)
         if not all(n in opinions and DEAD <= opinions[n].state <= REMOVED for n in others):
@@ -237,7 +238,7 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
 def is_untimed(stage: IncidentStage) -> bool:
     """Return whether the stage Dead has finished in a split, at a time that is no longer known.
 
-    The event log is bounded, and a node's opinion loses that time when it removes the subject.
+    In a recording of an earlier release, only the bounded event log keeps that time after the subject's removal.
     """
     return stage.name == "dead" and 0 < stage.began == stage.ended and not stage.witness
 

@@ -132,8 +132,11 @@ def test_dead_ends_in_a_split_when_the_other_side_has_declared_it() -> None:
     assert dead in stages_of(without_log, incident)
 
 
-def test_dead_stays_finished_without_a_time_late_in_a_split() -> None:
+def test_dead_keeps_its_time_after_the_event_log_has_turned_over() -> None:
     scene = scene_at(split_story()[-1].at, split_story)
+    measured = stages_of(scene, shown_incident(scene))[2]
+    assert measured.name == "dead"
+    assert measured.ended > measured.began
     removals = [
         replace(fact, at=scene.now, seq=fact.seq + 10_000, payload=replace(change, claim=claim))
         for fact in split_story()
@@ -142,7 +145,11 @@ def test_dead_stays_finished_without_a_time_late_in_a_split() -> None:
         and (claim := replace(change.claim, state=MemberState.REMOVED))
     ]
     late = replace(scene, view=replace(fold(scene.view, removals), events=()))
-    _, names, figures, *_ = panel(late)
+    assert stages_of(late, shown_incident(late))[2] == measured
+
+    # A recording of an earlier release has no time, but the stage stays finished.
+    unrecorded = tuple(replace(each, declarations=()) for each in late.view.incidents)
+    _, names, figures, *_ = panel(replace(late, view=replace(late.view, incidents=unrecorded)))
     column = names.index("✓ Dead")
     assert not re.search(r"\d", figures[column : column + len("✓ Dead")])
 
