@@ -1,7 +1,7 @@
-"""One member of an etcd cluster: what it is asked over its JSON gateway, and what it answered last.
+"""A client for the JSON gateway of one etcd member, which keeps the member's latest responses.
 
-`ALLOWED` is all that is ever asked. `maintenance/alarm` is not in it: even to list alarms goes through the log as a
-write does, and the status has them.
+The client requests only the paths in `ALLOWED`. It doesn't use `maintenance/alarm`, because even
+listing alarms goes through the Raft log. The status response contains the alarms.
 """
 
 from __future__ import annotations
@@ -39,37 +39,44 @@ if TYPE_CHECKING:
 
 
 NO_PATH: Final = "no such path"  # verbatim
-"""So our own nodes answer."""
+"""The error with which a masterless node responds to etcd's paths."""
 STATUS: Final = "/v3/maintenance/status"
 MEMBERS: Final = "/v3/cluster/member/list"
 LOGIN: Final = "/v3/auth/authenticate"
 METRICS: Final = "/metrics"
 RANGE: Final = "/v3/kv/range"
 ALLOWED: Final = frozenset({STATUS, MEMBERS, LOGIN, METRICS, RANGE})
-"""Every path that is ever asked: none of them changes a key or a setting."""
+"""All paths that the client may request. None of them changes a key or a setting."""
 ANSWER_MAX: Final = 4 * 1_048_576
-"""Bytes of one answer; metrics have some 200 kB."""
+"""Maximum size of a response, in bytes. The metrics take about 200 kB."""
 MEASURED_S: Final = 1.0
-"""How often the list of members and the metrics are asked for while all is well."""
+"""Seconds between requests for the member list and the metrics of a healthy member."""
 WITHIN_S: Final = 1.5
-"""For one answer; a member that takes longer is silent."""
+"""Timeout of one request, in seconds."""
 FIRST_S: Final = 5.0
-"""For the first answer of a member, with a connection before it."""
+"""Timeout of the first request to a member, including the connection."""
 CONNECTS_S: Final = 3.0
-"""For that connection alone; who takes it and says nothing is paused or stuck."""
+"""Timeout for connecting. A member that accepts the connection but doesn't respond is paused or
+hung.
+"""
 WAITED_S: Final = 0.75
-"""A member whose answer is overdue for so long is silent already."""
+"""Seconds after which a member with a pending request counts as silent."""
 LATE_S: Final = 4.0
-"""The same, and for the answer itself, of a member whose answers were late lately: it is slow, and not paused."""
+"""Replaces `WAITED_S` and the request timeout for a member that recently responded late, so that a
+slow member isn't reported as paused.
+"""
 LATELY_S: Final = 15.0
 COUNTED: Final = b'{"key":"AA==","count_only":true}'
-"""A read that needs a majority, as clients' reads do, and tells only whether there is a key of one zero byte."""
+"""A linearizable read, which needs a quorum. It only counts the keys that consist of one zero byte.
+"""
 READ_S: Final = 5.0
-"""etcdctl waits no longer for an answer either."""
+"""Timeout of that read, which is also the default timeout of etcdctl."""
 SLOW_S: Final = 0.5
-"""A read that takes longer is slow: most take a few milliseconds."""
+"""Seconds above which a read counts as slow. Most reads take a few milliseconds."""
 SETTLES_US: Final = 1_000_000
-"""How long after we came it may turn out that a member has died."""
+"""How long a finding must last before it is reported, so that a member's death can be detected
+first.
+"""
 
 
 EtcdErrorCode = Literal[
@@ -90,36 +97,40 @@ class EtcdError(PollError):
 
 
 class Access:
-    """The way to speak to members: over TLS or not, and as which user. One token is good at all of them."""
+    """The TLS settings, the credentials and the HTTP session for all members. One token is valid on
+    every member.
+    """
 
     def __init__(self, user: str, password: str, tls: ssl.SSLContext | None) -> None:
         self.scheme = "https" if tls is not None else "http"
         self._user, self._password, self._tls = user, password, tls
         self._token = ""
         self._session: ClientSession | None = None
-        self._turn = asyncio.Lock()
+        self._login_lock = asyncio.Lock()
 
     async def ask(self, at: Address, path: str, body: bytes | None = None) -> bytes:
-        """Raises EtcdError, and what a connection raises."""
+        """Send a request and return the body, logging in if necessary. Raises EtcdError or a
+        connection error.
+        """
         token = self._token
-        code, answer = await self._send(at, path, body, token)
-        if code != 200 and self._user and _wants_login(answer):
-            async with self._turn:
+        code, response = await self._send(at, path, body, token)
+        if code != 200 and self._user and _wants_login(response):
+            async with self._login_lock:
                 if self._token == token:
                     self._token = await self._log_in(at)
-            code, answer = await self._send(at, path, body, self._token)
+            code, response = await self._send(at, path, body, self._token)
         if code != 200:
-            raise self._refusal(at, code, answer)
-        return answer
+            raise self._refusal(at, code, response)
+        return response
 
     async def _log_in(self, at: Address) -> str:
         from msgspec.json import encode
 
         login = encode({"name": self._user, "password": self._password})
-        code, answer = await self._send(at, LOGIN, login, "")
+        code, response = await self._send(at, LOGIN, login, "")
         if code != 200:
-            raise self._refusal(at, code, answer)
-        return read(answer, Token).token
+            raise self._refusal(at, code, response)
+        return read(response, Token).token
 
     async def _send(
         self, at: Address, path: str, body: bytes | None, token: str
@@ -142,59 +153,59 @@ class Access:
             data=body,
             headers=headers,
             allow_redirects=False,
-        ) as answer:
-            said = bytearray()
-            async for part in answer.content.iter_chunked(65_536):
-                said += part
-                if len(said) > ANSWER_MAX:
+        ) as response:
+            content = bytearray()
+            async for part in response.content.iter_chunked(65_536):
+                content += part
+                if len(content) > ANSWER_MAX:
                     raise EtcdError(
                         f"the response from {at} is too large for an etcd member", "wrong-protocol"
                     )
-            return answer.status, bytes(said)
+            return response.status, bytes(content)
 
-    def _refusal(self, at: Address, code: int, answer: bytes) -> EtcdError:
-        """The reason a member does not answer what was asked, and what to do."""
+    def _refusal(self, at: Address, code: int, response: bytes) -> EtcdError:
+        """Convert an error response to an `EtcdError` with advice."""
         try:
-            refusal = read(answer, Refusal)
+            refusal = read(response, Refusal)
         except ValueError:
             refusal = Refusal()
-        said = (refusal.error or refusal.message).removeprefix("etcdserver: ")
-        if b"CommonName" in answer:
+        text = (refusal.error or refusal.message).removeprefix("etcdserver: ")
+        if b"CommonName" in response:
             detail = (
                 f"{at} rejects client certificates with a common name on this API; use a "
                 "certificate without one, and specify a user"
             )
             return EtcdError(detail, "auth", "common-name")
-        if not said or code == 404:
+        if not text or code == 404:
             detail = f"{at} responded, but not as an etcd member (HTTP {code})"
-            if said == NO_PATH:
+            if text == NO_PATH:
                 detail += "; for a masterless node, omit etcd://"
                 return EtcdError(detail, "wrong-protocol", "masterless-node")
             return EtcdError(detail, "wrong-protocol")
-        if "invalid user ID or password" in said:
+        if "invalid user ID or password" in text:
             return EtcdError(f"{at} rejected the user name or password", "auth", "wrong-password")
-        if "authentication is not enabled" in said:
+        if "authentication is not enabled" in text:
             detail = (
                 f"{at} has authentication disabled, but a user was given; omit the user (check "
                 "$ETCDCTL_USER too)"
             )
             return EtcdError(detail, "auth", "needless-user")
-        if _wants_login(answer):
+        if _wants_login(response):
             detail = (
                 f"{at} requires a user; use "
                 f"{self.scheme.replace('http', 'etcd')}://USER@HOST:PORT with --password-file FILE"
             )
             return EtcdError(detail, "auth", "user-required")
-        if "permission denied" in said:
+        if "permission denied" in text:
             detail = f"the user lacks permission on {at}; it needs the root role"
             return EtcdError(detail, "auth", "no-permission")
-        if "no leader" in said or "timed out" in said:
+        if "no leader" in text or "timed out" in text:
             detail = (
                 f"{at} cannot verify passwords now because it has no leader, and it rejects all "
                 "writes"
             )
             return EtcdError(detail, "not-ready")
-        return EtcdError(f"{at} rejected the request: {said}")
+        return EtcdError(f"{at} rejected the request: {text}")
 
     async def close(self) -> None:
         session, self._session = self._session, None
@@ -202,8 +213,8 @@ class Access:
             await session.close()
 
 
-def _wants_login(answer: bytes) -> bool:
-    return any(said in answer for said in (b"user name is empty", b"invalid auth token"))
+def _wants_login(response: bytes) -> bool:
+    return any(fragment in response for fragment in (b"user name is empty", b"invalid auth token"))
 
 
 def classify_error(at: Address, error: Exception, *, tls: bool) -> EtcdError:
@@ -220,9 +231,9 @@ def classify_error(at: Address, error: Exception, *, tls: bool) -> EtcdError:
     if isinstance(error, TimeoutError):
         return EtcdError(f"{at} {UNRESPONSIVE}", "timeout")
     if isinstance(error, ClientConnectorCertificateError):
-        why = str(error.certificate_error).rpartition("verify failed:")[2].partition(" (_")[0]
+        reason = str(error.certificate_error).rpartition("verify failed:")[2].partition(" (_")[0]
         detail = (
-            f"the TLS certificate of {at} is not trusted ({why.strip()}); specify its CA with "
+            f"the TLS certificate of {at} is not trusted ({reason.strip()}); specify its CA with "
             "?cacert=FILE"
         )
         return EtcdError(detail, "tls", "certificate")
@@ -233,8 +244,8 @@ def classify_error(at: Address, error: Exception, *, tls: bool) -> EtcdError:
         detail = f"no etcd member responds at {at} (invalid host name)"
         return EtcdError(detail, "unreachable")
     if isinstance(error, OSError) and error.errno:
-        why = os.strerror(error.errno) if error.errno > 0 else error.strerror
-        return EtcdError(f"no etcd member responds at {at} ({why})", kind_of_errno(error.errno))
+        reason = os.strerror(error.errno) if error.errno > 0 else error.strerror
+        return EtcdError(f"no etcd member responds at {at} ({reason})", kind_of_errno(error.errno))
     hint = "" if tls else "; if it requires TLS, use etcds://"
     return EtcdError(f"{at} responded, but not as an etcd member{hint}", "wrong-protocol")
 
@@ -245,46 +256,49 @@ def connection_trouble(at: Address, error: Exception, *, tls: bool) -> str:
 
 
 class EtcdMember:
-    """One member, asked at one of its addresses."""
+    """One etcd member, which is polled at one of its addresses."""
 
     def __init__(self, places: Sequence[Address], access: Access, known: int = 0) -> None:
         self.address = places[0]
         self.id = known
-        """0: it was named by its address, and has not told yet."""
+        """The member ID, or 0 if only the address is known so far."""
         self.error: EtcdError | None = None
         """The failure of the last poll, or None if it succeeded."""
         self.met = False
-        """It answered once."""
+        """Whether the member has ever responded."""
         self.starts = True
-        """It has not answered since it was last seen to have ended, or since we came."""
+        """Whether the member hasn't responded since it last exited or since polling began."""
         self.answered_at = 0
         self.retry_at = 0.0
         self.pending: asyncio.Task[None] | None = None
         self.pending_since = 0.0
         self.told = False
-        """Its status has come, though `pending` still waits for more."""
+        """Whether the status has arrived, although `pending` is still waiting for other responses.
+        """
         self._late_at = -LATELY_S
-        """When an answer last came that had been overdue."""
+        """The time at which an overdue response last arrived."""
         self.status = Status()
         self.members: list[Member] = []
         self.measured = Measured()
         self.per_s = 0.0
-        """Requests of clients."""
+        """Client requests per second."""
         self.sync_us = 0
-        """How long a write of its log took on the disk, on average of the last second."""
+        """The mean duration of a WAL fsync in the last second, in microseconds."""
         self.table: RingTable | None = None
-        """By the last leader that it knew: this one is replaced when the next is known."""
+        """The ring table for the last leader that the member knew."""
         self.reading: asyncio.Task[None] | None = None
         self._read_began = 0
         self._slow_since = 0
-        """When the first of the last reads began that were all slow; 0: the last one was not."""
+        """The start of the current series of slow reads, or 0 if the last read was fast."""
         self._slowest_us = 0
-        """Of these."""
+        """The duration of the slowest read in that series."""
         self._reads = 0
-        """That were answered and are not in `_asked_at`'s metrics yet."""
+        """Number of this client's own reads since the last metrics, which are subtracted from the
+        request rate.
+        """
         self._reads_at = 0.0
-        """No read before that: the last one was refused."""
-        self._places = places
+        """The earliest time for the next read, after a read was rejected."""
+        self._addresses = places
         self._access = access
         self._asked_at = -MEASURED_S
 
@@ -293,21 +307,24 @@ class EtcdMember:
 
     def silence(self, now: float) -> EtcdError | None:
         """Return the failure for which the member counts as silent, including an overdue reply."""
-        patience = LATE_S if now - self._late_at < LATELY_S else WAITED_S
-        waits = self.pending and not self.told and now - self.pending_since > patience
+        timeout_s = LATE_S if now - self._late_at < LATELY_S else WAITED_S
+        is_overdue = self.pending and not self.told and now - self.pending_since > timeout_s
         return self.error or (
-            EtcdError(f"{self.address} {UNRESPONSIVE}", "timeout") if waits else None
+            EtcdError(f"{self.address} {UNRESPONSIVE}", "timeout") if is_overdue else None
         )
 
     def try_elsewhere(self) -> None:
-        """Ask at the next of its addresses, if it never answered."""
+        """Switch to the member's next address, if the member has never responded."""
         if not self.met:
-            self.address = self._places[(self._places.index(self.address) + 1) % len(self._places)]
+            self.address = self._addresses[
+                (self._addresses.index(self.address) + 1) % len(self._addresses)
+            ]
 
     async def ask(self, *, whole: bool) -> None:
-        """Bring all of this up to date; `whole`: what is asked for once a second too. Raises EtcdError.
+        """Poll the member. With `whole`, also fetch the member list and the metrics now. Raises
+        EtcdError.
 
-        Who tells its status answers, though the rest may not come.
+        A member that returns its status counts as responsive, even if the other requests time out.
         """
         now, at, ask = asyncio.get_running_loop().time(), self.address, self._access.ask
         self.told = False
@@ -325,7 +342,7 @@ class EtcdMember:
             if whole or now - self._asked_at >= MEASURED_S:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(WITHIN_S if self.members else FIRST_S):
-                        if not status.is_learner:  # they are not allowed to tell
+                        if not status.is_learner:  # A learner rejects this request.
                             self.members = read(await ask(at, MEMBERS, b"{}"), MemberList).members
                 with suppress(TimeoutError):
                     async with asyncio.timeout(WITHIN_S):
@@ -340,7 +357,7 @@ class EtcdMember:
             raise classify_error(at, error, tls=tls) from None
 
     async def try_read(self) -> None:
-        """Read as clients do, for how long it takes."""
+        """Make one linearizable read and record how long it takes."""
         began, refused = clock.now(), False
         self._read_began = began
         try:
@@ -349,7 +366,7 @@ class EtcdMember:
             self._reads += 1
         except TimeoutError:
             pass
-        except Exception as error:  # of a lost connection the status tells
+        except Exception as error:  # The status request reports a lost connection.
             refused = isinstance(error, EtcdError)
         took = clock.now() - began
         if took >= SLOW_S * 1e6:
@@ -357,35 +374,35 @@ class EtcdMember:
             self._slowest_us = max(self._slowest_us, took)
         else:
             self._slow_since = self._slowest_us = 0
-            if refused:  # who may not read does not ask again at once
+            if refused:  # The user may lack permission to read, so wait before retrying.
                 self._reads_at = asyncio.get_running_loop().time() + LATELY_S
         self.reading = None
 
     def slowness(self, at: int) -> tuple[int, int]:
-        """(for how long every read has been slow, how long the slowest took or takes), in microseconds."""
-        runs = at - self._read_began if self.reading is not None else 0
-        if runs < SLOW_S * 1e6:
-            runs = 0
-        since = self._slow_since or (self._read_began if runs else at)
-        return at - since, max(self._slowest_us, runs)
+        """Return how long reads have been slow, and the duration of the slowest, in microseconds."""
+        running_us = at - self._read_began if self.reading is not None else 0
+        if running_us < SLOW_S * 1e6:
+            running_us = 0
+        since = self._slow_since or (self._read_began if running_us else at)
+        return at - since, max(self._slowest_us, running_us)
 
     async def _metrics(self) -> Measured:
-        """Nothing, where they are kept from us."""
+        """Fetch the metrics, or return an empty result if they aren't accessible."""
         try:
             return measured_in((await self._access.ask(self.address, METRICS)).decode())
         except (EtcdError, ValueError):
             return Measured()
 
     def _count(self, new: Measured, now: float) -> None:
-        old, passed = self.measured.figures, max(now - self._asked_at, 0.001)
+        old, elapsed_s = self.measured.figures, max(now - self._asked_at, 0.001)
 
-        def more(name: str) -> float:
+        def increase(name: str) -> float:
             return max(0.0, new.figures.get(name, 0.0) - old.get(name, 0.0)) if old else 0.0
 
-        self.per_s = max(0.0, more(CALLS_FIGURE) - self._reads) / passed
+        self.per_s = max(0.0, increase(CALLS_FIGURE) - self._reads) / elapsed_s
         self._reads = 0
-        syncs = more(SYNC_COUNT_FIGURE)
-        self.sync_us = round(more(SYNC_SECONDS_FIGURE) / syncs * 1e6) if syncs else 0
+        syncs = increase(SYNC_COUNT_FIGURE)
+        self.sync_us = round(increase(SYNC_SECONDS_FIGURE) / syncs * 1e6) if syncs else 0
         self.measured, self._asked_at = new, now
 
     @property
@@ -394,6 +411,6 @@ class EtcdMember:
 
     @property
     def compacted(self) -> bool:
-        """It keeps no old revisions: another compaction frees nothing."""
+        """Whether no old revisions remain, so that another compaction would free nothing."""
         revision = self.measured.figures.get(REVISION_FIGURE, 0)
         return 0 < revision <= self.measured.figures.get(COMPACTED_FIGURE, 0)

@@ -18,36 +18,42 @@ class Header(Struct):
 
 
 class Status(Struct, rename="camel"):
-    """Of one member. The gateway leaves out what is 0, and writes long numbers as text."""
+    """The status of one member. The gateway omits zero values, and encodes 64-bit integers as
+    strings.
+    """
 
     header: Header = field(default_factory=Header)
     version: str = ""
     leader: int = 0
-    """0: it knows none, and so refuses every write and linearizable read."""
+    """The leader's ID, or 0 if the member knows none and so rejects all writes and linearizable
+    reads.
+    """
     raft_term: int = 0
     raft_index: int = 0
-    """What it knows to be committed."""
+    """The member's commit index."""
     raft_applied_index: int = 0
     db_size: int = 0
     db_size_in_use: int = 0
     db_size_quota: int = 0
-    """Since 3.6; before, only the metrics have it."""
+    """The storage quota. Before etcd 3.6, only the metrics contain it."""
     is_learner: bool = False
     errors: list[str] = []
 
     @property
     def alarms(self) -> dict[int, str]:
-        """NOSPACE or CORRUPT, by the member that raised it."""
-        found = (re.match(r"memberID:(\d{1,20})\s+alarm:(\w{1,20})", said) for said in self.errors)
-        return {int(each[1]): each[2] for each in found if each}
+        """The active alarms (NOSPACE or CORRUPT), by the ID of the member that raised each."""
+        matches = (
+            re.match(r"memberID:(\d{1,20})\s+alarm:(\w{1,20})", error) for error in self.errors
+        )
+        return {int(match[1]): match[2] for match in matches if match}
 
 
 class Member(Struct):
-    """One member in the list that all hold."""
+    """One entry of the cluster's member list."""
 
     id: int = field(default=0, name="ID")
     name: str = ""
-    """Empty: it was added and has never started."""
+    """The member's name. It is empty if the member was added but has never started."""
     peers: list[str] = field(default_factory=list[str], name="peerURLs")
     clients: list[str] = field(default_factory=list[str], name="clientURLs")
     learner: bool = field(default=False, name="isLearner")
@@ -62,24 +68,24 @@ class Token(Struct):
 
 
 class Refusal(Struct):
-    """The body of an answer that is none."""
+    """The body of an error response."""
 
     error: str = ""
     message: str = ""
 
 
 def read(raw: bytes, kind: type[_Answer]) -> _Answer:
-    """Raises ValueError."""
+    """Decode a JSON response as `kind`. Raises ValueError."""
     return Decoder(kind, strict=False).decode(raw)
 
 
 class Measured(NamedTuple):
-    """The figures read of a member's metrics; a member may serve none."""
+    """The metrics that were read from a member. They are empty if the member doesn't serve any."""
 
     peers: frozenset[int] | None = None
-    """With whom it is connected; None: not told."""
+    """The IDs of the member's connected peers, or None if they aren't reported."""
     figures: Mapping[str, float] = {}
-    """By name; those with several labels together."""
+    """The value of each metric, summed over its labels."""
 
 
 READ: Final = (
@@ -109,12 +115,14 @@ READ: Final = (
 
 
 def is_read(line: str) -> bool:
-    """Of thousands of lines: most count calls that nobody ever made."""
+    """Return whether a line of the metrics is needed. Most of the thousands of lines are zero
+    counters.
+    """
     return line.startswith(READ) and not line.endswith(" 0")
 
 
 def measured_in(text: str) -> Measured:
-    """Raises ValueError."""
+    """Parse metrics in the Prometheus text format. Raises ValueError."""
     from prometheus_client.parser import text_string_to_metric_families
 
     lines = filter(is_read, text.splitlines())

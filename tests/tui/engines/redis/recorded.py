@@ -105,7 +105,7 @@ class Recorded:
         async def refuses(address: str) -> bool:
             return address not in self.answers
 
-        patch.setattr(redis_node.RedisServer, "_say", answer)
+        patch.setattr(redis_node.RedisServer, "_execute", answer)
         patch.setattr(redis, "_refuses", refuses)
         patch.setattr(clock, "now", lambda: self.at)
         patch.setattr(redis_node, "INFO_S", 0)  # the loop's clock is the machine's
