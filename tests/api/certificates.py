@@ -15,7 +15,7 @@ from cryptography.x509.oid import NameOID
 def certificate(
     folder: Path, ends: datetime = datetime(2100, 1, 1, tzinfo=UTC), *, rsa_key: bool = False
 ) -> tuple[Path, Path]:
-    """One for 127.0.0.1, signed by itself, and its key."""
+    """Write a self-signed certificate for 127.0.0.1 and its private key."""
     key = (
         rsa.generate_private_key(65_537, 2_048)
         if rsa_key

@@ -1,4 +1,4 @@
-"""An HTTP API over a fake node: the test says what it answers."""
+"""An HTTP API backed by a fake node whose responses the test controls."""
 
 from __future__ import annotations
 
@@ -32,10 +32,10 @@ def fact(seq: int) -> Fact:
 
 
 class FakeNode:
-    """A `ServedNode` that answers what it was told to."""
+    """A `ServedNode` that returns scripted responses."""
 
     def __init__(self, **spread: int) -> None:
-        """`spread`: fields of `SpreadConfig`."""
+        """Create the node. `spread` sets fields of `SpreadConfig`."""
         self.name = N1
         self.epoch = EPOCH
         self.config: Config = replace(DEMO, faults_allowed=True)
@@ -48,7 +48,7 @@ class FakeNode:
         self.answer: Callable[[Request], Response] = lambda _: Refusal(418, "teapot", "short")
         self.silent = False
         self.listening: list[tuple[str, int]] = []
-        """Topics that somebody ceased to listen to, and how many then still did."""
+        """The topic and the number of remaining subscribers, for each unsubscribe."""
         self.listeners = TopicListeners(
             replace(self.config.spread, **spread),
             lambda topic, count: self.listening.append((topic, count)),
@@ -101,7 +101,7 @@ class FakeNode:
 async def window(
     node: FakeNode, tokens: Tokens | None = None, tls: SSLContext | None = None
 ) -> AsyncGenerator[Address]:
-    """Its HTTP API on a free port."""
+    """Serve the node's HTTP API on a free port."""
     listener = addresses.bind_listener("127.0.0.1:0")
     address = addresses.bound_address(listener)
     opened = HttpApi(node, tokens, tls)
@@ -116,7 +116,7 @@ async def window(
 
 
 async def exchange(address: Address, sent: bytes) -> bytes:
-    """Send bytes, and read until the window hangs up."""
+    """Send bytes, and read until the server closes the connection."""
     host, _, port = address.rpartition(":")
     reader, writer = await asyncio.open_connection(host, int(port))
     writer.write(sent)
@@ -128,7 +128,7 @@ async def exchange(address: Address, sent: bytes) -> bytes:
 def http(
     method: str, path: str, body: bytes = b"", *, host: str = "127.0.0.1", **headers: str
 ) -> bytes:
-    """A request that asks to be hung up on."""
+    """Build a request with `Connection: close`."""
     connection = "close, Upgrade" if "Upgrade" in headers else "close"
     lines = [f"{method} {path} HTTP/1.1", f"Host: {host}", f"Connection: {connection}"]
     if body:
@@ -138,7 +138,7 @@ def http(
 
 
 def parse(answer: bytes) -> tuple[int, dict[str, str], bytes]:
-    """Status, headers by lower-case name, body."""
+    """Return the status, the headers by lowercase name, and the body."""
     head, _, body = answer.partition(b"\r\n\r\n")
     first, *lines = head.decode().split("\r\n")
     pairs = (line.split(": ", 1) for line in lines)

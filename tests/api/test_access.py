@@ -1,4 +1,4 @@
-"""Tokens over HTTP: what each allows, where commands find theirs; and TLS."""
+"""Tests of token scopes, token sources and TLS in the HTTP API."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def tokens(path: Path, text: str = LIST) -> Tokens:
         (f"bearer {HURT}", [200, 404, 201, 200, 200]),
     ],
 )
-async def test_a_token_allows_its_right_and_the_lesser_ones(
+async def test_token_grants_its_scope_and_all_lower_scopes(
     tmp_path: Path, shown: str, said: list[int]
 ) -> None:
     node = FakeNode()
@@ -62,7 +62,7 @@ async def test_a_token_allows_its_right_and_the_lesser_ones(
         assert [parse(await exchange(address, sent))[0] for sent in requests] == said
 
 
-async def test_a_changed_list_is_in_force_at_once_and_a_wrong_one_never(tmp_path: Path) -> None:
+async def test_token_file_is_reloaded_unless_it_is_invalid(tmp_path: Path) -> None:
     held = tokens(tmp_path / "t", f"read {READ}\n")
     sent = http("GET", "/healthz2", Authorization=f"Bearer {WRITE}")
     async with window(FakeNode(), held) as address:
@@ -85,12 +85,12 @@ async def test_a_changed_list_is_in_force_at_once_and_a_wrong_one_never(tmp_path
         ("read short\n", "token-too-short"),
     ],
 )
-def test_a_list_that_would_keep_nobody_out_is_refused(tmp_path: Path, text: str, kind: str) -> None:
+def test_insecure_token_file_is_rejected(tmp_path: Path, text: str, kind: str) -> None:
     with raises_kind(SecretError, kind):
         tokens(tmp_path / "t", text)
 
 
-def test_commands_take_their_token_from_the_environment_or_a_file(
+def test_commands_read_the_token_from_the_environment_or_a_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert http_client.token_header() == {}
@@ -101,12 +101,12 @@ def test_commands_take_their_token_from_the_environment_or_a_file(
         assert http_client.token_header() == {"Authorization": f"Bearer {token}"}
     monkeypatch.setenv("MASTERLESS_TOKEN", WRITE)
     assert http_client.read_env_token() == WRITE
-    monkeypatch.setenv("MASTERLESS_TOKEN", f"{WRITE}\r\n")  # as a container is given it
+    monkeypatch.setenv("MASTERLESS_TOKEN", f"{WRITE}\r\n")  # As passed to a container.
     assert http_client.read_env_token() == WRITE
 
 
 @pytest.mark.parametrize("typed", ["“a-token”", "a token\nX-Header: of ours"])
-def test_what_cannot_stand_in_a_header_is_no_token(
+def test_token_that_is_invalid_in_a_header_is_rejected(
     typed: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("MASTERLESS_TOKEN", typed)
@@ -115,7 +115,7 @@ def test_what_cannot_stand_in_a_header_is_no_token(
     assert typed not in str(refused.value)
 
 
-async def test_a_window_speaks_tls(tmp_path: Path) -> None:
+async def test_http_api_serves_tls(tmp_path: Path) -> None:
     chain, private = certificate(tmp_path)
     server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     server.load_cert_chain(chain, private)
@@ -133,10 +133,10 @@ async def test_a_window_speaks_tls(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("old_rsa", "new_rsa"), [(False, False), (False, True), (True, False)])
-async def test_a_window_uses_a_renewed_certificate_without_a_restart(
+async def test_renewed_certificate_is_used_without_a_restart(
     tmp_path: Path, old_rsa: bool, new_rsa: bool
 ) -> None:
-    """The key is written after the chain: until then, and with damaged files, the old pair stays in force."""
+    """The old pair stays in use until the new key is written, and if the files are damaged."""
     first, later = datetime(2030, 1, 1, tzinfo=UTC), datetime(2030, 3, 1, tzinfo=UTC)
     (tmp_path / "new").mkdir()
     files = certificate(tmp_path, first, rsa_key=old_rsa)

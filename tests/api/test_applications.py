@@ -1,4 +1,4 @@
-"""The example application of the manual works, and survives the failure of a node."""
+"""Tests of the manual's example application and of misbehaving room code, on real nodes."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def program() -> str:
 @pytest.mark.real
 @pytest.mark.slow
 @pytest.mark.xdist_group("real")
-async def test_the_shopping_list_outlives_a_node(tmp_path: Path) -> None:
+async def test_shopping_list_example_survives_a_node_failure(tmp_path: Path) -> None:
     file = tmp_path / "shop.py"
     file.write_text(program(), "utf-8")
     async with stage(3) as on:
@@ -64,7 +64,9 @@ async def test_the_shopping_list_outlives_a_node(tmp_path: Path) -> None:
 @pytest.mark.real
 @pytest.mark.slow
 @pytest.mark.xdist_group("real")
-async def test_a_room_that_prints_much_or_never_ends_holds_up_no_node(tmp_path: Path) -> None:
+async def test_room_that_prints_a_lot_or_loops_forever_does_not_block_the_node(
+    tmp_path: Path,
+) -> None:
     file = tmp_path / "loud.py"
     file.write_text(
         "from cluster.rooms.json_room import JsonRoom\n"

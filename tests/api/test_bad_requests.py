@@ -1,4 +1,4 @@
-"""Whatever is asked, however badly: a 4xx with one JSON shape, and the window goes on."""
+"""Tests that invalid requests get a uniform JSON error and do not stop the HTTP server."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ BAD: list[tuple[str, bytes, int]] = [
     ("no parameter", http("GET", "/kv/a?r"), 400),
     ("parameter on health", http("GET", "/healthz?x=1"), 400),
     ("bad context", http("PUT", "/kv/a", b"x", X_Masterless_Context="!!"), 400),
-    # An actor without a name once made a fully acknowledged value unreadable.
+    # An actor without a name would make an acknowledged value unreadable.
     ("context of nobody", http("PUT", "/kv/a", b"x", X_Masterless_Context="gaAB"), 400),
     ("context of junk", http("PUT", "/kv/a", b"x", X_Masterless_Context="AAAA"), 400),
     (
@@ -160,7 +160,7 @@ BAD: list[tuple[str, bytes, int]] = [
 ]
 
 
-async def test_every_bad_request_is_refused_in_one_shape(
+async def test_invalid_requests_get_a_uniform_json_error(
     monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(server_module, "LINGER_S", 0.05)
@@ -181,14 +181,14 @@ async def test_every_bad_request_is_refused_in_one_shape(
 
 
 @pytest.mark.parametrize("host", ["localhost", "127.0.0.1:7500", "[::1]:7500", "LOCALHOST:1"])
-async def test_loopback_may_ask_by_any_of_its_names(host: str) -> None:
+async def test_every_loopback_host_name_is_accepted(host: str) -> None:
     async with window(FakeNode()) as address:
         sent = http("GET", "/healthz", host=host, Origin=f"http://{host}")
         status, _, body = parse(await exchange(address, sent))
         assert (status, msgspec.json.decode(body)["name"]) == (200, "n1")
 
 
-async def test_health_checks_and_proxies_may_speak_http_1_0() -> None:
+async def test_http_1_0_request_is_accepted() -> None:
     async with window(FakeNode()) as address:
         status, _, body = parse(
             await exchange(address, b"GET /healthz HTTP/1.0\r\nHost: localhost\r\n\r\n")
@@ -196,7 +196,7 @@ async def test_health_checks_and_proxies_may_speak_http_1_0() -> None:
         assert (status, msgspec.json.decode(body)["name"]) == (200, "n1")
 
 
-async def test_faults_need_permission() -> None:
+async def test_fault_injection_requires_allow_faults() -> None:
     node = FakeNode()
     node.config = replace(node.config, faults_allowed=False)
     async with window(node) as address:
@@ -207,7 +207,7 @@ async def test_faults_need_permission() -> None:
     assert node.faults == []
 
 
-async def test_orders_reach_the_node() -> None:
+async def test_commands_and_faults_reach_the_node() -> None:
     node = FakeNode()
 
     def answer(_request: Request) -> Response:
@@ -230,7 +230,7 @@ async def test_orders_reach_the_node() -> None:
     assert node.faults == [("cut", (NodeId("n2"), NodeId("n3")), "out", 0.0, 0)]
 
 
-async def test_a_defect_of_a_handler_shows_no_traceback(
+async def test_handler_exception_is_logged_and_not_sent_to_the_client(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     node = FakeNode()

@@ -1,4 +1,4 @@
-"""The binary client: pipelined, patient for so long, and honest about what it does not know."""
+"""Tests of the binary client: pipelining, timeouts and unknown outcomes."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ Say = Callable[[ClientCall], WriteResponse | ReadResponse | Refusal | None]
 
 
 class Server:
-    """A node's peer port that answers what it is told to; None: it keeps silent."""
+    """A fake peer port that sends scripted responses, or no response for None."""
 
     def __init__(self, say: Say) -> None:
         self.say = say
@@ -87,7 +87,7 @@ def fine(call: ClientCall) -> WriteResponse | ReadResponse:
     return READ if isinstance(call.request, GetRequest) else OK
 
 
-async def test_calls_share_a_connection_and_find_their_own_answers() -> None:
+async def test_pipelined_calls_share_a_connection_and_get_their_own_responses() -> None:
     async with server(lambda _call: None) as node:
         client = PeerClient(node.address)
         putting = [asyncio.ensure_future(client.put(b"%d" % i, b"v")) for i in range(3)]
@@ -106,7 +106,7 @@ async def test_calls_share_a_connection_and_find_their_own_answers() -> None:
         await client.close()
 
 
-async def test_reads_writes_and_deletes_carry_what_was_asked() -> None:
+async def test_requests_carry_their_arguments() -> None:
     async with server(fine) as node:
         client = PeerClient(node.address)
         assert await client.put(b"k", b"v", context={"a": 2}, content_type="a/b", w=3, pw=1) == OK
@@ -120,7 +120,7 @@ async def test_reads_writes_and_deletes_carry_what_was_asked() -> None:
         await client.close()
 
 
-async def test_nobody_there_is_surely_not_written() -> None:
+async def test_write_to_an_unreachable_node_is_reported_as_unreachable() -> None:
     async with server(fine) as node:
         pass
     client = PeerClient(node.address)
@@ -130,7 +130,7 @@ async def test_nobody_there_is_surely_not_written() -> None:
     await client.close()
 
 
-async def test_a_node_that_never_greets_is_hung_up_on(
+async def test_client_disconnects_from_a_node_that_sends_no_handshake(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(client_module, "CONNECT_S", 0.03)
@@ -155,7 +155,7 @@ async def test_a_node_that_never_greets_is_hung_up_on(
         await client.close()
 
 
-async def test_a_write_whose_connection_broke_may_have_been_written() -> None:
+async def test_write_on_a_broken_connection_has_an_unknown_outcome() -> None:
     async with server(lambda _call: None) as node:
         client = PeerClient(node.address)
         writing = asyncio.ensure_future(client.put(b"k", b"v"))
@@ -172,7 +172,7 @@ async def test_a_write_whose_connection_broke_may_have_been_written() -> None:
         await client.close()
 
 
-async def test_silence_ends_after_a_while_and_a_late_answer_is_dropped() -> None:
+async def test_call_times_out_and_its_late_response_is_dropped() -> None:
     async with server(lambda _call: None) as node:
         client = PeerClient(node.address, timeout_s=0.03)
         written = await client.put(b"k", b"v")
@@ -181,15 +181,13 @@ async def test_silence_ends_after_a_while_and_a_late_answer_is_dropped() -> None
         node.say = fine
         node.answer(node.writers[0], node.calls[0])
         async with asyncio.timeout(5):
-            while (
-                await client.get(b"k") != READ
-            ):  # a busy machine may take longer than its patience
+            while await client.get(b"k") != READ:  # A busy machine can exceed the timeout.
                 pass
         assert len(node.writers) == 1
         await client.close()
 
 
-async def test_answers_are_not_kept_when_their_callers_have_them() -> None:
+async def test_client_does_not_retain_delivered_responses() -> None:
     value = Sibling("a", 1, bytes(200_000), "text/plain", 0)
     async with server(lambda _call: ReadResponse(Versions({"a": 1}, (value,)), (N1,), 1)) as node:
         client = PeerClient(node.address)
@@ -205,7 +203,7 @@ async def test_answers_are_not_kept_when_their_callers_have_them() -> None:
     assert kept < 5 * 200_000
 
 
-async def test_a_node_that_talks_nonsense_is_hung_up_on() -> None:
+async def test_client_disconnects_after_an_invalid_response() -> None:
     async with server(lambda _call: None) as node:
         client = PeerClient(node.address)
         writing = asyncio.ensure_future(client.put(b"k", b"v"))
@@ -217,7 +215,7 @@ async def test_a_node_that_talks_nonsense_is_hung_up_on() -> None:
         await client.close()
 
 
-async def test_a_key_is_asked_for_at_its_owner_and_elsewhere_when_that_fails() -> None:
+async def test_ring_client_routes_to_the_owner_and_fails_over() -> None:
     ring = build_ring((N1, N2), 64, 2, 1.06)
     places = tuple(tuple(ring.members.index(o) for o in owners) for owners in ring.owners)
     table = RingTable(ring.digest, ring.members, 64, 2, places)
@@ -242,7 +240,7 @@ async def test_a_key_is_asked_for_at_its_owner_and_elsewhere_when_that_fails() -
         await client.close()
 
 
-async def test_a_room_that_did_not_answer_may_have_done_it_and_that_is_said() -> None:
+async def test_room_call_that_times_out_has_an_unknown_outcome() -> None:
     ask = RoomRequest("room-7", "call", b"{}")
     async with server(lambda _call: None) as node:
         client = PeerClient(node.address, timeout_s=0.03)

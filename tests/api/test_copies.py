@@ -1,4 +1,4 @@
-"""One node's own copy of a key, over HTTP and in the core."""
+"""Tests of reading one node's local replica of a key, over HTTP and in the core."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ async def shown(*siblings: Sibling) -> CopyShown:
     return _copy.decode(body)
 
 
-async def test_a_copy_comes_with_its_dots_and_context() -> None:
+async def test_local_replica_includes_dots_and_context() -> None:
     copy = await shown(Sibling("n1.1f.1", 3, b"red", "text/plain", 1_000),
                        Sibling("n2.1f.1", 1, None, "", 2_000))  # fmt: skip
     assert (copy.node, copy.owner) == ("n1", True)
@@ -37,7 +37,7 @@ async def test_a_copy_comes_with_its_dots_and_context() -> None:
     assert (second.kind, second.replica) == ("deleted", "n2")
 
 
-async def test_a_rooms_record_is_told_in_words() -> None:
+async def test_room_checkpoint_is_decoded() -> None:
     record = Checkpoint("quiz", "checkpoint", Token(4, NodeId("n3"), 9), b"", b"12345")
     copy = await shown(Sibling("n3.1f.1", 1, encode_checkpoint(record), CONTENT_TYPE, 1_000))
     room = copy.siblings[0].room
@@ -45,23 +45,23 @@ async def test_a_rooms_record_is_told_in_words() -> None:
     assert (room.behaviour, room.token, room.node, room.bytes) == ("quiz", 4, "n3", 5)
 
 
-async def test_a_long_value_is_cut_and_its_length_told() -> None:
+async def test_long_value_is_truncated_and_reports_its_size() -> None:
     copy = await shown(Sibling("n1.1f.1", 1, b"x" * 5_000, "text/plain", 1_000))
     assert copy.siblings[0].size == 5_000
     assert len(copy.siblings[0].value) < 400
 
 
-async def test_nothing_held_is_an_empty_copy_and_not_an_error() -> None:
+async def test_missing_key_returns_an_empty_replica() -> None:
     assert (await shown()).siblings == ()
 
 
-async def test_anything_but_one_is_refused() -> None:
+async def test_invalid_here_query_is_rejected() -> None:
     for query in ("here=0", "here=yes", "here=1&r=1", "here=1&what=2"):
         status, _, _ = await ask(FakeNode(), Refusal(500, "", ""), http("GET", f"/kv/k?{query}"))
         assert status == 400
 
 
-def test_each_node_tells_its_own_copy_and_asks_nobody() -> None:
+def test_local_read_contacts_no_other_node() -> None:
     world = World(5, seed=3)
     world.until(world.agreed, 20, "one view")
     world.run(2)
@@ -80,7 +80,7 @@ def test_each_node_tells_its_own_copy_and_asks_nobody() -> None:
     assert all(c.versions == held[0].versions for c in held)
 
 
-def test_a_copy_that_missed_a_write_is_seen_to_be_behind() -> None:
+def test_local_read_shows_a_stale_replica() -> None:
     world = World(3, seed=5)
     world.until(world.agreed, 20, "one view")
     world.run(2)

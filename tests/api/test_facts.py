@@ -1,4 +1,4 @@
-"""Facts over a WebSocket, read by somebody else's client."""
+"""Tests of the WebSocket fact feed, mostly with a third-party client."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ UPGRADE = {
 
 
 class WebSocketReader:
-    """Reads a server's frames one by one, and nothing ahead of them."""
+    """A reader that takes one WebSocket frame at a time, without reading ahead."""
 
     def __init__(self, reader: asyncio.StreamReader) -> None:
         self._reader = reader
@@ -40,7 +40,7 @@ class WebSocketReader:
 
 
 async def seqs(client: HttpApiClient, since: tuple[int, int] | None, count: int) -> list[int]:
-    """The numbers of the first so many facts."""
+    """Return the sequence numbers of the first `count` facts."""
     found: list[int] = []
     async for batch in client.facts(since):
         found += [fact.seq for fact in batch]
@@ -49,7 +49,7 @@ async def seqs(client: HttpApiClient, since: tuple[int, int] | None, count: int)
     return found
 
 
-async def test_an_observer_starts_with_a_snapshot_and_follows() -> None:
+async def test_feed_starts_with_a_snapshot_and_continues_with_new_facts() -> None:
     node = FakeNode()
     node.say(3)
     async with window(node) as address, HttpApiClient(address) as client:
@@ -59,7 +59,7 @@ async def test_an_observer_starts_with_a_snapshot_and_follows() -> None:
         assert [f.seq for f in await anext(stream)] == [4, 5]
 
 
-async def test_facts_said_together_travel_together() -> None:
+async def test_facts_emitted_together_are_batched() -> None:
     node = FakeNode()
     async with window(node) as address, HttpApiClient(address) as client:
         stream = client.facts()
@@ -71,14 +71,14 @@ async def test_facts_said_together_travel_together() -> None:
         assert [len(first), len(await anext(stream))] == [1, 30]
 
 
-async def test_an_observer_resumes_where_it_was() -> None:
+async def test_observer_resumes_from_its_last_position() -> None:
     node = FakeNode()
     node.say(10)
     async with window(node) as address, HttpApiClient(address) as client:
         assert await seqs(client, (EPOCH, 6), 4) == [7, 8, 9, 10]
 
 
-async def test_an_observer_that_comes_too_late_is_told() -> None:
+async def test_observer_that_resumes_too_late_gets_facts_lost() -> None:
     node = FakeNode()
     node.say(200)
     async with window(node) as address, HttpApiClient(address) as client:
@@ -86,14 +86,14 @@ async def test_an_observer_that_comes_too_late_is_told() -> None:
         assert (lost.payload, snapshot.seq) == (FactsLost(180), 200)
 
 
-async def test_a_slow_observer_slows_nobody_and_learns_what_it_missed() -> None:
+async def test_slow_observer_does_not_block_the_node_and_gets_facts_lost() -> None:
     node = FakeNode()
     async with window(node) as address:
         host, _, port = address.rpartition(":")
         reader, writer = await asyncio.open_connection(host, int(port), limit=1_024)
         writer.write(http("GET", "/facts", b"", **UPGRADE))
         await reader.readuntil(b"\r\n\r\n")
-        # Nobody reads until more was said than the sockets and the log together can hold.
+        # Don't read until the facts exceed the capacity of the socket buffers and the log.
         while not node.log.begin > 60_000:
             node.say(40)
             await asyncio.sleep(0)
@@ -107,7 +107,7 @@ async def test_a_slow_observer_slows_nobody_and_learns_what_it_missed() -> None:
     assert len(seen) < node.seq
 
 
-async def test_pings_are_answered_and_a_goodbye_too() -> None:
+async def test_server_responds_to_ping_and_close_frames() -> None:
     node = FakeNode()
     async with (
         window(node) as address,
@@ -124,7 +124,7 @@ async def test_pings_are_answered_and_a_goodbye_too() -> None:
         assert socket.close_code == 1000
 
 
-async def test_the_end_of_the_node_ends_the_stream() -> None:
+async def test_node_shutdown_closes_the_feed() -> None:
     node = FakeNode()
     async with (
         window(node) as address,
@@ -142,12 +142,12 @@ async def test_the_end_of_the_node_ends_the_stream() -> None:
 @pytest.mark.parametrize(
     "frame",
     [
-        b"\x89\xfe\x01\x00" + bytes(4),  # a ping too long
-        b"\x82\xff" + (1 << 40).to_bytes(8, "big") + bytes(4),  # a message too long
-        b"\x88\x80" + bytes(4),  # a goodbye
+        b"\x89\xfe\x01\x00" + bytes(4),  # Oversized ping.
+        b"\x82\xff" + (1 << 40).to_bytes(8, "big") + bytes(4),  # Oversized message.
+        b"\x88\x80" + bytes(4),  # Close frame.
     ],
 )
-async def test_a_frame_that_breaks_the_protocol_ends_the_connection(frame: bytes) -> None:
+async def test_invalid_frame_closes_the_connection(frame: bytes) -> None:
     node = FakeNode()
     async with window(node) as address:
         answer = await exchange(address, http("GET", "/facts", b"", **UPGRADE) + frame)
@@ -155,7 +155,7 @@ async def test_a_frame_that_breaks_the_protocol_ends_the_connection(frame: bytes
         assert b"\x88\x02\x03" in answer
 
 
-async def test_observers_are_bounded_and_leave_room_when_they_go(
+async def test_observer_limit_is_enforced_and_slots_are_released(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(facts_module, "OBSERVERS_MAX", 1)
@@ -180,7 +180,7 @@ async def test_observers_are_bounded_and_leave_room_when_they_go(
             raise AssertionError("no room was left")
 
 
-async def test_observers_are_bounded_too_when_all_come_at_once(
+async def test_observer_limit_holds_for_concurrent_connections(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(facts_module, "OBSERVERS_MAX", 2)
@@ -196,7 +196,7 @@ async def test_observers_are_bounded_too_when_all_come_at_once(
         feed.cancel()
 
 
-async def test_a_snapshot_is_read_by_people_and_by_programs() -> None:
+async def test_snapshot_is_served_as_json_and_msgpack() -> None:
     node = FakeNode()
     node.answer = lambda _request: Fact(node.name, EPOCH, 5, 1, 1, FactsLost(3), basis="polled")
     async with window(node) as address:
@@ -210,7 +210,7 @@ async def test_a_snapshot_is_read_by_people_and_by_programs() -> None:
         assert msgspec.msgpack.decode(body, type=Fact).payload == FactsLost(3)
 
 
-async def test_the_record_is_read_by_people_and_by_programs() -> None:
+async def test_record_is_served_as_json_and_msgpack() -> None:
     node = FakeNode()
     node.say(3)
     async with window(node) as address:

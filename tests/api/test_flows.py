@@ -1,4 +1,4 @@
-"""Pipelines over HTTP: declared as JSON, shown as JSON, stopped by name."""
+"""Tests of the HTTP routes that start, list and stop pipelines."""
 
 from __future__ import annotations
 
@@ -41,19 +41,19 @@ async def ask(node: FakeNode, answer: Response, sent: bytes) -> tuple[int, Any]:
     return status, msgspec.json.decode(said)
 
 
-async def test_a_post_declares_the_pipeline_that_its_json_says() -> None:
+async def test_post_declares_a_pipeline() -> None:
     node = FakeNode()
     assert await ask(node, None, http("POST", "/flows", BODY)) == (200, {"done": True})
     assert node.asked == [FlowCommand(SPEC)]
 
 
-async def test_a_delete_stops_it() -> None:
+async def test_delete_stops_a_pipeline() -> None:
     node = FakeNode()
     assert await ask(node, None, http("DELETE", "/flows/quiz")) == (200, {"done": True})
     assert node.asked == [FlowStop("quiz")]
 
 
-async def test_a_get_shows_pipelines_and_the_stages_of_this_node() -> None:
+async def test_get_lists_pipelines_and_local_stages() -> None:
     node = FakeNode()
     row = StageRow("answers", 0, "producer", 3, 5, 64, 10, 7, 1, 0, waiting=2)
     roll = KnownFlows((FlowEntry(SPEC, 17, N2, stopped=False),), (("quiz", row),))
@@ -73,7 +73,7 @@ async def test_a_get_shows_pipelines_and_the_stages_of_this_node() -> None:
     )
 
 
-async def test_a_refusal_says_why() -> None:
+async def test_rejection_includes_the_reason() -> None:
     refused = Refusal(409, "flow runs", "stop quiz first")
     status, said = await ask(FakeNode(), refused, http("POST", "/flows", BODY))
     assert (status, said) == (409, {"error": "flow runs", "detail": "stop quiz first"})
@@ -98,7 +98,7 @@ async def test_a_refusal_says_why() -> None:
         ("GET", "/flows?x=1", b"", 400),
     ],
 )
-async def test_what_makes_no_sense_is_refused_before_the_node_hears_of_it(
+async def test_invalid_request_does_not_reach_the_node(
     method: str, path: str, body: bytes, status: int
 ) -> None:
     node = FakeNode()

@@ -1,4 +1,4 @@
-"""Connections: kept open, pipelined, half closed, slow, and full of somebody's bytes."""
+"""Tests of HTTP connections: keep-alive, pipelining, timeouts and malformed input."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ async def connect(address: str) -> tuple[asyncio.StreamReader, asyncio.StreamWri
     return await asyncio.open_connection(host, int(port))
 
 
-async def test_requests_on_one_connection_are_answered_in_order() -> None:
+async def test_pipelined_requests_get_responses_in_order() -> None:
     async with window(FakeNode()) as address:
         missing = b"GET /nothing HTTP/1.1\r\nHost: localhost\r\n\r\n"
         sent = HEALTH + missing + HEALTH + http("GET", "/healthz")
@@ -33,7 +33,7 @@ async def test_requests_on_one_connection_are_answered_in_order() -> None:
         assert re.findall(rb"HTTP/1.1 (\d+)", answer) == [b"200", b"404", b"200", b"200"]
 
 
-async def test_a_request_may_arrive_byte_by_byte() -> None:
+async def test_request_can_arrive_byte_by_byte() -> None:
     async with window(FakeNode()) as address:
         reader, writer = await connect(address)
         for byte in http("GET", "/healthz"):
@@ -43,7 +43,7 @@ async def test_a_request_may_arrive_byte_by_byte() -> None:
         writer.close()
 
 
-async def test_a_client_that_waits_to_be_asked_for_its_body_is() -> None:
+async def test_expect_header_gets_100_continue() -> None:
     node = FakeNode()
     async with window(node) as address:
         reader, writer = await connect(address)
@@ -55,8 +55,8 @@ async def test_a_client_that_waits_to_be_asked_for_its_body_is() -> None:
         writer.close()
 
 
-async def test_the_refusal_of_a_long_body_can_be_read() -> None:
-    # Closing with unread bytes in the socket would reset the answer away.
+async def test_client_can_read_the_413_for_an_oversized_body() -> None:
+    # Closing a socket with unread bytes would reset it and discard the response.
     async with window(FakeNode()) as address:
         reader, writer = await connect(address)
         body = bytes(4 << 20)
@@ -65,7 +65,7 @@ async def test_the_refusal_of_a_long_body_can_be_read() -> None:
         writer.close()
 
 
-async def test_a_connection_that_says_nothing_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_idle_connection_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server_module, "IDLE_S", 0.02)
     async with window(FakeNode()) as address:
         assert await exchange(address, b"") == b""
@@ -73,7 +73,7 @@ async def test_a_connection_that_says_nothing_is_closed(monkeypatch: pytest.Monk
         assert (await exchange(address, HEALTH)).startswith(b"HTTP/1.1 200 ")
 
 
-async def test_a_body_that_never_comes_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_missing_body_times_out_with_408(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server_module, "REQUEST_S", 0.02)
     monkeypatch.setattr(server_module, "LINGER_S", 0.02)
     async with window(FakeNode()) as address:
@@ -81,7 +81,7 @@ async def test_a_body_that_never_comes_is_given_up(monkeypatch: pytest.MonkeyPat
         assert parse(answer)[0] == 408
 
 
-async def test_a_body_may_come_in_chunks() -> None:
+async def test_chunked_body_is_accepted() -> None:
     node = FakeNode()
     async with window(node) as address:
         sent = http("PUT", "/kv/a", Transfer_Encoding="chunked")
@@ -101,14 +101,14 @@ async def test_a_body_may_come_in_chunks() -> None:
         ("a+b", b"a+b"),
     ],
 )
-async def test_a_key_is_the_path_as_it_came(path: str, key: bytes) -> None:
+async def test_key_is_taken_from_the_path_without_normalization(path: str, key: bytes) -> None:
     node = FakeNode()
     async with window(node) as address:
         await exchange(address, http("GET", f"/kv/{path}?r=1"))
     assert node.asked == [GetRequest(key, 1, 0)]
 
 
-async def test_a_client_that_goes_before_its_body_is_no_defect(
+async def test_disconnect_before_the_body_logs_no_error(
     capfd: pytest.CaptureFixture[str],
 ) -> None:
     async with window(FakeNode()) as address:
@@ -120,7 +120,7 @@ async def test_a_client_that_goes_before_its_body_is_no_defect(
     assert capfd.readouterr().err == ""
 
 
-async def test_the_window_closes_at_once_whatever_is_under_way() -> None:
+async def test_server_closes_promptly_with_requests_in_flight() -> None:
     node = FakeNode()
     node.silent = True
     loop = asyncio.get_running_loop()
@@ -147,7 +147,7 @@ async def test_the_window_closes_at_once_whatever_is_under_way() -> None:
 
 
 async def _survives(sent: bytes) -> bytes:
-    """What a window answers to bytes; it must be able to answer afterwards, and nothing leaks."""
+    """Send bytes and return the response. Check that the server still works and leaks nothing."""
     strays: list[dict[str, object]] = []
     asyncio.get_running_loop().set_exception_handler(lambda _, context: strays.append(context))
     async with window(FakeNode()) as address:
@@ -163,7 +163,9 @@ async def _survives(sent: bytes) -> bytes:
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.one_of(st.binary(max_size=400), JUNK.map(lambda text: HEALTH[:-2] + text.encode())))
-def test_junk_is_refused_or_harmless(capfd: pytest.CaptureFixture[str], junk: bytes) -> None:
+def test_random_input_is_rejected_or_harmless(
+    capfd: pytest.CaptureFixture[str], junk: bytes
+) -> None:
     answer = asyncio.run(_survives(junk))
     assert not answer or answer.startswith(b"HTTP/1.")
     assert b"<html" not in answer.lower()

@@ -1,4 +1,4 @@
-"""Keys over HTTP: raw bodies, contexts that come back, siblings shown, outcomes told apart."""
+"""Tests of the key-value HTTP routes: raw bodies, contexts, siblings and write outcomes."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def read(*siblings: Sibling) -> ReadResponse:
     return ReadResponse(Versions(dict(CONTEXT) if siblings else {}, siblings), TWO, 1)
 
 
-async def test_a_put_passes_everything_on_and_says_what_was_proved() -> None:
+async def test_put_forwards_its_arguments_and_returns_the_proof() -> None:
     node = FakeNode()
     sent = http(
         "PUT",
@@ -68,14 +68,14 @@ async def test_a_put_passes_everything_on_and_says_what_was_proved() -> None:
     assert parse_context_header(headers["x-masterless-context"]) == CONTEXT
 
 
-async def test_the_first_write_of_a_key_is_201() -> None:
+async def test_first_write_of_a_key_returns_201() -> None:
     first = WriteResponse("ok", TWO, 2, {"n1.1f.1": 1}, 1)
     status, _, _ = await ask(FakeNode(), first, http("PUT", "/kv/a", b"x"))
     assert status == 201
 
 
 @pytest.mark.parametrize(("outcome", "may_land"), [("maybe written", True), ("not written", False)])
-async def test_a_quorum_not_reached_says_whether_the_write_may_still_land(
+async def test_missed_quorum_reports_whether_the_write_might_be_applied(
     outcome: str, may_land: bool
 ) -> None:
     missed = WriteResponse(outcome, (NodeId("n1"),), 1, {}, 1, "1 of 2 replicas answered")
@@ -97,7 +97,7 @@ async def test_a_quorum_not_reached_says_whether_the_write_may_still_land(
         ("DELETE", 1, True),
     ],
 )
-async def test_a_write_that_did_not_replace_everything_says_what_would(
+async def test_write_that_leaves_siblings_explains_how_to_resolve_them(
     method: str, siblings: int, has_note: bool
 ) -> None:
     answer = WriteResponse("ok", TWO, 2, CONTEXT, siblings)
@@ -107,21 +107,21 @@ async def test_a_write_that_did_not_replace_everything_says_what_would(
     assert "X-Masterless-Context" in detail if has_note else detail is None
 
 
-async def test_a_head_is_that_of_the_get() -> None:
+async def test_head_returns_the_same_headers_as_get() -> None:
     got = await ask(FakeNode(), read(live(b"hello")), http("GET", "/kv/a"))
     head = await ask(FakeNode(), read(live(b"hello")), http("HEAD", "/kv/a"))
     assert (got[2], head[2]) == (b"hello", b"")
     assert {**got[1], "date": ""} == {**head[1], "date": ""}
 
 
-async def test_a_refusal_keeps_its_status() -> None:
+async def test_rejection_keeps_its_status() -> None:
     refusal = Refusal(503, "overload", "not written: too many operations here, try again")
     status, _, body = await ask(FakeNode(), refusal, http("PUT", "/kv/a", b"x"))
     assert status == 503
     assert msgspec.json.decode(body) == {"error": refusal.error, "detail": refusal.detail}
 
 
-async def test_one_value_comes_back_raw() -> None:
+async def test_single_value_is_returned_raw() -> None:
     node = FakeNode()
     answer = read(live(b"\x00raw\xff", content_type="image/png"))
     status, headers, body = await ask(node, answer, http("GET", "/kv/a?r=2&pr=1"))
@@ -131,12 +131,12 @@ async def test_one_value_comes_back_raw() -> None:
     assert headers["x-content-type-options"] == "nosniff"
 
 
-async def test_an_empty_value_is_not_an_absent_one() -> None:
+async def test_empty_value_returns_200() -> None:
     status, _, body = await ask(FakeNode(), read(live(b"")), http("GET", "/kv/a"))
     assert (status, body) == (200, b"")
 
 
-async def test_siblings_are_all_shown_with_the_context_that_resolves_them() -> None:
+async def test_siblings_are_returned_with_the_context_that_resolves_them() -> None:
     answer = read(live(b"\xff"), live(b"b", actor="n2.1f.9"))
     status, headers, body = await ask(FakeNode(), answer, http("GET", "/kv/a"))
     said = msgspec.json.decode(body)
@@ -149,7 +149,7 @@ async def test_siblings_are_all_shown_with_the_context_that_resolves_them() -> N
 
 
 @pytest.mark.parametrize("other", [None, b"v"], ids=["a deletion", "the same value"])
-async def test_what_leaves_nothing_to_choose_is_no_sibling(other: bytes | None) -> None:
+async def test_tombstone_or_equal_value_is_not_reported_as_a_sibling(other: bytes | None) -> None:
     beside = Sibling("n2.1f.9", 1, other, "text/plain" if other else "", 2_000)
     for siblings in ((live(b"v"), beside), (beside, live(b"v"))):
         status, headers, body = await ask(FakeNode(), read(*siblings), http("GET", "/kv/a"))
@@ -157,20 +157,20 @@ async def test_what_leaves_nothing_to_choose_is_no_sibling(other: bytes | None) 
         assert parse_context_header(headers["x-masterless-context"]) == CONTEXT
 
 
-async def test_what_was_never_written_is_404() -> None:
+async def test_unknown_key_returns_404() -> None:
     status, headers, body = await ask(FakeNode(), read(), http("GET", "/kv/a"))
     assert (status, msgspec.json.decode(body)["error"]) == (404, "absent")
     assert "x-masterless-context" not in headers
 
 
-async def test_what_was_deleted_is_404_with_the_context_to_write_again() -> None:
+async def test_deleted_key_returns_404_with_its_context() -> None:
     gone = read(Sibling("n1.1f.1", 1, None, "", 5))
     status, headers, _ = await ask(FakeNode(), gone, http("GET", "/kv/a"))
     assert status == 404
     assert parse_context_header(headers["x-masterless-context"]) == CONTEXT
 
 
-async def test_a_context_that_no_write_could_follow_is_refused() -> None:
+async def test_context_with_an_out_of_range_counter_is_rejected() -> None:
     node = FakeNode()
     async with window(node) as address:
         for counter in (2**53, 0):
@@ -181,7 +181,7 @@ async def test_a_context_that_no_write_could_follow_is_refused() -> None:
     assert not node.asked
 
 
-async def test_a_delete_carries_its_context() -> None:
+async def test_delete_forwards_its_context() -> None:
     node = FakeNode()
     sent = http("DELETE", "/kv/a?w=1", X_Masterless_Context=context_header(CONTEXT))
     status, _, _ = await ask(node, OK, sent)
@@ -189,8 +189,8 @@ async def test_a_delete_carries_its_context() -> None:
     assert status == 200
 
 
-async def test_a_stored_type_cannot_write_headers() -> None:
-    # It may have come in through another door, where nobody checked it.
+async def test_stored_content_type_cannot_inject_headers() -> None:
+    # The value might have been written through another protocol that doesn't validate the type.
     evil = read(live(b"x", content_type="text/html\r\nSet-Cookie: a=b"))
     status, headers, _ = await ask(FakeNode(), evil, http("GET", "/kv/a"))
     assert status == 200
@@ -198,7 +198,7 @@ async def test_a_stored_type_cannot_write_headers() -> None:
     assert "set-cookie" not in headers
 
 
-async def test_the_longest_key_and_value_are_taken() -> None:
+async def test_maximum_key_and_value_sizes_are_accepted() -> None:
     node = FakeNode()
     status, _, _ = await ask(node, OK, http("PUT", "/kv/" + "k" * 1_024, bytes(1_048_576)))
     assert status == 200
@@ -207,7 +207,7 @@ async def test_the_longest_key_and_value_are_taken() -> None:
     assert (len(put.key), len(put.value)) == (1_024, 1_048_576)
 
 
-async def test_a_request_whose_asker_hangs_up_is_abandoned() -> None:
+async def test_request_is_cancelled_when_the_client_disconnects() -> None:
     node = FakeNode()
     node.silent = True
     async with window(node) as address:
@@ -219,7 +219,7 @@ async def test_a_request_whose_asker_hangs_up_is_abandoned() -> None:
         await soon(lambda: node.cancelled)
 
 
-async def test_a_write_that_depends_on_what_was_read_goes_to_a_majority_only() -> None:
+async def test_conditional_write_requires_the_majority_architecture() -> None:
     node = FakeNode()
     tag = f'"{context_header(CONTEXT)}"'
     got = await ask(node, read(live(b"x")), http("GET", "/kv/a"))

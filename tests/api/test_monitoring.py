@@ -1,4 +1,4 @@
-"""Monitoring routes: every metric is documented and well formed, and ready is not the same as alive."""
+"""Tests of the metrics, liveness and readiness routes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ N1, N3 = NodeId("n1"), NodeId("n3")
 
 
 def watched() -> tuple[World, FakeNode]:
-    """A cluster that has worked and lost a node, and the window of its first node."""
+    """Return a cluster that has served requests and lost a node, and a fake for its first node."""
     world = World(4)
     world.until(world.agreed, 10, "a ring")
     for i in range(40):
@@ -40,7 +40,7 @@ def watched() -> tuple[World, FakeNode]:
     return world, node
 
 
-async def test_metrics_say_what_the_node_did_and_sees() -> None:
+async def test_metrics_report_operations_and_membership() -> None:
     world, node = watched()
     async with window(node) as address:
         status, headers, body = parse(await exchange(address, http("GET", "/metrics")))
@@ -64,7 +64,7 @@ async def test_metrics_say_what_the_node_did_and_sees() -> None:
         assert {f.name for f in open_metrics(body.decode())} >= {"masterless_operations"}
 
 
-async def test_every_metric_is_in_the_manual_and_nothing_else() -> None:
+async def test_manual_lists_exactly_the_exported_metrics() -> None:
     _, node = watched()
     async with window(node) as address:
         body = parse(await exchange(address, http("GET", "/metrics")))[2].decode()
@@ -75,7 +75,7 @@ async def test_every_metric_is_in_the_manual_and_nothing_else() -> None:
     assert told == listed
 
 
-async def test_a_node_that_fills_its_partitions_is_alive_and_not_ready() -> None:
+async def test_node_that_receives_partitions_is_alive_but_not_ready() -> None:
     world = World(3)
     world.until(world.agreed, 10, "a ring")
     state = world.call("n1", SnapshotQuery())

@@ -1,4 +1,4 @@
-"""Rooms over HTTP: what is passed on, what is said back, and every way to ask badly."""
+"""Tests of the HTTP routes for rooms: forwarding, responses and invalid requests."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def ask(node: FakeNode, answer: Response, sent: bytes) -> tuple[int, dict[
         return parse(await exchange(address, sent))
 
 
-async def test_a_call_passes_the_message_on_and_gives_back_the_rooms_own_reply() -> None:
+async def test_call_forwards_the_message_and_returns_the_reply() -> None:
     node = FakeNode()
     answer = RoomResponse(b'{"players": 3}', N2, TOKEN)
     status, headers, body = await ask(node, answer, http("POST", "/rooms/room-7", JOIN))
@@ -51,14 +51,14 @@ async def test_a_call_passes_the_message_on_and_gives_back_the_rooms_own_reply()
     assert headers["x-content-type-options"] == "nosniff"
 
 
-async def test_a_reply_that_is_no_json_is_not_called_json() -> None:
+async def test_non_json_reply_is_served_as_octet_stream() -> None:
     for reply in (b"", b"\xff\x00", b"[" * 5_000, b"<html>"):
         answer = RoomResponse(reply, N2, TOKEN)
         _, headers, body = await ask(FakeNode(), answer, http("POST", "/rooms/r", JOIN))
         assert (body, headers["content-type"]) == (reply, "application/octet-stream")
 
 
-async def test_asking_twice_may_be_allowed() -> None:
+async def test_again_parameter_allows_a_retry() -> None:
     node = FakeNode()
     sent = http("POST", "/rooms/room-7?again=1&act=call", JOIN)
     await ask(node, RoomResponse(b"{}", N2), sent)
@@ -66,7 +66,7 @@ async def test_asking_twice_may_be_allowed() -> None:
 
 
 @pytest.mark.parametrize(("made", "status"), [(True, 201), (False, 200)])
-async def test_opening_says_whether_it_has_made_the_room(made: bool, status: int) -> None:
+async def test_open_reports_whether_it_created_the_room(made: bool, status: int) -> None:
     node = FakeNode()
     sent = http("POST", "/rooms/a.b~c_D?act=open&behaviour=other&keep=heir", b'{"title": "x"}')
     got = await ask(node, RoomResponse(b"", N2, TOKEN, made=made), sent)
@@ -79,7 +79,7 @@ async def test_opening_says_whether_it_has_made_the_room(made: bool, status: int
     assert said == {**where, "made": made, "revived": False}
 
 
-async def test_a_cast_is_accepted_not_done() -> None:
+async def test_cast_returns_202() -> None:
     node = FakeNode()
     sent = http("POST", "/rooms/room-7?act=cast", b'{"cheer": {"player": "ada"}}')
     status, _, body = await ask(node, RoomResponse(b"", N2, TOKEN), sent)
@@ -90,7 +90,7 @@ async def test_a_cast_is_accepted_not_done() -> None:
 
 
 @pytest.mark.parametrize("sent", [CLOSED, http("DELETE", "/rooms/room-7")])
-async def test_a_room_is_closed_by_either_way(sent: bytes) -> None:
+async def test_close_action_and_delete_both_close_a_room(sent: bytes) -> None:
     node = FakeNode()
     status, _, body = await ask(node, RoomResponse(b"", N2, TOKEN), sent)
     assert node.asked == [RoomRequest("room-7", "close")]
@@ -106,13 +106,13 @@ async def test_a_room_is_closed_by_either_way(sent: bytes) -> None:
         Refusal(404, "no such room", "nobody has opened room-7"),
     ],
 )
-async def test_a_refusal_keeps_its_status_and_its_words(refusal: Refusal) -> None:
+async def test_rejection_keeps_its_status_and_message(refusal: Refusal) -> None:
     status, _, body = await ask(FakeNode(), refusal, http("POST", "/rooms/room-7", JOIN))
     assert status == refusal.status
     assert msgspec.json.decode(body) == {"error": refusal.error, "detail": refusal.detail}
 
 
-async def test_a_percent_sign_may_spell_the_name() -> None:
+async def test_room_name_can_be_percent_encoded() -> None:
     node = FakeNode()
     await ask(node, RoomResponse(b"{}", N2), http("POST", "/rooms/%72oom%2D7", JOIN))
     assert node.asked == [RoomRequest("room-7", "call", JOIN)]
@@ -160,7 +160,7 @@ BAD: list[tuple[str, bytes, int]] = [
 
 
 @pytest.mark.parametrize(("sent", "status"), [b[1:] for b in BAD], ids=[b[0] for b in BAD])
-async def test_a_bad_request_is_refused_in_one_shape_and_reaches_no_node(
+async def test_invalid_request_gets_a_json_error_and_does_not_reach_the_node(
     sent: bytes, status: int
 ) -> None:
     node = FakeNode()
@@ -172,14 +172,14 @@ async def test_a_bad_request_is_refused_in_one_shape_and_reaches_no_node(
     assert node.asked == []
 
 
-async def test_the_longest_message_is_taken() -> None:
+async def test_maximum_message_size_is_accepted() -> None:
     node = FakeNode()
     sent = http("POST", "/rooms/r", b"x" * 16_384)
     assert (await ask(node, RoomResponse(b"{}", N2), sent))[0] == 200
 
 
 @given(st.text(alphabet="ab.%/~ 0\n2ä", max_size=70))
-def test_a_name_is_taken_whole_or_refused(name: str) -> None:
+def test_room_name_is_valid_or_rejected(name: str) -> None:
     try:
         taken = rooms.room_name(name)
     except HttpError:
@@ -191,7 +191,7 @@ def test_a_name_is_taken_whole_or_refused(name: str) -> None:
 
 @pytest.mark.slow
 @given(st.text(max_size=40), st.sampled_from(["POST", "DELETE"]), st.binary(max_size=20))
-async def test_whatever_the_query_is_the_answer_is_an_answer(
+async def test_arbitrary_query_succeeds_or_returns_400(
     query: str, method: str, body: bytes
 ) -> None:
     node = FakeNode()
@@ -206,14 +206,14 @@ async def test_whatever_the_query_is_the_answer_is_an_answer(
     assert status in ((200, 201, 202) if node.asked else (400,))
 
 
-# --- what a room tells -------------------------------------------------------------------------
+# --- Room feeds --------------------------------------------------------------------------------
 
 
 def told(payload: bytes, room: str = "room-7") -> BroadcastItem:
     return BroadcastItem(f"room/{room}", N3, 1, 5, payload, 2)
 
 
-async def test_a_feed_tells_what_the_room_publishes_wherever_it_runs() -> None:
+async def test_feed_delivers_room_events_from_any_node() -> None:
     node = FakeNode()
     async with (
         window(node) as address,
@@ -230,12 +230,12 @@ async def test_a_feed_tells_what_the_room_publishes_wherever_it_runs() -> None:
         }
         assert await heard(feed) == {"room": "room-7", "node": "n3", "base64": "/w=="}
         assert await heard(feed) == {"room": "room-7", "node": "n3", "base64": ""}
-        # The same messages, as anybody hears them who listens to the topic itself.
+        # Subscribers of the underlying topic receive the same messages.
         assert (await heard(topic))["payload"] == '{"closed": {"number": 4}}'
     await soon(lambda: sorted(node.listening) == [("room/room-7", 0), ("room/room-7", 1)])
 
 
-# --- who runs what -----------------------------------------------------------------------------
+# --- Room list ---------------------------------------------------------------------------------
 
 ROWS = (
     (N2, RoomRow("room-1", "quiz", TOKEN, "serving", 120, 2, 99)),
@@ -243,7 +243,7 @@ ROWS = (
 )
 
 
-async def test_all_rooms_are_shown_with_their_nodes_and_tokens() -> None:
+async def test_room_list_includes_nodes_and_tokens() -> None:
     node = FakeNode()
     status, _, body = await ask(
         node, ClusterRooms(ROWS, (NodeId("n4"),), (NodeId("n5"),)), http("GET", "/rooms")
@@ -283,13 +283,13 @@ async def test_all_rooms_are_shown_with_their_nodes_and_tokens() -> None:
     ]
 
 
-async def test_an_architecture_without_rooms_says_so() -> None:
+async def test_architecture_without_rooms_returns_409() -> None:
     refusal = Refusal(409, "no rooms", "rooms need nodes that merge")
     status, _, body = await ask(FakeNode(), refusal, http("GET", "/rooms"))
     assert (status, msgspec.json.decode(body)["error"]) == (409, "no rooms")
 
 
-def test_the_digest_is_of_names_nodes_and_tokens_in_any_order_and_nothing_else() -> None:
+def test_digest_depends_only_on_the_set_of_names_nodes_and_tokens() -> None:
     first, second = ROWS
     assert rooms_digest(ROWS) == rooms_digest((second, first))
     busier = (N2, msgspec.structs.replace(first[1], queue=9, bytes=1, state="starting", since=0))

@@ -1,4 +1,4 @@
-"""Topics through the window: published by POST, heard over a WebSocket."""
+"""Tests of topics over HTTP: publishing with POST and subscribing with a WebSocket."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ async def asked(address: Address, method: str, path: str, body: bytes = b"") -> 
     return status, msgspec.json.decode(said)
 
 
-async def test_each_message_is_one_frame_with_its_origin_and_its_way() -> None:
+async def test_each_message_is_one_frame_with_its_origin_and_route() -> None:
     node = FakeNode()
     async with window(node) as address, listener(address) as one, listener(address) as two:
         node.listeners.deliver(item(1), 0)
@@ -71,14 +71,14 @@ async def test_each_message_is_one_frame_with_its_origin_and_its_way() -> None:
             assert (second["encoding"], second["payload"]) == ("base64", "/wA=")
 
 
-async def test_a_topic_may_have_any_characters() -> None:
+async def test_topic_name_can_contain_any_character() -> None:
     node = FakeNode()
     async with window(node) as address, listener(address, "/topics/room%2F%C3%BCber") as socket:
         node.listeners.deliver(item(1, topic="room/über"), 0)
         assert (await heard(socket))["topic"] == "room/über"
 
 
-async def test_one_who_reads_slowly_is_told_how_many_it_missed_and_slows_nobody() -> None:
+async def test_slow_subscriber_gets_a_missed_count_and_blocks_no_other() -> None:
     node = FakeNode(listener_patience_us=0)
     async with window(node) as address:
         host, _, port = address.rpartition(":")
@@ -87,7 +87,8 @@ async def test_one_who_reads_slowly_is_told_how_many_it_missed_and_slows_nobody(
         await reader.readuntil(b"\r\n\r\n")
         async with listener(address) as quick:
             number = missed = 0
-            while not missed:  # until the sockets of the slow one are full, and its queue too
+            # Publish until the slow subscriber's socket buffers and queue are full.
+            while not missed:
                 number += 1
                 node.listeners.deliver(item(number, b"x" * 50_000), 0)
                 assert (await heard(quick))["number"] == number
@@ -98,7 +99,7 @@ async def test_one_who_reads_slowly_is_told_how_many_it_missed_and_slows_nobody(
         writer.close()
 
 
-async def test_without_a_websocket_each_message_is_a_line_until_one_hangs_up() -> None:
+async def test_plain_http_subscriber_receives_ndjson() -> None:
     node = FakeNode()
     async with (
         window(node) as address,
@@ -117,11 +118,12 @@ async def test_without_a_websocket_each_message_is_a_line_until_one_hangs_up() -
             assert head.status == 200
 
 
-async def test_who_comes_from_another_node_gets_what_this_one_keeps_and_nothing_twice() -> None:
+async def test_resuming_subscriber_gets_the_history_without_duplicates() -> None:
     node = FakeNode()
 
     def history(_request: Request) -> Response:
-        for number in (2, 0, 3):  # they come while it is asked for; one was sent apart
+        # These arrive during the history query. Number 0 is a scattered message.
+        for number in (2, 0, 3):
             node.listeners.deliver(item(number), 0)
         return TopicHistory((item(1), item(2), item(3)))
 
@@ -133,7 +135,7 @@ async def test_who_comes_from_another_node_gets_what_this_one_keeps_and_nothing_
     assert [each["number"] for each in found] == [1, 2, 3, 0, 4]
 
 
-async def test_who_hangs_up_listens_no_more() -> None:
+async def test_disconnect_unsubscribes() -> None:
     node = FakeNode()
     async with window(node) as address:
         async with listener(address) as one, listener(address):
@@ -142,7 +144,7 @@ async def test_who_hangs_up_listens_no_more() -> None:
         await soon(lambda: node.listening == [("news", 1), ("news", 0)])
 
 
-async def test_the_end_of_the_node_ends_the_stream() -> None:
+async def test_node_shutdown_closes_the_subscription() -> None:
     node = FakeNode()
     async with window(node) as address, listener(address) as socket:
         node.listeners.deliver(item(1), 0)
@@ -152,7 +154,7 @@ async def test_the_end_of_the_node_ends_the_stream() -> None:
         assert (ending.type, ending.data) == (aiohttp.WSMsgType.CLOSE, 1001)
 
 
-async def test_who_may_not_listen_is_told_why(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_rejected_subscriber_gets_the_reason(monkeypatch: pytest.MonkeyPatch) -> None:
     node = FakeNode()
     async with window(node) as address:
         async with listener(address, "/topics/refused") as socket:
@@ -169,7 +171,7 @@ async def test_who_may_not_listen_is_told_why(monkeypatch: pytest.MonkeyPatch) -
             assert (await heard(again))["number"] == 2
 
 
-async def test_of_many_who_connect_at_once_no_more_may_listen_than_of_those_who_come_one_by_one(
+async def test_subscriber_limit_holds_for_concurrent_connections(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(topics_module, "LISTENERS_MAX", 3)
@@ -188,7 +190,7 @@ async def test_of_many_who_connect_at_once_no_more_may_listen_than_of_those_who_
         feed.cancel()
 
 
-async def test_publishing_says_what_became_of_it() -> None:
+async def test_publish_returns_its_result() -> None:
     node = FakeNode()
 
     def answer(request: Request) -> Response:
@@ -235,7 +237,7 @@ async def test_publishing_says_what_became_of_it() -> None:
         ("POST", "/topics/room%2Fparty", 400),
     ],
 )
-async def test_what_makes_no_sense_is_refused(method: str, path: str, status: int) -> None:
+async def test_invalid_request_is_rejected(method: str, path: str, status: int) -> None:
     node = FakeNode()
     async with window(node) as address:
         assert (await asked(address, method, path))[0] == status

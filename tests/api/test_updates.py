@@ -1,4 +1,4 @@
-"""Typed values over HTTP: changes as JSON, values as JSON, and refusals in one sentence."""
+"""Tests of typed values over HTTP: JSON updates, JSON values and errors."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def made(*updates: Update, actor: str = "n1.1.1") -> Versions:
         ("map", b'{"remove": "s"}', MapRemove("s")),
     ],
 )
-async def test_a_post_is_the_change_that_its_json_says(
+async def test_post_is_parsed_into_the_matching_update(
     kind: str, body: bytes, update: Update
 ) -> None:
     node = FakeNode()
@@ -102,7 +102,9 @@ async def test_a_post_is_the_change_that_its_json_says(
         ("lww", b"\xff\xfe"),
     ],
 )
-async def test_a_change_that_makes_no_sense_is_400_and_asks_nobody(kind: str, body: bytes) -> None:
+async def test_invalid_update_returns_400_and_does_not_reach_the_node(
+    kind: str, body: bytes
+) -> None:
     node = FakeNode()
     status, _, said = await ask(node, OK, http("POST", f"/kv/a?type={kind}", body))
     assert status == 400
@@ -116,7 +118,7 @@ async def read(versions: Versions) -> tuple[int, dict[str, str], dict[str, objec
     return status, headers, msgspec.json.decode(body)
 
 
-async def test_a_typed_value_comes_back_as_json_with_its_type_and_proof() -> None:
+async def test_typed_value_is_returned_as_json_with_its_type_and_proof() -> None:
     both = merge(made(CounterAdd(2)), made(CounterAdd(3), actor="n2.1.1"))
     assert len(both.siblings) == 2
     status, headers, said = await read(both)
@@ -130,17 +132,17 @@ async def test_a_typed_value_comes_back_as_json_with_its_type_and_proof() -> Non
     assert (await read(fields))[2] == {"type": "map", "value": {"n": 1, "r": ["x"]}}
 
 
-async def test_an_empty_set_is_not_an_absent_one() -> None:
+async def test_empty_set_returns_200() -> None:
     status, _, said = await read(made(SetAdd(("a",)), SetRemove(("a",))))
     assert (status, said) == (200, {"type": "set", "value": []})
 
 
-async def test_last_write_wins_says_that_it_loses() -> None:
+async def test_last_write_wins_value_is_marked_lossy() -> None:
     status, _, said = await read(made(LwwSet("x")))
     assert (status, said) == (200, {"type": "lww", "value": "x", "lossy": True})
 
 
-async def test_a_typed_value_in_conflict_with_a_plain_one_is_shown_readably() -> None:
+async def test_typed_sibling_of_a_plain_value_is_returned_as_json() -> None:
     plain = put(EMPTY, {}, "n2.1.1", b"raw", "text/plain", 1)
     status, _, said = await read(merge(made(CounterAdd(2)), plain))
     siblings = msgspec.convert(said["siblings"], list[dict[str, object]])

@@ -59,7 +59,7 @@ def called(*words: str) -> argparse.Namespace:
 
 
 def stage_reply(spec: FlowSpec, node: str, index: int, **row: int) -> dict[str, Any]:
-    """The window of the node of one stage."""
+    """Return the HTTP response of the node that runs one stage."""
     figures = dict.fromkeys(
         ["queue", "longest", "limit", "entered", "left", "refused", "lost", "waiting", "waited_us", "asked", "granted", "p50_us", "p99_us"], 0
     )  # fmt: skip
@@ -77,7 +77,7 @@ FIVE = [NodeId(f"n{i}") for i in range(1, 6)]
 
 
 def incidents_at(at: int, tell: Callable[[], tuple[Fact, ...]] = story) -> IncidentsDocument:
-    """What would be said at a moment of a story by nodes that know of no lab."""
+    """Return the incident report at one moment of a scenario, without facts from a lab."""
     facts = [f for f in tell() if f.at <= at and f.node not in (LAB, OBSERVER)]
     return incidents(NodeRecords(facts, FIVE, [], {}), at)
 

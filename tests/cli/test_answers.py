@@ -1,4 +1,4 @@
-"""`kv` and `status` with a window's answers from a script, without any node."""
+"""Tests of `kv` and `status` with scripted HTTP responses instead of nodes."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from tui.view.model import NodeView
 
 @pytest.fixture(scope="module", name="stranger")
 def _stranger() -> Generator[str]:
-    """The address of an HTTP server that is no node: it answers `{}`, and `[1, 2]` to who wants a change."""
+    """Yield the address of a non-masterless HTTP server that returns `{}`, or `[1, 2]` for writes."""
 
     class Answers(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
@@ -62,21 +62,21 @@ HELLO = KvResponse("get", 200, '{"outcome":"ok"}', "ga1u", b"hello")
     "text",
     ["http://127.0.0.1:7400", "HTTP://127.0.0.1:7400/", "127.0.0.1:7400/", "7400"],
 )
-def test_an_address_is_taken_as_up_prints_it(text: str) -> None:
+def test_address_is_accepted_in_the_form_that_up_prints(text: str) -> None:
     assert address(text) == "127.0.0.1:7400"
 
 
-def test_an_address_of_ipv6_is_written_as_urls_need_it() -> None:
+def test_ipv6_address_is_bracketed() -> None:
     assert address("::1:7400") == address("[::1]:7400") == "[::1]:7400"
 
 
 @pytest.mark.parametrize("text", ["http://127.0.0.1:7400/x", "http://", "ws://a:1", "https://a"])
-def test_what_is_no_window_is_refused(text: str) -> None:
+def test_invalid_http_address_is_rejected(text: str) -> None:
     with pytest.raises(ArgumentTypeError):
         address(text)
 
 
-def test_an_address_with_https_makes_this_process_speak_tls(
+def test_https_address_enables_tls(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv(http_client.TLS, "")
@@ -84,13 +84,13 @@ def test_an_address_with_https_makes_this_process_speak_tls(
     assert http_client.origin("a:1") == "https://a:1"
 
 
-def test_a_value_ends_its_line_only_on_a_terminal() -> None:
+def test_value_gets_a_trailing_newline_only_on_a_terminal() -> None:
     assert kv_value(HELLO, for_eyes=True) == b"hello\n"
     assert kv_value(HELLO, for_eyes=False) == b"hello"
 
 
-def test_a_terminal_obeys_no_value(capsys: pytest.CaptureFixture[str]) -> None:
-    """Whoever may write a key could else type into the shell of who reads it."""
+def test_control_characters_are_replaced_on_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
+    """Otherwise, a client that can write a key could control the reader's terminal."""
     said = HELLO._replace(body="\x1b]0;mine\x07 \x9b31m tä\tb\n".encode())
     assert kv_value(said, for_eyes=True).decode() == "·]0;mine· ·31m tä\tb\n"
     assert kv_value(said, for_eyes=False) == said.body
@@ -101,7 +101,7 @@ def test_a_terminal_obeys_no_value(capsys: pytest.CaptureFixture[str]) -> None:
     assert [note.split()[-1] for note in kv_notes(HELLO)] == ['{"outcome":"ok"}', "ga1u"]
 
 
-def test_values_side_by_side_are_text_for_people_and_json_for_programs() -> None:
+def test_siblings_are_text_on_a_terminal_and_json_otherwise() -> None:
     shown = [
         {
             "value": text,
@@ -134,7 +134,7 @@ def test_values_side_by_side_are_text_for_people_and_json_for_programs() -> None
         ("delete", 1, True),
     ],
 )
-def test_a_write_that_replaced_nothing_says_so(verb: str, values: int, has_note: bool) -> None:
+def test_write_that_leaves_siblings_prints_a_note(verb: str, values: int, has_note: bool) -> None:
     notes = kv_notes(KvResponse(verb, 200, "", "", json.dumps({"siblings": values}).encode()))
     assert bool(notes) == has_note
 
@@ -155,9 +155,7 @@ def update(*words: str) -> list[str]:
         (["--type", "map", "--field", "f", "--remove"], '{"remove": "f"}'),
     ],
 )  # fmt: skip
-def test_what_is_typed_as_a_number_is_the_number_that_the_window_takes(
-    words: list[str], body: str
-) -> None:
+def test_numeric_arguments_are_encoded_as_the_api_expects(words: list[str], body: str) -> None:
     called = update(*words)
     sent = update_body(masterless.parser(called, "masterless").parse_args(called))
     assert sent.decode() == body
@@ -179,7 +177,7 @@ def test_what_is_typed_as_a_number_is_the_number_that_the_window_takes(
     ],
 )  # fmt: skip
 @pytest.mark.wording
-def test_an_update_that_makes_no_sense_is_one_sentence(
+def test_invalid_update_prints_a_one_line_error(
     words: list[str], says: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert masterless.main(update(*words)) == 2
@@ -189,7 +187,7 @@ def test_an_update_that_makes_no_sense_is_one_sentence(
     assert len(said.err.splitlines()) == 1
 
 
-def test_the_command_has_the_name_it_was_called_by(
+def test_output_uses_the_invoked_program_name(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], stranger: str
 ) -> None:
     monkeypatch.setenv("MASTERLESS_PROG", "./demo.sh")
@@ -227,7 +225,7 @@ def test_the_command_has_the_name_it_was_called_by(
         "room AT friday close",
     ],
 )
-def test_a_server_that_is_no_node_is_said_to_be_none(
+def test_server_that_is_not_a_node_is_reported(
     words: str, stranger: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run_failing(words.replace("AT", stranger).split()) == (3, "no-node")
@@ -236,7 +234,7 @@ def test_a_server_that_is_no_node_is_said_to_be_none(
     assert stranger in said.err
 
 
-def test_a_status_of_nobody_says_why_in_a_document_too(
+def test_status_json_reports_why_a_node_is_unreachable(
     stranger: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(asking, "REQUEST_TIMEOUT_S", 0.5)
@@ -254,7 +252,7 @@ def test_a_status_of_nobody_says_why_in_a_document_too(
             assert found["reasons"][0]["text"] in said.err
 
 
-def test_status_is_fine_only_while_nobody_is_away() -> None:
+def test_status_is_healthy_only_if_no_node_is_down() -> None:
     assert status(view_at(QUIET), QUIET).fine
     dead = status(view_at(DEAD), DEAD)
     assert dead.agree
@@ -265,8 +263,8 @@ def test_status_is_fine_only_while_nobody_is_away() -> None:
     assert "n4" in off.verdict
 
 
-def test_whoever_keeps_status_from_being_fine_is_named() -> None:
-    """Also one whom the verdict passes over, for nobody believes anything of it any more."""
+def test_status_names_every_node_that_makes_it_unhealthy() -> None:
+    """This includes a node that the verdict omits because no peer has a record of it."""
     view = view_at(QUIET)
     n9 = NodeId("n9")
     told = status(replace(view, nodes={**view.nodes, n9: NodeView(n9)}), QUIET)
@@ -277,7 +275,7 @@ def test_whoever_keeps_status_from_being_fine_is_named() -> None:
     assert status(view, QUIET).reasons == []
 
 
-def test_keys_without_a_quorum_are_not_fine_though_all_agree() -> None:
+def test_missing_quorum_is_unhealthy_even_if_nodes_agree() -> None:
     view = view_at(QUIET)
     nodes = {
         name: replace(node, filling_partitions=tuple(range(64)) if name != "n1" else ())
@@ -288,13 +286,13 @@ def test_keys_without_a_quorum_are_not_fine_though_all_agree() -> None:
     assert not said.fine
 
 
-def test_a_node_that_does_not_report_says_nothing() -> None:
+def test_unreachable_node_has_null_statistics() -> None:
     n4 = next(node for node in status(view_at(DEAD), DEAD).nodes if node.name == "n4")
     assert (n4.keys, n4.hints, n4.filling, n4.faults) == (None, None, None, None)
     assert '"keys":null,"hints":null' in to_json(n4)
 
 
-def test_faults_in_force_are_shown_and_are_no_trouble() -> None:
+def test_active_faults_are_shown_and_are_informational() -> None:
     view = view_at(QUIET)
     n2 = NodeId("n2")
     hurt = replace(view.nodes[n2], faults=("cut from n1",))
@@ -312,7 +310,7 @@ def test_share_is_rounded_as_on_the_dashboard() -> None:
 
 
 @pytest.mark.wording
-def test_wrong_clocks_are_named_and_if_it_is_most_of_them_it_is_ours() -> None:
+def test_clock_skew_is_attributed_to_the_node_or_the_local_machine() -> None:
     view, day = view_at(QUIET), 86_400 * SECOND
 
     def said(**ahead: int) -> str:

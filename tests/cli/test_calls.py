@@ -1,4 +1,4 @@
-"""Commands without any cluster: each answers at once, in one sentence, with the right code."""
+"""Tests of commands without a cluster: prompt one-line errors and correct exit statuses."""
 
 from __future__ import annotations
 
@@ -73,14 +73,14 @@ except KeyboardInterrupt:
 """
 
 
-def test_ctrl_c_is_heard_while_a_type_is_looked_at() -> None:
-    """An exception there is taken for an attribute that is missing."""
+def test_ctrl_c_is_not_lost_during_type_inspection() -> None:
+    """msgspec treats an exception at that point as a missing attribute."""
     command = [sys.executable, "-c", INTERRUPTED_WHILE_MSGSPEC_ASKS]
     ran = subprocess.run(command, capture_output=True, text=True, timeout=15, check=False, cwd=ROOT)
     assert ran.stdout == "interrupted\n", ran.stderr
 
 
-def test_the_version_is_the_packages() -> None:
+def test_version_matches_the_package() -> None:
     assert 'version = {attr = "cluster.version.VERSION"}' in (ROOT / "pyproject.toml").read_text()
     assert run("--version").stdout == f"masterless {masterless.VERSION}\n"
 
@@ -113,7 +113,7 @@ def test_the_version_is_the_packages() -> None:
         ["node", "--name", "../x", "--data", "/tmp"],
     ],
 )
-def test_a_wrong_call_is_one_sentence_and_2(words: list[str]) -> None:
+def test_usage_error_prints_one_line_and_exits_with_2(words: list[str]) -> None:
     ran = run(*words)
     assert ran.returncode == 2
     assert ran.stdout == ""
@@ -135,7 +135,7 @@ def test_a_wrong_call_is_one_sentence_and_2(words: list[str]) -> None:
         ("replay -- -x.rec", {"file": Path("-x.rec")}),
     ],
 )
-def test_after_two_dashes_no_word_is_an_option(words: str, taken: dict[str, object]) -> None:
+def test_arguments_after_double_dash_are_not_options(words: str, taken: dict[str, object]) -> None:
     called = words.split()
     found = vars(masterless.parser(called, "masterless").parse_args(called))
     assert found | taken == found
@@ -150,16 +150,16 @@ def test_after_two_dashes_no_word_is_an_option(words: str, taken: dict[str, obje
     ],
 )
 @pytest.mark.wording
-def test_with_closed_streams_a_sentence_says_what_is_missing(words: list[str], said: str) -> None:
-    """As started by cron and some managers of services."""
+def test_closed_stdin_gives_a_one_line_error(words: list[str], said: str) -> None:
+    """Cron and some service managers start commands this way."""
     closed = ["sh", "-c", 'exec "$@" <&-', "sh", sys.executable, str(ROOT / "masterless.py")]
     ran = subprocess.run([*closed, *words], capture_output=True, text=True, timeout=60, check=False)
     assert (ran.returncode, ran.stderr.count("\n")) == (2, 1), ran.stderr
     assert said in ran.stderr
 
 
-def test_options_without_a_command_are_the_demos(capsys: pytest.CaptureFixture[str]) -> None:
-    """It is what runs without a command."""
+def test_options_without_a_command_go_to_demo(capsys: pytest.CaptureFixture[str]) -> None:
+    """`demo` is the default command."""
     with pytest.raises(SystemExit):
         masterless.main(["--nodes", "31"])
     assert "masterless demo: argument --nodes: " in capsys.readouterr().err
@@ -182,7 +182,7 @@ def test_options_without_a_command_are_the_demos(capsys: pytest.CaptureFixture[s
         ["fault", "heal", "--at", NOBODY],
     ],
 )
-def test_an_address_where_nothing_answers_is_one_sentence_and_3(words: list[str]) -> None:
+def test_unreachable_address_prints_one_line_and_exits_with_3(words: list[str]) -> None:
     ran = run(*words)
     assert ran.returncode == 3
     assert ran.stdout == ""
@@ -191,8 +191,8 @@ def test_an_address_where_nothing_answers_is_one_sentence_and_3(words: list[str]
     assert len(ran.stderr.splitlines()) == 1
 
 
-def test_a_change_that_was_sent_and_not_answered_may_still_take_effect() -> None:
-    """As with a node that is stopped (SIGSTOP): its socket takes what it will read later."""
+def test_write_without_a_response_has_an_unknown_outcome() -> None:
+    """This resembles a node after SIGSTOP, whose socket accepts data that the node reads later."""
 
     def told(method: str, at: str) -> str:
         with pytest.raises(CommandError) as refused:
@@ -209,7 +209,7 @@ def test_a_change_that_was_sent_and_not_answered_may_still_take_effect() -> None
 
 
 @pytest.mark.parametrize("begun", [b"HTTP/1.1 200 OK\r\nX: ", b"HTTP/1.1 200 OK\r\n\r\n{"])
-def test_an_answer_that_trickles_in_is_given_up_like_silence(begun: bytes) -> None:
+def test_trickling_response_times_out(begun: bytes) -> None:
     def trickle() -> None:
         with server.accept()[0] as client, suppress(OSError):
             client.recv(1_000)
@@ -231,10 +231,10 @@ def test_an_answer_that_trickles_in_is_given_up_like_silence(begun: bytes) -> No
 
 
 @pytest.mark.parametrize(("size", "lasts_s"), [(50_000, 20), (1, 5)])
-def test_an_answer_is_read_for_as_long_as_it_comes_quickly(
+def test_response_is_read_while_it_arrives_fast_enough(
     monkeypatch: pytest.MonkeyPatch, size: int, lasts_s: int
 ) -> None:
-    """Here a part of it comes every second, 20 times."""
+    """One part of the response arrives each second, 20 times."""
     clock = [0.0]
 
     class Parts(RawIOBase):
@@ -256,7 +256,7 @@ def test_an_answer_is_read_for_as_long_as_it_comes_quickly(
 
 @pytest.mark.parametrize("limit", ["ANSWER_WITHIN_S", "ANSWER_BYTES_MAX"])
 @pytest.mark.parametrize("part", [b" " * 65_536, b"HTTP/1.1 100 Continue\r\n\r\n" * 1_000])
-def test_an_answer_without_end_is_given_up_however_quickly_it_comes(
+def test_endless_response_hits_the_time_or_size_limit(
     monkeypatch: pytest.MonkeyPatch, limit: str, part: bytes
 ) -> None:
     monkeypatch.setattr(transport, limit, 0.2 if limit == "ANSWER_WITHIN_S" else 500_000)
@@ -280,7 +280,7 @@ def test_an_answer_without_end_is_given_up_however_quickly_it_comes(
 
 
 class NotANode(BaseHTTPRequestHandler):
-    """Some other web server."""
+    """A web server that is not a masterless node."""
 
     def do_GET(self) -> None:
         self.send_response(200)
@@ -293,7 +293,7 @@ class NotANode(BaseHTTPRequestHandler):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("word", ["status", "ring", "incidents"])
-def test_a_stranger_at_the_address_is_one_sentence_and_3(word: str) -> None:
+def test_unrelated_server_prints_one_line_and_exits_with_3(word: str) -> None:
     with HTTPServer(("127.0.0.1", 0), NotANode) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         ran = run(word, f"127.0.0.1:{server.server_port}")
@@ -305,7 +305,7 @@ def test_a_stranger_at_the_address_is_one_sentence_and_3(word: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("text", ["a b:80", "a..b:80", "x\ny:80", "a" * 300 + ":80", "h:0", "h:x"])
-def test_an_address_that_cannot_be_one_is_a_wrong_call_in_one_sentence(text: str) -> None:
+def test_malformed_address_is_a_usage_error(text: str) -> None:
     for words in (["status", text], ["kv", "get", "k", "--at", text], ["inspect", text]):
         done = subprocess.run(
             [sys.executable, str(ROOT / "masterless.py"), *words],
@@ -319,7 +319,7 @@ def test_an_address_that_cannot_be_one_is_a_wrong_call_in_one_sentence(text: str
         assert "HOST:PORT" in done.stderr
 
 
-def test_who_sits_at_a_terminal_is_told_whom_a_command_waits_for(
+def test_slow_command_prints_the_awaited_address_on_a_terminal(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(asking, "can_draw", lambda _stream: True)

@@ -1,4 +1,4 @@
-"""The command against three real nodes: what it prints is what they said."""
+"""Tests of the commands against three real nodes."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def run_json(*words: str) -> Any:
 
 @pytest.fixture(scope="module")
 def nodes() -> Generator[list[dict[str, Any]]]:
-    """Three nodes that agree."""
+    """Start three nodes and wait until they agree on the membership."""
     with subprocess.Popen(
         [*COMMAND, "up", "3", "--json"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE
     ) as process:
@@ -52,19 +52,19 @@ def nodes() -> Generator[list[dict[str, Any]]]:
 
 @pytest.fixture
 def at(nodes: list[dict[str, Any]]) -> str:
-    """A node's window."""
+    """Return the HTTP address of a node."""
     return nodes[1]["window"]
 
 
 @pytest.mark.slow
-def test_up_says_where_each_node_is(nodes: list[dict[str, Any]]) -> None:
+def test_up_prints_the_addresses_of_each_node(nodes: list[dict[str, Any]]) -> None:
     assert [node["name"] for node in nodes] == ["n1", "n2", "n3"]
     assert {frozenset(node) for node in nodes} == {
         frozenset(("name", "pid", "gossip", "window", "data"))
     }
 
 
-def test_status_has_the_promised_names(at: str, nodes: list[dict[str, Any]]) -> None:
+def test_status_json_has_the_documented_keys(at: str, nodes: list[dict[str, Any]]) -> None:
     said = run_json("status", at)
     assert {"verdict", "agree", "fine", "nodes", "incidents", "ring"} <= set(said)
     assert (said["agree"], said["fine"]) == (True, True)
@@ -79,7 +79,7 @@ def test_status_has_the_promised_names(at: str, nodes: list[dict[str, Any]]) -> 
 
 
 @pytest.mark.slow
-def test_the_others_print_what_nodes_said(at: str) -> None:
+def test_members_ring_and_transfers_report_the_cluster_state(at: str) -> None:
     assert run_json("members", at)["n1"] == {"n2": "alive", "n3": "alive"}
     ring = run_json("ring", at)
     assert [sorted(owners) for owners in ring["owners"]] == [["n1", "n2", "n3"]] * 64
@@ -88,7 +88,7 @@ def test_the_others_print_what_nodes_said(at: str) -> None:
         assert run(word, at).returncode == 0
 
 
-def test_a_key_comes_back_as_the_bytes_that_went_in(at: str, nodes: list[dict[str, Any]]) -> None:
+def test_binary_value_round_trips(at: str, nodes: list[dict[str, Any]]) -> None:
     value = bytes(range(256))
     key = "any key/with ü and %"
     assert run("kv", "put", key, "-", "--at", at, given=value).returncode == 0
@@ -101,7 +101,7 @@ def test_a_key_comes_back_as_the_bytes_that_went_in(at: str, nodes: list[dict[st
     assert said["proof"]["outcome"] == "ok"
 
 
-def test_a_deleted_key_is_absent_and_1(at: str) -> None:
+def test_get_of_a_deleted_key_exits_with_1(at: str) -> None:
     run("kv", "put", "gone", "x", "--at", at)
     context = run_json("kv", "get", "gone", "--at", at)["context"]
     assert run("kv", "delete", "gone", "--context", context, "--at", at).returncode == 0
@@ -111,7 +111,7 @@ def test_a_deleted_key_is_absent_and_1(at: str) -> None:
 
 
 @pytest.mark.slow
-def test_typed_values_are_changed_and_read_by_words(at: str, nodes: list[dict[str, Any]]) -> None:
+def test_typed_values_can_be_updated_and_read(at: str, nodes: list[dict[str, Any]]) -> None:
     other = nodes[2]["window"]
     for words in (
         ["score", "--type", "counter", "--add", "5"],
@@ -142,28 +142,28 @@ def test_siblings_are_shown_and_resolved_with_their_context(at: str) -> None:
     assert run("kv", "get", "both", "--at", at).stdout == b"xy"
 
 
-def test_too_long_a_key_is_refused_in_one_sentence(at: str) -> None:
+def test_oversized_key_gives_a_one_line_error(at: str) -> None:
     ran = run("kv", "put", "k" * 1_025, "x", "--at", at)
     assert ran.returncode == 2
     assert len(ran.stderr.splitlines()) == 1
     assert b"1024" in ran.stderr
 
 
-def test_faults_are_refused_by_a_node_that_was_not_started_for_them(at: str) -> None:
+def test_fault_is_rejected_without_allow_faults(at: str) -> None:
     assert b"--allow-faults" in run("fault", "partition", "n1", "--at", at).stderr
     ran = run("fault", "cut", "n1", "--at", at)
     assert ran.returncode == 2
     assert b"--allow-faults" in ran.stderr
 
 
-def test_a_fault_for_an_unknown_node_is_refused_with_the_known_names(at: str) -> None:
+def test_fault_for_an_unknown_node_lists_the_known_nodes(at: str) -> None:
     ran = run("fault", "cut", "n9", "--at", at)
     assert ran.returncode == 2
     assert re.findall(rb"n\d", ran.stderr) == [b"n2", b"n9", b"n1", b"n3"]
 
 
 @pytest.mark.slow
-def test_the_context_that_a_read_printed_deletes_at_the_printed_window(at: str) -> None:
+def test_printed_context_and_address_work_for_a_delete(at: str) -> None:
     window = f"http://{at}/"
     run("kv", "put", "greeting", "hello", "--at", window)
     got = run("kv", "get", "greeting", "--at", window)
@@ -173,11 +173,11 @@ def test_the_context_that_a_read_printed_deletes_at_the_printed_window(at: str) 
 
 
 @pytest.mark.slow
-def test_a_room_is_found_from_any_node_and_listed_where_it_runs(
+def test_room_is_reachable_from_any_node_and_listed_on_its_host(
     at: str, nodes: list[dict[str, Any]]
 ) -> None:
     other = nodes[2]["window"]
-    assert run("room", at, "friday").returncode == 1  # nobody has opened it
+    assert run("room", at, "friday").returncode == 1  # The room is not open yet.
     opened = run("room", at, "friday", "open", '{"title": "Friday"}', "--keep", "heir")
     assert opened.returncode == 0
     assert re.search(rb"friday .* n\d", opened.stderr)
@@ -189,7 +189,7 @@ def test_a_room_is_found_from_any_node_and_listed_where_it_runs(
     crashed = run("room", at, "friday", "call", '{"crash": {}}')
     assert (crashed.returncode, crashed.stdout) == (1, b"")
     assert b"friday" in crashed.stderr
-    told = run_json("room", other, "friday")  # another process, with the table that was kept
+    told = run_json("room", other, "friday")  # A new process, which uses the cached table.
     assert told["reply"]["scores"] == {"ada": 10}
     assert told["token"]["number"] == 2
     found = run_json("rooms", other)

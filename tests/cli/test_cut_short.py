@@ -1,4 +1,4 @@
-"""Commands that something outside cuts short: the reader of a pipe, the disk."""
+"""Tests of commands that are stopped by a closed pipe or a full disk."""
 
 from __future__ import annotations
 
@@ -21,16 +21,17 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real"
 ROOT = Path(__file__).parents[2]
 COMMAND = [sys.executable, str(ROOT / "masterless.py")]
 FILE_BYTES_MAX = 40_000
-"""Less than the first whole views of three nodes take in a recording."""
+"""File size limit in bytes. It is smaller than the first snapshots of three nodes in a recording.
+"""
 
 
 def small_disk() -> None:
-    """In the child: a file that grows beyond this is refused, as a full disk would."""
+    """Limit the file size in the child process to simulate a full disk."""
     resource.setrlimit(resource.RLIMIT_FSIZE, (FILE_BYTES_MAX, FILE_BYTES_MAX))
 
 
 def processes_of(parent: int) -> set[int]:
-    """The children of a process, and theirs."""
+    """Return the descendants of a process."""
     found: set[int] = set()
     for task in Path(f"/proc/{parent}/task").glob("*/children"):
         for child in task.read_text(encoding="ascii").split():
@@ -40,7 +41,7 @@ def processes_of(parent: int) -> set[int]:
 
 @pytest.fixture
 def window() -> Generator[str]:
-    """Of a node of three."""
+    """Yield the HTTP address of one node in a three-node cluster."""
     with subprocess.Popen(
         [*COMMAND, "up", "3", "--json"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE
     ) as process:
@@ -51,9 +52,7 @@ def window() -> Generator[str]:
             process.terminate()
 
 
-def test_a_full_disk_ends_a_recording_in_one_sentence_and_the_file_is_mended(
-    window: str, tmp_path: Path
-) -> None:
+def test_full_disk_stops_record_with_an_error_and_a_valid_file(window: str, tmp_path: Path) -> None:
     path = tmp_path / "full.rec"
     ran = subprocess.run(
         [*COMMAND, "record", window, str(path), "--for", "120"],
@@ -62,7 +61,8 @@ def test_a_full_disk_ends_a_recording_in_one_sentence_and_the_file_is_mended(
         timeout=180,
         check=False,
         preexec_fn=small_disk,
-        env={**os.environ, "PYTHONDONTWRITEBYTECODE": "1"},  # it would be cut off too
+        # The limit would also truncate bytecode files.
+        env={**os.environ, "PYTHONDONTWRITEBYTECODE": "1"},
     )
     assert ran.returncode == 1, ran
     assert "Traceback" not in ran.stderr
@@ -82,7 +82,7 @@ def test_a_full_disk_ends_a_recording_in_one_sentence_and_the_file_is_mended(
 
 
 @pytest.mark.skipif(not Path("/proc/self/task").exists(), reason="children are found in /proc")
-def test_a_pipe_that_nobody_reads_any_more_ends_the_demo_and_its_nodes() -> None:
+def test_closed_pipe_stops_the_demo_and_its_nodes() -> None:
     with subprocess.Popen(
         [*COMMAND, "demo", "--plain", "--seed", "3"],
         stdin=subprocess.DEVNULL,
@@ -109,7 +109,7 @@ def test_a_pipe_that_nobody_reads_any_more_ends_the_demo_and_its_nodes() -> None
     assert not [pid for pid in nodes if os.path.exists(f"/proc/{pid}")]
 
 
-def test_a_pipe_that_nobody_reads_any_more_ends_a_look_at_a_quiet_cluster(window: str) -> None:
+def test_closed_pipe_stops_inspect_on_an_idle_cluster(window: str) -> None:
     with subprocess.Popen(
         [*COMMAND, "inspect", window, "--plain"],
         stdin=subprocess.DEVNULL,

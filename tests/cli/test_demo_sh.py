@@ -1,6 +1,7 @@
-"""demo.sh: sets up once, says in one sentence what is wrong, and costs nothing when all is well.
+"""Tests of demo.sh: one-time setup, error messages and the fast path.
 
-Runs a copy beside stub tools, so that nothing is downloaded; the real installation is marked slow.
+The tests run a copy with stub tools, so nothing is downloaded. The real installation is marked
+slow.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ fi
 
 
 class Checkout:
-    """A copy of demo.sh in a folder with a space in its name, and a PATH of our choice."""
+    """A copy of demo.sh in a directory with a space in its name, with a controlled PATH."""
 
     def __init__(self, tmp: Path) -> None:
         self.root = tmp / "a check out"
@@ -97,7 +98,7 @@ class Checkout:
         )
 
     def interrupt(self) -> None:
-        """Leaves what an installation leaves that was killed."""
+        """Leave the state of an installation that was killed."""
         (self.venv / "masterless-installing").touch()
         (self.venv / "masterless-run.lock").unlink()
         (self.venv / "half a package").touch()
@@ -114,13 +115,13 @@ class Checkout:
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Checkout:
-    """One with uv and no Python."""
+    """Return a checkout that has uv but no Python."""
     made = Checkout(tmp_path)
     made.tool("uv", STUB_UV)
     return made
 
 
-def test_the_first_run_sets_up_and_the_next_ones_only_run(checkout: Checkout) -> None:
+def test_only_the_first_run_installs(checkout: Checkout) -> None:
     script = checkout.root / "masterless.py"
     first = checkout.run("kv", "get", "a key")
     assert first.stdout == f"ran -S {script} kv get a key\n"
@@ -132,7 +133,7 @@ def test_the_first_run_sets_up_and_the_next_ones_only_run(checkout: Checkout) ->
     assert checkout.uv_calls() == []
 
 
-def test_the_command_is_told_what_it_was_called_by(checkout: Checkout) -> None:
+def test_script_passes_its_name_to_the_program(checkout: Checkout) -> None:
     tell = STUB_PYTHON.replace('"ran $@"', '"$MASTERLESS_PROG"')
     checkout.tool("stub-python", tell)
     assert checkout.run("status").stdout == "./demo.sh\n"
@@ -147,7 +148,7 @@ def test_a_changed_lock_is_installed_into_the_same_environment(checkout: Checkou
     assert checkout.uv_calls() == ["uv pip"]
 
 
-def test_an_interrupted_installation_is_started_over(checkout: Checkout) -> None:
+def test_interrupted_installation_is_redone(checkout: Checkout) -> None:
     checkout.run()
     checkout.uv_calls()
     checkout.interrupt()
@@ -156,7 +157,7 @@ def test_an_interrupted_installation_is_started_over(checkout: Checkout) -> None
     assert not (checkout.venv / "half a package").exists()
 
 
-def test_an_environment_whose_python_was_removed_from_the_machine_is_made_anew(
+def test_environment_is_recreated_if_its_python_was_removed(
     checkout: Checkout,
 ) -> None:
     checkout.run()
@@ -168,8 +169,8 @@ def test_an_environment_whose_python_was_removed_from_the_machine_is_made_anew(
     assert checkout.uv_calls() == ["uv venv", "uv pip"]
 
 
-def test_the_tests_run_in_a_folder_that_was_moved(checkout: Checkout) -> None:
-    """A script that an installer writes begins with the place of its Python."""
+def test_tests_run_after_the_checkout_is_moved(checkout: Checkout) -> None:
+    """The shebang of an installed script contains the absolute path of its Python."""
     checkout.run()
     for name, first in (
         ("ruff", "/bin/sh"),
@@ -184,7 +185,7 @@ def test_the_tests_run_in_a_folder_that_was_moved(checkout: Checkout) -> None:
     assert "lint-imports --no-cache" in ran.stdout
 
 
-def test_packages_stay_while_a_process_runs_from_them(checkout: Checkout) -> None:
+def test_environment_is_not_deleted_while_a_process_uses_it(checkout: Checkout) -> None:
     checkout.run()
     checkout.uv_calls()
     checkout.interrupt()
@@ -201,7 +202,7 @@ def test_packages_stay_while_a_process_runs_from_them(checkout: Checkout) -> Non
     assert not library.exists()
 
 
-def test_an_environment_that_somebody_else_made_is_never_emptied(checkout: Checkout) -> None:
+def test_foreign_environment_is_never_deleted(checkout: Checkout) -> None:
     theirs = checkout.venv / "bin" / "their program"
     theirs.parent.mkdir(parents=True)
     theirs.touch()
@@ -211,7 +212,7 @@ def test_an_environment_that_somebody_else_made_is_never_emptied(checkout: Check
     assert theirs.exists()
 
 
-def test_an_environment_that_a_link_leads_to_is_not_changed(checkout: Checkout) -> None:
+def test_symlinked_environment_is_not_modified(checkout: Checkout) -> None:
     shared = checkout.root.parent / "shared"
     (shared / "bin").mkdir(parents=True)
     shutil.copy(checkout.stub_python, shared / "bin" / "python")
@@ -224,7 +225,7 @@ def test_an_environment_that_a_link_leads_to_is_not_changed(checkout: Checkout) 
     assert checkout.run().returncode == 0
 
 
-def test_called_through_links_it_uses_its_own_folder(checkout: Checkout) -> None:
+def test_script_called_through_symlinks_uses_its_own_directory(checkout: Checkout) -> None:
     home = checkout.root.parent / "home"
     theirs = home / ".venv" / "bin" / "python"
     theirs.parent.mkdir(parents=True)
@@ -238,11 +239,12 @@ def test_called_through_links_it_uses_its_own_folder(checkout: Checkout) -> None
     assert sorted(path.name for path in home.iterdir()) == [".venv", "first", "masterless"]
 
 
-def test_a_second_first_run_waits_for_the_first(checkout: Checkout) -> None:
+def test_concurrent_setup_waits_for_the_lock(checkout: Checkout) -> None:
     turn = checkout.root / ".venv-setup"
     turn.symlink_to(f"{os.getpid()}:{Path(sys.executable).name}")
     (checkout.bin / "sleep").unlink()
-    checkout.tool("sleep", f"#!/bin/sh\nrm -f '{turn}'\n")  # the first is done by then
+    # The first setup finishes during the sleep.
+    checkout.tool("sleep", f"#!/bin/sh\nrm -f '{turn}'\n")
     ran = checkout.run()
     assert ran.returncode == 0
     waited, *_ = ran.stderr.splitlines()
@@ -250,19 +252,19 @@ def test_a_second_first_run_waits_for_the_first(checkout: Checkout) -> None:
     assert not turn.is_symlink()
 
 
-def test_nobody_waits_for_one_that_was_killed(checkout: Checkout) -> None:
+def test_stale_setup_lock_is_ignored(checkout: Checkout) -> None:
     (checkout.root / ".venv-setup").symlink_to(f"{os.getpid()}:another program")
     assert checkout.run().returncode == 0
     assert not list(checkout.root.glob(".venv-*"))
 
 
-def test_an_interrupted_installation_lets_the_next_one_begin(checkout: Checkout) -> None:
+def test_interrupted_installation_releases_the_lock(checkout: Checkout) -> None:
     checkout.tool("uv", '#!/bin/sh\nkill -INT "$PPID"\n')
     assert checkout.run().returncode == 130
     assert not list(checkout.root.glob(".venv-*"))
 
 
-def test_a_failed_installation_is_said_and_started_over_the_next_time(checkout: Checkout) -> None:
+def test_failed_installation_is_reported_and_retried_on_the_next_run(checkout: Checkout) -> None:
     failed = checkout.run(UV_FAILS="1")
     assert failed.returncode == 1
     assert failed.stderr.splitlines()[-1].startswith("demo.sh: installing the packages failed")
@@ -271,7 +273,7 @@ def test_a_failed_installation_is_said_and_started_over_the_next_time(checkout: 
     assert checkout.uv_calls() == ["uv venv", "uv pip"]
 
 
-def test_where_uv_fails_pip_is_tried_in_an_environment_of_its_own(checkout: Checkout) -> None:
+def test_setup_falls_back_to_pip_if_uv_fails(checkout: Checkout) -> None:
     checkout.tool("python3.12", STUB_SYSTEM_PYTHON)
     ran = checkout.run(UV_FAILS="1")
     assert ran.returncode == 0, ran.stderr
@@ -279,7 +281,7 @@ def test_where_uv_fails_pip_is_tried_in_an_environment_of_its_own(checkout: Chec
     assert ran.stdout.startswith("ran ")
 
 
-def test_a_package_that_is_missing_is_installed_and_the_command_goes_on(
+def test_missing_package_is_reinstalled_and_the_command_continues(
     checkout: Checkout, tmp_path: Path
 ) -> None:
     checkout.run()
@@ -300,7 +302,7 @@ def test_only_the_first_section_of_the_lock_is_needed_to_run(checkout: Checkout)
     assert "pytest==" not in wanted
 
 
-def test_no_python_at_all_is_one_sentence(tmp_path: Path) -> None:
+def test_missing_python_gives_a_one_line_error(tmp_path: Path) -> None:
     ran = Checkout(tmp_path).run()
     assert ran.returncode == 1
     assert ran.stderr.splitlines()[-1] == (
@@ -309,7 +311,7 @@ def test_no_python_at_all_is_one_sentence(tmp_path: Path) -> None:
     )
 
 
-def test_too_old_a_python_is_named(tmp_path: Path) -> None:
+def test_error_names_the_outdated_python_version(tmp_path: Path) -> None:
     checkout = Checkout(tmp_path)
     old = '#!/bin/sh\n[ "$1" = --version ] && echo Python 3.9.2 && exit\nexit 1\n'
     checkout.tool("python3", old)
@@ -318,7 +320,7 @@ def test_too_old_a_python_is_named(tmp_path: Path) -> None:
     assert "this machine has Python 3.9.2." in ran.stderr.splitlines()[-1]
 
 
-def test_a_python_without_venv_says_what_to_install(tmp_path: Path) -> None:
+def test_error_for_missing_venv_names_the_package_to_install(tmp_path: Path) -> None:
     checkout = Checkout(tmp_path)
     split = '#!/bin/sh\ncase "$2" in *pip*) exit 1 ;; esac\n'
     checkout.tool("python3.12", split)
@@ -339,8 +341,8 @@ def test_a_real_installation_runs(tmp_path: Path) -> None:
     assert ran.stdout.startswith("masterless ")
 
 
-def test_the_pages_call_the_command_by_the_name_it_has_here() -> None:
-    """After the documented set-up no `masterless` is on anybody's path, but on the hosts that deploy.md sets up."""
+def test_docs_invoke_the_program_as_demo_sh() -> None:
+    """The documented setup puts `masterless` on the PATH only on the hosts in deploy.md."""
     pages = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
     assert len(pages) > 10
     text = "\n".join(page.read_text() for page in pages if page.name != "deploy.md")

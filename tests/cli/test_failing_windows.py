@@ -1,4 +1,4 @@
-"""`status` of a node that is alive to the others, and answers no clients."""
+"""Tests of `status` for a node that is alive to its peers but has an unreachable HTTP API."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tui.status.verdict import verdict
 
 
 @pytest.mark.parametrize("why", [REFUSES, HANGS])
-def test_a_node_that_answers_no_clients_is_the_verdict_though_the_others_hold_it_alive(
+def test_verdict_names_a_live_node_whose_http_api_fails(
     why: str,
 ) -> None:
     view = view_at(QUIET)
@@ -41,7 +41,7 @@ def test_a_node_that_answers_no_clients_is_the_verdict_though_the_others_hold_it
 
 
 @pytest.mark.parametrize("why", [REFUSES, HANGS])
-def test_a_dead_node_whose_window_takes_connections_is_paused_and_not_to_be_started(
+def test_dead_node_that_accepts_connections_is_reported_as_paused(
     why: str,
 ) -> None:
     view, n4 = view_at(DEAD), NodeId("n4")
@@ -53,10 +53,10 @@ def test_a_dead_node_whose_window_takes_connections_is_paused_and_not_to_be_star
     assert ("-CONT" in text) == stuck
 
 
-def test_windows_that_fail_are_asked_again_before_that_is_said(
+def test_failing_http_api_is_retried_before_it_is_reported(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """n2 is only slow, n3 hangs, and n1 knows both alive."""
+    """n2 is slow, n3 hangs, and n1 considers both alive."""
     monkeypatch.setattr(windows, "RETRY_DELAY_S", 0.0)
     asked: list[tuple[str, bool]] = []
 

@@ -1,4 +1,4 @@
-"""The word for pipelines: what it declares, and how it reads what the windows say."""
+"""Tests of the `flow` command: declaring pipelines and merging the responses of the nodes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tui.cli.flow import pipeline_request
 from tui.cli.flow_text import PipelineWatch, merge_flows, queued_items, stalled_pipelines
 
 
-def test_what_is_declared_is_a_pipeline_that_nodes_take() -> None:
+def test_options_produce_a_valid_pipeline() -> None:
     spec = quiz("--way", "shed", "--rate", "500", "--cost-ms", "2", "--limit", "100")
     assert invalid_reason(spec, DEMO.flow) == ""
     assert [(s.name, s.kind, s.node) for s in spec.stages] == [
@@ -27,7 +27,7 @@ def test_what_is_declared_is_a_pipeline_that_nodes_take() -> None:
     assert (spec.stages[1].limit_per_s, spec.way) == (100, "shed")
 
 
-def test_of_two_stages_the_last_one_does_the_work() -> None:
+def test_last_stage_does_the_work_in_a_two_stage_pipeline() -> None:
     args = called("start", "quiz", "--on", "n1", "n2")
     spec = msgspec.convert(pipeline_request(args), FlowSpec)
     assert invalid_reason(spec, DEMO.flow) == ""
@@ -37,7 +37,7 @@ def test_of_two_stages_the_last_one_does_the_work() -> None:
 @pytest.mark.parametrize(
     "words", [("start",), ("start", "quiz"), ("stop",), ("start", "q", "--on", "n1")]
 )
-def test_a_wrong_call_is_one_sentence(
+def test_usage_error_prints_one_line(
     words: tuple[str, ...], capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert masterless.main(["flow", "127.0.0.1:9", *words]) == 2
@@ -46,7 +46,7 @@ def test_a_wrong_call_is_one_sentence(
     assert len(heard.err.splitlines()) == 1
 
 
-def test_each_stage_is_read_from_the_node_that_runs_it_and_silence_is_said() -> None:
+def test_stages_are_read_from_their_nodes_and_unreachable_nodes_are_listed() -> None:
     spec = quiz("--max-demand", "100")
     found = merge_flows({
         "n1": stage_reply(spec, "n1", 0, waiting=1_234, waited_us=2_000_000),
@@ -67,7 +67,7 @@ def test_each_stage_is_read_from_the_node_that_runs_it_and_silence_is_said() -> 
     assert "n3" in lines[4]
 
 
-def test_a_stage_that_was_not_told_yet_is_no_stall_and_a_node_that_is_gone_is_one() -> None:
+def test_pipeline_is_stalled_by_a_missing_node_but_not_by_an_unstarted_stage() -> None:
     spec = quiz()
     untold: dict[str, Any] = {"node": "n3", "flows": [], "stages": []}
     known = {"n1": stage_reply(spec, "n1", 0), "n2": stage_reply(spec, "n2", 1)}
@@ -76,7 +76,7 @@ def test_a_stage_that_was_not_told_yet_is_no_stall_and_a_node_that_is_gone_is_on
     assert stalled_pipelines(merge_flows({**known})) == ["quiz"]
 
 
-def test_a_pipeline_past_its_time_has_ended_once_nothing_waits_and_says_what_was_done() -> None:
+def test_timed_pipeline_ends_with_totals_once_its_queues_are_empty() -> None:
     spec = quiz("--way", "shed", "--lasting-s", "2")
 
     def ended(queued: int) -> dict[str, int] | None:
@@ -91,7 +91,7 @@ def test_a_pipeline_past_its_time_has_ended_once_nothing_waits_and_says_what_was
     assert ended(0) == {"arrived": 2_000, "done": 800, "refused": 1_100, "lost": 0}
 
 
-def test_two_looks_know_a_rate_and_draw_the_queue() -> None:
+def test_two_polls_give_a_rate_and_the_queue_length() -> None:
     spec, looks = quiz("--way", "unbounded"), PipelineWatch()
     looks.text(
         merge_flows({"n2": stage_reply(spec, "n2", 1, queue=800, limit=200_000, left=200)}),

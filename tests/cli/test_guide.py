@@ -86,7 +86,7 @@ def test_misspelled_argument_gets_a_suggestion(
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
-def test_each_shell_reads_its_completion(
+def test_each_shell_parses_its_completion_script(
     shell: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     script = tmp_path / "completion"

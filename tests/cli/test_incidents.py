@@ -1,4 +1,4 @@
-"""`incidents`: what nodes remember of a failure, as they said it themselves."""
+"""Tests of the `incidents` command, which reports failures from the nodes' own records."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ from tui.cli.windows import NodeRecords
 COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
 
 
-def test_a_quiet_cluster_has_no_failure_on_record() -> None:
+def test_healthy_cluster_has_no_incidents() -> None:
     said = incidents_at(QUIET)
     assert (said.open, said.incidents) == (0, [])
     assert len(incidents_text(said)) == 1
 
 
-def test_an_open_failure_says_stage_by_stage_what_was_and_what_it_waits_for() -> None:
+def test_open_incident_reports_its_stages_and_what_it_waits_for() -> None:
     said = incidents_at(DEAD)
     assert said.open == 1
     stages = {stage.name: stage for stage in said.incidents[0].stages}
@@ -44,7 +44,7 @@ def test_an_open_failure_says_stage_by_stage_what_was_and_what_it_waits_for() ->
     assert {"60", "n4", "n1", "n3", "n5"} <= set(stages["hints"].waiting_on.split())
 
 
-def test_milestones_stand_among_the_stages_in_the_order_of_time() -> None:
+def test_milestones_and_stages_are_in_chronological_order() -> None:
     lines = incidents_text(incidents_at(DEAD))
     shown = [line.split("+")[0].strip() for line in lines if "+" in line]
     assert shown == [
@@ -58,7 +58,7 @@ def test_milestones_stand_among_the_stages_in_the_order_of_time() -> None:
     ]
 
 
-def test_a_failure_that_is_over_says_how_long_everything_took() -> None:
+def test_closed_incident_reports_its_duration() -> None:
     (incident,) = incidents_at(story()[-1].at).incidents
     assert not incident.open
     assert incident.took_us == incident.ended - incident.began > 0
@@ -66,14 +66,14 @@ def test_a_failure_that_is_over_says_how_long_everything_took() -> None:
     assert {stage.state for stage in incident.stages} <= {"done", "overtaken", "skipped"}
 
 
-def test_the_newest_failure_stands_last() -> None:
+def test_newest_incident_is_listed_last() -> None:
     facts = list(split_story())
     began = [each.began for each in incidents(NodeRecords(facts, FIVE, [], {}), BACK).incidents]
     assert len(began) == 2
     assert began == sorted(began)
 
 
-def test_who_was_silent_and_what_was_forgotten_is_said() -> None:
+def test_unreachable_nodes_and_dropped_facts_are_reported() -> None:
     n1, n4 = NodeId("n1"), NodeId("n4")
     facts = [f for f in paused_story() if f.node == n1]
     report = incidents(NodeRecords(facts, [n1], [n4], {n1: 1_200}), QUIET)
@@ -81,7 +81,7 @@ def test_who_was_silent_and_what_was_forgotten_is_said() -> None:
     assert any({"n1", "1,200"} <= set(line.split()) for line in incidents_text(report))
 
 
-def test_the_document_has_the_promised_names() -> None:
+def test_json_has_the_documented_keys() -> None:
     said = json.loads(to_json(incidents_at(DEAD)))
     assert {"at", "open", "reporting", "silent", "forgotten", "incidents", "cause"} == set(said)
     promised = {"subject", "epoch", "fault", "open", "summary", "began", "ended", "took_us"}
@@ -92,7 +92,7 @@ def test_the_document_has_the_promised_names() -> None:
     assert {"name", "state", "began", "took_us", "witness", "causes", "waiting_on"} <= set(stage)
 
 
-# --- real nodes ------------------------------------------------------------------------------------
+# --- Real nodes ------------------------------------------------------------------------------------
 
 
 def run(*words: str) -> subprocess.CompletedProcess[str]:
@@ -102,12 +102,12 @@ def run(*words: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.fixture
 def nodes() -> Generator[list[dict[str, Any]]]:
-    """Four nodes that agree."""
+    """Start four nodes and wait until they agree on the membership."""
     with subprocess.Popen(
         [*COMMAND, "up", "4", "--json"],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
-        stderr=subprocess.DEVNULL,  # it tells of the node that is killed
+        stderr=subprocess.DEVNULL,  # The command reports the killed node there.
     ) as process:
         assert process.stdout is not None
         try:
@@ -127,7 +127,9 @@ def wait_for(true: Callable[[], bool]) -> None:
 @pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.xdist_group("real")
-def test_a_real_kill_is_on_record_until_the_ring_has_gone_on(nodes: list[dict[str, Any]]) -> None:
+def test_killed_node_is_an_open_incident_until_the_ring_is_rebuilt(
+    nodes: list[dict[str, Any]],
+) -> None:
     at, victim = nodes[0]["window"], nodes[2]
     assert run("incidents", at).returncode == 0
     killed = time.time_ns() // 1_000
@@ -151,6 +153,6 @@ def test_a_real_kill_is_on_record_until_the_ring_has_gone_on(nodes: list[dict[st
 
 
 def read(at: str) -> tuple[list[dict[str, Any]], dict[str, dict[str, Any]]]:
-    """All incidents, and the stages of the first."""
+    """Return all incidents and the stages of the first incident."""
     found = json.loads(run("incidents", at, "--json").stdout)["incidents"]
     return found, {stage["name"]: stage for stage in found[0]["stages"]}

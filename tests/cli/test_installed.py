@@ -1,4 +1,4 @@
-"""The wheel, installed by each Python of this machine, runs from an empty folder; so does one with a compiled core."""
+"""Tests that the wheel, plain or compiled, runs from an empty directory on each available Python."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ SOURCES = ("cluster", "tui", "talk", "docs", "masterless.py", "pyproject.toml", 
 
 
 def done(*words: str | Path, **options: object) -> subprocess.CompletedProcess[str]:
-    """A command that has ended well."""
+    """Run a command and check that it succeeds."""
     ran = subprocess.run(
         [str(word) for word in words],
         capture_output=True,
@@ -38,7 +38,7 @@ def done(*words: str | Path, **options: object) -> subprocess.CompletedProcess[s
 
 
 def interpreter(name: str) -> str:
-    """Where it is; "" if this machine has none. pyenv has them all, and runs the ones that it is told of."""
+    """Return the interpreter's path, or "" if it is missing. pyenv runs only the selected versions."""
     if shutil.which(name) is None:
         return ""
     versions = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv"), "versions")
@@ -53,7 +53,7 @@ def interpreter(name: str) -> str:
 
 
 def build(folder: Path, *options: str) -> Path:
-    """A wheel, built from a copy, as building leaves files beside the sources."""
+    """Build a wheel from a copy, because the build leaves files beside the sources."""
     copy = folder / "sources"
     copy.mkdir()
     for name in SOURCES:
@@ -63,21 +63,21 @@ def build(folder: Path, *options: str) -> Path:
         else:
             shutil.copy(source, copy)
     builder = folder / "builder"
-    done(sys.executable, "-m", "venv", builder)  # ours has no pip of its own
+    done(sys.executable, "-m", "venv", builder)  # The project's environment has no pip.
     done(builder / "bin" / "pip", "wheel", "--no-deps", *options, "-w", copy / "dist", copy)
     (made,) = (copy / "dist").glob("*.whl")
     return made
 
 
 def install(python: str, wheel: Path, folder: Path) -> Path:
-    """Where its commands are."""
+    """Install the wheel, and return the directory of its scripts."""
     done(python, "-m", "venv", folder)
     done(folder / "bin" / "pip", "install", "--disable-pip-version-check", wheel)
     return folder / "bin"
 
 
 def users_environment() -> dict[str, str]:
-    """Without what would lead to these sources."""
+    """Return the environment without the variables that point to this checkout."""
     return {k: v for k, v in os.environ.items() if not k.startswith(("PYTHON", "MASTERLESS"))}
 
 
@@ -87,7 +87,7 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.parametrize("python", PYTHONS)
-def test_an_installed_command_does_what_the_readme_says(
+def test_installed_command_behaves_as_the_readme_describes(
     python: str, wheel: Path, tmp_path: Path
 ) -> None:
     found = interpreter(python)
@@ -177,7 +177,7 @@ def test_a_type_checker_sees_the_types_of_an_installed_copy(wheel: Path, tmp_pat
 
 
 @pytest.mark.timeout(1_500)
-def test_a_compiled_core_does_the_same(tmp_path: Path) -> None:
+def test_compiled_core_behaves_like_the_pure_python_core(tmp_path: Path) -> None:
     headers = Path(sysconfig.get_path("include"), "Python.h")
     if shutil.which("cc") is None or not headers.exists():
         pytest.skip(f"the core was not compiled: no C compiler, or no {headers}")

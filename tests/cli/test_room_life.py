@@ -1,4 +1,4 @@
-"""Rooms of three real nodes: crashed until given up and opened again; heard from another node."""
+"""Tests of room crashes, reopening and remote feeds on three real nodes."""
 
 from __future__ import annotations
 
@@ -24,16 +24,16 @@ def body(**message: object) -> bytes:
     return json.dumps(message).encode()
 
 
-async def test_a_poisoned_room_is_given_up_seen_as_such_and_opened_again(
+async def test_crashing_room_is_marked_failed_and_can_be_reopened(
     nodes: list[dict[str, Any]],
 ) -> None:
     at = nodes[0]["window"]
     async with HttpApiClient(Address(at)) as client:
         await client.send("POST", "/rooms/poisoned?act=open&keep=memory")
-        # All at once, so that they wait in its mailbox: then it crashes as fast as it is restarted.
+        # Send concurrently, so that the messages queue and the room crashes after each restart.
         crashes = [client.send("POST", "/rooms/poisoned", body=body(crash={})) for _ in range(40)]
         said = [reply.status for reply in await asyncio.gather(*crashes)]
-        # Three times three crashes and one are borne, the fourth escalation is one too many.
+        # Three escalations are tolerated, and the fourth marks the room as failed.
         assert sorted(said) == [409] * 24 + [500] * 16
         scores = await client.send("POST", "/rooms/poisoned", body=body(scores={}))
         assert (scores.status, scores.json()["error"]) == (409, "given up")
@@ -52,7 +52,7 @@ async def test_a_poisoned_room_is_given_up_seen_as_such_and_opened_again(
     assert run("rooms", at).returncode == 0
 
 
-async def test_a_room_is_watched_from_a_node_that_does_not_run_it(
+async def test_room_feed_works_from_a_node_that_does_not_run_the_room(
     nodes: list[dict[str, Any]],
 ) -> None:
     windows = {node["name"]: node["window"] for node in nodes}
@@ -69,13 +69,13 @@ async def test_a_room_is_watched_from_a_node_that_does_not_run_it(
             answer = {"player": "ada", "question": number, "choice": 1}
             await client.send("POST", "/rooms/watched", body=body(answer=answer))
             told = [first, await heard(socket), await heard(socket)]
-            # Given away alive, it is heard from its new home by the same listener.
+            # After a live migration, the same subscriber receives events from the new node.
             async with HttpApiClient(Address(windows[opened.json()["node"]])) as runner:
                 await runner.drain()
             async with asyncio.timeout(20):
                 while (moved := await scores(client)) == opened.json()["node"]:
                     pass
-            # The new home publishes for all before it has heard who listens.
+            # The new node broadcasts until it learns which nodes have subscribers.
             after = {**QUESTION, "number": number + 1}
             await client.send("POST", "/rooms/watched", body=body(ask=after))
             told.append(await heard(socket))
@@ -92,7 +92,9 @@ async def test_a_room_is_watched_from_a_node_that_does_not_run_it(
 async def heard_to_ask(
     client: HttpApiClient, socket: aiohttp.ClientWebSocketResponse
 ) -> tuple[int, Any]:
-    """Ask until it is heard: what was published before its node knew who listens is not repeated."""
+    """Repeat the question until it is received. Events published before a subscription is known are
+    lost.
+    """
     async with asyncio.timeout(60):
         number = 0
         while True:
@@ -100,7 +102,7 @@ async def heard_to_ask(
             asking = {**QUESTION, "number": number}
             await client.send("POST", "/rooms/watched", body=body(ask=asking))
             try:
-                async with asyncio.timeout(5):  # it closes after two seconds
+                async with asyncio.timeout(5):  # The question closes after two seconds.
                     while "asked" not in (event := await heard(socket))["event"]:
                         pass
             except TimeoutError:
@@ -113,7 +115,7 @@ async def heard(socket: aiohttp.ClientWebSocketResponse) -> Any:
 
 
 async def scores(client: HttpApiClient) -> str:
-    """Which node tells them."""
+    """Request the scores, and return the node that responded."""
     reply = await client.send("POST", "/rooms/watched", body=body(scores={}))
     assert reply.json()["scores"] == {"ada": 10}
     return reply.headers["X-Masterless-Room-Node"]

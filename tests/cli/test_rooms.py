@@ -1,4 +1,4 @@
-"""`rooms` and `room`: what is said of a roll, and what a whole cluster in virtual time says."""
+"""Tests of the reports and errors of the `rooms` and `room` commands."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ from tui.cli.rooms_text import (
 from tui.cli.status_text import to_json
 
 
-def test_no_room_is_fine_and_said() -> None:
+def test_cluster_without_rooms_is_healthy() -> None:
     said = judged()
     assert (said.names, said.fine) == (0, True)
     assert rooms_text(said) == [said.sentence]
 
 
-def test_many_rooms_that_run_once_are_one_sentence() -> None:
+def test_many_healthy_rooms_are_summarized_per_node() -> None:
     places = [place(f"room-{i:04}", (N1, N2)[i % 2]) for i in range(1_000)]
     said = judged(*places)
     assert said.names == 1_000
@@ -47,32 +47,32 @@ def test_many_rooms_that_run_once_are_one_sentence() -> None:
     ]
 
 
-def test_a_name_that_runs_twice_is_not_fine() -> None:
+def test_duplicate_room_is_unhealthy() -> None:
     said = judged(place("a"), place("b", N1), place("b", N2))
     assert (said.fine, said.twice, said.names) == (False, ["b"], 2)
 
 
-def test_a_room_that_moves_is_on_two_lists_and_runs_once() -> None:
+def test_migrating_room_is_not_a_duplicate() -> None:
     said = judged(place("b", N1, "moving", to="n2"), place("b", N2, "starting"))
     assert (said.names, said.twice) == (1, [])
     assert said.fine
     assert [(node.moving, node.starting) for node in said.nodes] == [(1, 0), (0, 1)]
 
 
-def test_a_name_that_somebody_asks_for_is_no_room_yet() -> None:
+def test_room_that_is_being_looked_up_is_not_counted() -> None:
     asked = (N2, RoomRow("typo", "", Token(), "starting", 0, 1, 7))
     said = judged(place("a"), asked)
     assert said.names == 1
     assert [row.room for row in said.rooms] == ["a", "typo"]
 
 
-def test_what_ran_twice_for_a_moment_only_is_not_twice() -> None:
+def test_transient_duplicate_is_not_reported() -> None:
     roll = describe_rooms(ClusterRooms((place("b", N1), place("b", N2)), ()))
     assert find_duplicate_rooms(roll) == ["b"]
     assert rooms(roll, doubled=[]).fine
 
 
-def test_rooms_that_were_given_up_are_named_and_many_are_counted() -> None:
+def test_failed_rooms_are_listed() -> None:
     one = judged(place("a"), place("b", N2, "failed"))
     assert (one.fine, one.failed) == (False, ["b"])
     many = judged(*(place(name, N1, "failed") for name in "abcd"))
@@ -83,7 +83,7 @@ def test_rooms_that_were_given_up_are_named_and_many_are_counted() -> None:
     ("state", "error"),
     [("failed", "given up"), ("starting", "unknown behaviour"), ("serving", "no worker")],
 )
-def test_a_room_with_an_error_is_not_fine_and_its_cause_is_printed(
+def test_room_with_an_error_is_unhealthy_and_its_cause_is_printed(
     state: RoomState, error: str
 ) -> None:
     row = RoomRow("b", "shopping", Token(), state, 0, 0, 0, error=error, detail="CAUSE\x1b")
@@ -92,26 +92,26 @@ def test_a_room_with_an_error_is_not_fine_and_its_cause_is_printed(
     assert "b: CAUSE\\x1b" in rooms_text(report)
 
 
-def test_a_node_that_did_not_answer_may_have_rooms() -> None:
+def test_unresponsive_node_makes_the_report_unhealthy() -> None:
     said = judged(place("a"), silent=(N2, N10))
     assert said.silent == ["n2", "n10"]
     assert not said.fine
 
 
-def test_who_is_believed_dead_may_run_rooms_on_the_other_side_of_a_split() -> None:
+def test_dead_node_that_might_still_run_rooms_makes_the_report_unhealthy() -> None:
     said = missing(place("a"), place("b", N2), dead=(NodeId("n3"), NodeId("n4")))
     assert (said.fine, said.unasked) == (False, ["n3", "n4"])
     alone = missing(dead=(N2,))
     assert (alone.fine, alone.unasked, alone.names) == (False, ["n2"], 0)
 
 
-def test_who_was_removed_is_mentioned_and_no_fault() -> None:
+def test_removed_node_is_informational() -> None:
     said = missing(place("a"), dead=(), removed=(N2,))
     assert (said.fine, said.removed) == (True, ["n2"])
 
 
 @pytest.mark.wording
-def test_the_table_has_a_row_for_each_node_in_order_and_for_each_room() -> None:
+def test_table_has_a_row_per_node_and_per_room() -> None:
     said = judged(place("a", N10, queue=2), place("b", N2, queue=5), place("c", N2, queue=1))
     assert rooms_text(said) == [
         "3 rooms on 2 nodes, each has exactly one instance.",
@@ -127,16 +127,14 @@ def test_the_table_has_a_row_for_each_node_in_order_and_for_each_room() -> None:
     ]
 
 
-def test_one_nodes_rooms_are_listed_and_all_are_judged() -> None:
+def test_node_filter_limits_the_list_but_not_the_health_check() -> None:
     roll = describe_rooms(ClusterRooms((place("a", N1), place("b", N1), place("b", N2)), ()))
     said = rooms(roll, node="n1")
     assert [row.room for row in said.rooms] == ["a", "b"]
     assert (said.twice, said.names, len(said.nodes)) == (["b"], 2, 1)
 
 
-def test_a_node_without_rooms_has_a_row_and_one_that_is_none_is_refused_with_those_there_are() -> (
-    None
-):
+def test_node_without_rooms_has_a_row_and_an_unknown_node_is_rejected() -> None:
     roll = describe_rooms(ClusterRooms((place("a", N1),), (), (NodeId("n3"),), (), (N1, N2)))
     assert [(node.node, node.rooms) for node in rooms(roll).nodes] == [("n1", 1), ("n2", 0)]
     assert explain_missing_rooms(roll, "n2") == ""
@@ -144,13 +142,13 @@ def test_a_node_without_rooms_has_a_row_and_one_that_is_none_is_refused_with_tho
     assert re.findall(r"n\d+", explain_missing_rooms(roll, "n3")) == ["n3"]
 
 
-def test_a_room_that_can_write_nothing_is_said_to_wait_for_disks() -> None:
+def test_room_that_cannot_checkpoint_is_reported_as_blocked() -> None:
     node, row = place("a")
     said = judged((node, replace(row, keep="checkpoint", blocked=True)), place("b"))
     assert (said.fine, said.blocked) == (False, ["a"])
 
 
-def test_the_document_has_the_promised_names() -> None:
+def test_json_has_the_documented_keys() -> None:
     said = json.loads(to_json(judged(place("a"))))
     assert set(said) == {
         "sentence",
@@ -171,7 +169,7 @@ def test_the_document_has_the_promised_names() -> None:
 
 
 @pytest.mark.parametrize("body", [b"", b"{}", b"[]", b'{"rooms": [1]}', b"\xff"])
-def test_what_is_no_roll_is_none(body: bytes) -> None:
+def test_invalid_room_list_is_parsed_as_none(body: bytes) -> None:
     assert read_rooms(body) is None
 
 
@@ -179,7 +177,7 @@ TOKEN = '{"number":3,"node":"n2","epoch":1}'
 
 
 @pytest.mark.wording
-def test_the_note_says_who_answered_under_which_token() -> None:
+def test_note_names_the_responding_node_and_its_token() -> None:
     call = RoomReply("r", "call", 200, "n2", TOKEN, b'{"players":3}')
     assert reply_note(call) == "r on n2 replied (token 3 of n2)"
     made = replace(call, act="open", status=201)
@@ -196,7 +194,7 @@ def test_the_note_says_who_answered_under_which_token() -> None:
 @pytest.mark.parametrize(
     ("body", "reply"), [(b'{"players":3}', {"players": 3}), (b"\xff", "\\xff")]
 )
-def test_the_answer_as_a_document(body: bytes, reply: object) -> None:
+def test_reply_is_formatted_as_json(body: bytes, reply: object) -> None:
     said = json.loads(reply_json(RoomReply("r", "call", 200, "n2", TOKEN, body)))
     token = {"number": 3, "node": "n2", "epoch": 1}
     assert said == {
@@ -229,7 +227,7 @@ def test_the_answer_as_a_document(body: bytes, reply: object) -> None:
     ],
 )
 @pytest.mark.wording
-def test_a_wrong_call_is_one_sentence(words: list[str], code: int, sentence: str) -> None:
+def test_usage_error_prints_one_line(words: list[str], code: int, sentence: str) -> None:
     ran = run(*words)
     assert ran.returncode == code
     assert sentence in ran.stderr
@@ -237,12 +235,12 @@ def test_a_wrong_call_is_one_sentence(words: list[str], code: int, sentence: str
     assert ran.stdout == ""
 
 
-def test_the_command_takes_the_names_that_the_wire_takes() -> None:
+def test_command_and_protocol_accept_the_same_room_names() -> None:
     assert ROOM_NAME == ROOM_NAME_PATTERN
 
 
 @pytest.mark.wording
-def test_every_example_of_the_help_is_json_that_a_quiz_understands() -> None:
+def test_help_examples_are_valid_quiz_messages() -> None:
     from cluster.rooms.behaviour import CallbackContext, UnknownMessageError
     from cluster.rooms.quiz import CrashAskedError, QuizBehaviour
 

@@ -1,4 +1,4 @@
-"""The start of a command: interrupted at any moment it ends without a word, and a long wait is explained."""
+"""Tests of command start-up: interrupts, package conflicts and progress messages."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ HOLDS_BACK = subprocess.run(
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
-    """One that is set up already, with this Python."""
+    """Return a checkout that is already set up with the current Python."""
     for name in ("cluster", "tui", "talk", "masterless.py"):
         (tmp_path / name).symlink_to(ROOT / name)
     shutil.copy(ROOT / "demo.sh", tmp_path)
@@ -44,21 +44,19 @@ def checkout(tmp_path: Path) -> Path:
 
 
 def interrupted(command: list[str], delay_s: float) -> tuple[int, bytes]:
-    """How it ended, and what it said on standard error."""
+    """Interrupt a command, and return its exit status and standard error."""
     with subprocess.Popen(
         command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, start_new_session=True
     ) as process:
         time.sleep(delay_s)
-        os.killpg(process.pid, signal.SIGINT)  # as a terminal does
+        os.killpg(process.pid, signal.SIGINT)  # A terminal signals the whole process group.
         return process.wait(), process.communicate(timeout=60)[1]
 
 
 @pytest.mark.slow
 @pytest.mark.skipif(HOLDS_BACK.returncode != 0, reason="env of this system holds no signal back")
 @pytest.mark.parametrize("word", WORDS)
-def test_an_interrupt_at_any_moment_of_the_start_ends_it_silently(
-    checkout: Path, word: str
-) -> None:
+def test_interrupt_during_startup_exits_silently(checkout: Path, word: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as deaf, ThreadPoolExecutor(2) as pool:
         where = [] if word == "--help" else [f"127.0.0.1:{deaf.getsockname()[1]}"]
         command = [str(checkout / "demo.sh"), word, *where]
@@ -67,7 +65,7 @@ def test_an_interrupt_at_any_moment_of_the_start_ends_it_silently(
         assert [(code, said) for code, said in ends if code not in fine or said] == []
 
 
-def test_what_was_to_be_ignored_stays_ignored(checkout: Path) -> None:
+def test_ignored_sigint_stays_ignored(checkout: Path) -> None:
     ran = subprocess.run(
         ["sh", "-c", 'trap "" INT; kill -INT $$; exec "$0" --version', str(checkout / "demo.sh")],
         capture_output=True,
@@ -78,7 +76,7 @@ def test_what_was_to_be_ignored_stays_ignored(checkout: Path) -> None:
 
 
 def started(*places: Path) -> subprocess.CompletedProcess[str]:
-    """As an installed command is started, with these folders first on Python's path."""
+    """Start the program like an installed command, with these directories first on Python's path."""
     return subprocess.run(
         [sys.executable, "-P", "-c", "import masterless; masterless.main(['replay', 'no file'])"],
         capture_output=True,
@@ -89,13 +87,13 @@ def started(*places: Path) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_another_package_of_the_same_name_on_the_path_does_no_harm(tmp_path: Path) -> None:
+def test_package_with_the_same_name_on_the_path_is_ignored(tmp_path: Path) -> None:
     (tmp_path / "cluster.py").write_text("raise SystemExit('theirs')\n", encoding="utf-8")
     assert "theirs" not in started(tmp_path, ROOT).stderr
     assert started(tmp_path, ROOT).stderr == started(ROOT).stderr
 
 
-def test_a_package_that_was_installed_over_ours_is_named(tmp_path: Path) -> None:
+def test_error_names_a_package_that_overwrote_masterless_files(tmp_path: Path) -> None:
     for name in ("tui", "talk", "masterless.py"):
         (tmp_path / name).symlink_to(ROOT / name)
     theirs = tmp_path / "other-1.0.dist-info"
@@ -113,7 +111,9 @@ def test_a_package_that_was_installed_over_ours_is_named(tmp_path: Path) -> None
 
 
 def asked(make: Callable[[str], list[str]], answer: bytes) -> str:
-    """What a word says on stderr of a window that says this, and then hangs up. Nothing: it is deaf."""
+    """Return a command's stderr for a server that sends `answer` and disconnects, or hangs if it is
+    empty.
+    """
     over = Event()
 
     def serve() -> None:
@@ -138,7 +138,7 @@ def asked(make: Callable[[str], list[str]], answer: bytes) -> str:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("word", ["inspect", "record"])
-def test_who_waits_longer_than_a_second_is_told_whom_is_asked(word: str, tmp_path: Path) -> None:
+def test_wait_longer_than_a_second_prints_the_address(word: str, tmp_path: Path) -> None:
     file = [str(tmp_path / "a.rec")] if word == "record" else ["--plain"]
     where: list[str] = []
 
@@ -151,6 +151,6 @@ def test_who_waits_longer_than_a_second_is_told_whom_is_asked(word: str, tmp_pat
     assert len(rest) == 1
 
 
-def test_who_is_answered_at_once_is_told_nothing_more() -> None:
+def test_fast_response_prints_no_progress_message() -> None:
     said = asked(lambda window: ["inspect", window, "--plain"], b"nonsense\r\n\r\n")
     assert len(said.splitlines()) == 1

@@ -1,4 +1,4 @@
-"""`talk --words` and `talk DECK --lint`: their answers and exit codes."""
+"""Tests of the output and exit statuses of the `talk` command."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ ALL_HELD = r"(?m)^1 \w+ 1 "
 POOR = "One\n===\n\nsome words\n"
 
 
-def test_the_words_of_a_deck_are_listed(capsys: pytest.CaptureFixture[str]) -> None:
+def test_words_option_lists_the_deck_commands(capsys: pytest.CaptureFixture[str]) -> None:
     assert masterless.main(["talk", "--words"]) == 0
     said = capsys.readouterr().out
     assert all(name in said for name in VERBS)
 
 
-def test_a_deck_is_fine_or_poor_or_wrong(
+def test_lint_distinguishes_clean_flawed_and_invalid_decks(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     deck = tmp_path / "deck.md"
@@ -60,7 +60,7 @@ it is seen: believing-dead n2 = all within 20s of die
 """
 
 
-def test_a_deck_is_checked_recorded_exported_and_told_again_from_the_recording(
+def test_deck_is_checked_recorded_exported_and_replayed(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     deck, rec = tmp_path / "deck.md", tmp_path / "x.rec"
@@ -95,7 +95,7 @@ def test_a_deck_is_checked_recorded_exported_and_told_again_from_the_recording(
     assert str(rec) in capsys.readouterr().err
 
 
-def test_where_the_stage_cannot_be_drawn_the_slides_are_text(
+def test_slides_are_printed_as_text_without_a_terminal(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     deck = tmp_path / "deck.md"
@@ -113,7 +113,7 @@ def test_where_the_stage_cannot_be_drawn_the_slides_are_text(
     assert "Before" not in capsys.readouterr().out
 
 
-def test_a_recording_that_is_not_whole_is_no_success(
+def test_incomplete_recording_fails_the_check(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(*_: object) -> None:
@@ -129,7 +129,7 @@ def test_a_recording_that_is_not_whole_is_no_success(
 
 
 def refused(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, str]:
-    """The exit code and the sentence of a call that is refused before anything runs."""
+    """Return the exit status and the message of a command that is rejected before it runs."""
     code = masterless.main(["talk", *words])
     said = capsys.readouterr()
     assert said.out == "", "nothing has begun"
@@ -157,7 +157,7 @@ def unwritable_outputs(tmp_path: Path) -> tuple[tuple[tuple[str, ...], str], ...
     )
 
 
-def test_files_that_could_not_be_written_in_the_end_are_refused_at_the_start(
+def test_unwritable_output_files_are_rejected_at_startup(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     deck = tmp_path / "deck.md"
@@ -179,7 +179,7 @@ def test_errors_about_output_files_have_this_wording(
 
 
 @pytest.mark.wording
-def test_options_that_would_be_passed_over_say_what_they_belong_to(
+def test_option_without_effect_names_the_option_that_it_requires(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     for words, sentence in (

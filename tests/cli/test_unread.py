@@ -1,4 +1,4 @@
-"""Exit codes of commands whose output nobody reads to its end: `status ADDRESS | head -1`."""
+"""Tests of exit statuses when the output pipe is closed, as in `status ADDRESS | head -1`."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from tui.cli.errors import EXIT_UNREACHABLE, EXIT_USAGE, CommandError
 
 
 def unread(monkeypatch: pytest.MonkeyPatch, *words: str) -> int:
-    """The exit code of a command while standard output and standard error are pipes that nobody reads any more."""
+    """Return a command's exit status when standard output and standard error are closed pipes."""
     with ExitStack() as ending, monkeypatch.context() as patch:
-        # Not in a fixture: pytest captures both anew when a test begins.
+        # This can't be in a fixture, because pytest captures both streams again when a test starts.
         for name in ("stdout", "stderr"):
             reader, writer = os.pipe()
             os.close(reader)
@@ -32,7 +32,7 @@ def unread(monkeypatch: pytest.MonkeyPatch, *words: str) -> int:
 
 @pytest.mark.parametrize("how", [(), ("--json",)])
 @pytest.mark.parametrize(("at", "code"), [(QUIET, 0), (DEAD, 1)])
-def test_an_unread_status_exits_as_the_cluster_is(
+def test_status_exit_code_reflects_health_with_a_closed_pipe(
     monkeypatch: pytest.MonkeyPatch, how: tuple[str, ...], at: int, code: int
 ) -> None:
     monkeypatch.setattr(look, "cluster_view", lambda _: (view_at(at), at))
@@ -40,7 +40,7 @@ def test_an_unread_status_exits_as_the_cluster_is(
 
 
 @pytest.mark.parametrize("how", [(), ("--json",)])
-def test_an_unread_error_keeps_its_exit_code(
+def test_error_keeps_its_exit_code_with_a_closed_pipe(
     monkeypatch: pytest.MonkeyPatch, how: tuple[str, ...]
 ) -> None:
     def nobody(_: str) -> None:
@@ -51,7 +51,9 @@ def test_an_unread_error_keeps_its_exit_code(
     assert unread(monkeypatch, "status", "7400", "--bogus") == EXIT_USAGE
 
 
-def test_an_unread_look_for_an_absent_key_exits_with_1(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_get_of_a_missing_key_exits_with_1_with_a_closed_pipe(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     answer = (
         404,
         {"X-Masterless-Proof": "2 of 3"},
@@ -62,7 +64,7 @@ def test_an_unread_look_for_an_absent_key_exits_with_1(monkeypatch: pytest.Monke
 
 
 @pytest.mark.parametrize("terminal", [False, True])
-def test_an_unread_forget_without_yes_says_that_nobody_agreed(
+def test_unconfirmed_forget_is_a_usage_error_with_a_closed_pipe(
     monkeypatch: pytest.MonkeyPatch, terminal: bool
 ) -> None:
     monkeypatch.setattr(operate, "cluster_view", lambda _: (view_at(DEAD), DEAD))

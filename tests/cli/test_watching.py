@@ -1,4 +1,4 @@
-"""`status --watch` goes on when the node that was named ends."""
+"""Tests of `status --watch` and `status --wait`."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tui.cli.errors import EXIT_UNREACHABLE, CommandError, NoAnswerError
 from tui.cli.status_text import status
 
 
-def test_another_node_is_asked_when_the_named_one_is_silent() -> None:
+def test_watch_fails_over_when_the_specified_node_is_unreachable() -> None:
     watched, up = FailoverAddresses("n1"), {"n1", "n2"}
     asked: list[str] = []
 
@@ -40,7 +40,7 @@ def test_another_node_is_asked_when_the_named_one_is_silent() -> None:
     assert watched.poll(one) == "n1"
 
 
-def test_the_watch_ends_with_ctrl_c_and_not_with_the_nodes(
+def test_watch_continues_through_an_outage_until_ctrl_c(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     views = iter([(view_at(QUIET), QUIET), None, None, (view_at(DEAD), DEAD)])
@@ -68,21 +68,21 @@ def test_the_watch_ends_with_ctrl_c_and_not_with_the_nodes(
 
 
 def waited(capsys: pytest.CaptureFixture[str], within_s: float = 60.0) -> tuple[int, str, str]:
-    """`status --wait`: its exit code, what it printed, and what it said meanwhile."""
+    """Run `status --wait`, and return its exit status, standard output and standard error."""
     args = argparse.Namespace(address="n1", json=False, watch=False, wait=within_s)
     code = look.status(args)
     said = capsys.readouterr()
     return code, said.out, said.err
 
 
-def test_a_rolling_restart_waits_until_the_last_node_has_its_places_and_copies(
+def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     quiet = view_at(QUIET)
     first, *_ = quiet.nodes
     ring = quiet.nodes[first].ring
     assert ring is not None
-    # As after the restart of a node that had left: the others go on without it, and all is well.
+    # A node that had left restarts. The other nodes form a healthy cluster without it.
     small = replace(ring, members=ring.members[1:], owners=((0, 1, 2),) * ring.partitions)
     without = {name: replace(node, ring=small) for name, node in quiet.nodes.items()}
     copying = {**quiet.nodes, first: replace(quiet.nodes[first], filling=7)}
