@@ -206,8 +206,8 @@ def _cannot_import(error: ImportError) -> Never:
 ADD = (
     "tui.cli.run:add",
     "talk.cli:add",
-    "tui.cli.look:add",
-    "tui.cli.look:add_recordings",
+    "tui.cli.inspection:add",
+    "tui.cli.inspection:add_recordings",
     "tui.cli.operate:add_partitions",
     "tui.cli.kv:add",
     "tui.cli.rooms:add",
@@ -224,7 +224,7 @@ ADD = (
 command is found.
 """
 _ADD_OF_CLIENT_COMMAND = {
-    **dict.fromkeys(("status", "members", "ring", "incidents"), ("tui.cli.look:add",)),
+    **dict.fromkeys(("status", "members", "ring", "incidents"), ("tui.cli.inspection:add",)),
     "kv": ("tui.cli.kv:add",),
     **dict.fromkeys(("rooms", "room"), ("tui.cli.rooms:add",)),
 }

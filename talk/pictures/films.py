@@ -42,7 +42,7 @@ async def simulate_pipelines(seed: int) -> Flood:
     from cluster.experiments.pairs_overload import FloodSeries
 
     return await _run_in_worker(
-        "three_queues:flood_series", tuple[FloodSeries, ...], seed, "pipelines"
+        "pairs_overload:flood_series", tuple[FloodSeries, ...], seed, "pipelines"
     )
 
 

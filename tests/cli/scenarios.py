@@ -20,6 +20,7 @@ from cluster.snapshot import RoomRow, RoomState
 from cluster.streams.pipeline import FlowSpec
 from tests.tui.story import story
 from tests.world import World
+from tui.cli.cluster_queries import NodeRecords
 from tui.cli.errors import CommandError, CommandErrorKind
 from tui.cli.flow import pipeline_request
 from tui.cli.incidents_text import IncidentsDocument, incidents
@@ -27,7 +28,6 @@ from tui.cli.rooms_text import (
     RoomsReport,
     rooms,
 )
-from tui.cli.windows import NodeRecords
 from tui.fold.fold import fold
 from tui.view.model import LAB, OBSERVER, ClusterView
 

@@ -18,7 +18,7 @@ from cluster.api.routes_kv import parse_update
 from cluster.membership.members import NodeId
 from tests.cli.scenarios import run_failing
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, removed_story, view_at
-from tui.cli import asking
+from tui.cli import http_requests
 from tui.cli.argument_types import address
 from tui.cli.kv import KvResponse, kv_notes, kv_value, update_body
 from tui.cli.output import show, warn
@@ -237,7 +237,7 @@ def test_server_that_is_not_a_node_is_reported(
 def test_status_json_reports_why_a_node_is_unreachable(
     stranger: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(asking, "REQUEST_TIMEOUT_S", 0.5)
+    monkeypatch.setattr(http_requests, "REQUEST_TIMEOUT_S", 0.5)
     with socket.socket() as closed, socket.create_server(("127.0.0.1", 0)) as mute:
         closed.bind(("127.0.0.1", 0))
         addresses = [f"127.0.0.1:{each.getsockname()[1]}" for each in (closed, mute)]

@@ -17,9 +17,9 @@ import pytest
 
 import masterless
 from cluster.client import transport
-from tui.cli import asking
-from tui.cli.asking import send_request
+from tui.cli import http_requests
 from tui.cli.errors import CommandError
+from tui.cli.http_requests import send_request
 
 ROOT = Path(__file__).parents[2]
 NOBODY = "127.0.0.1:1"
@@ -322,11 +322,11 @@ def test_malformed_address_is_a_usage_error(text: str) -> None:
 def test_slow_command_prints_the_awaited_address_on_a_terminal(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(asking, "can_draw", lambda _stream: True)
-    monkeypatch.setattr(asking, "SHORT_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(http_requests, "can_draw", lambda _stream: True)
+    monkeypatch.setattr(http_requests, "SHORT_TIMEOUT_S", 0.01)
     with socket.create_server(("127.0.0.1", 0)) as deaf:
         where = f"127.0.0.1:{deaf.getsockname()[1]}"
-        with asking.wait_notice(where), pytest.raises(CommandError):
+        with http_requests.wait_notice(where), pytest.raises(CommandError):
             send_request(where, "GET", "/rooms", patience_s=0.3)
         assert capsys.readouterr().err.count(where) == 1
         with pytest.raises(CommandError):

@@ -12,10 +12,10 @@ from cluster.membership.members import Address, Claim, MemberState, NodeId
 from cluster.runtime.clock import now
 from cluster.snapshot import KnownMember
 from tests.tui.story import DEAD, QUIET, table, view_at
-from tui.cli import windows
+from tui.cli import cluster_queries
+from tui.cli.cluster_queries import fetch_cluster_view
 from tui.cli.errors import CommandError, NoAnswerError
 from tui.cli.status_text import status, status_text
-from tui.cli.windows import fetch_cluster_view
 from tui.status.checks import api_failure_text
 from tui.status.verdict import verdict
 
@@ -57,7 +57,7 @@ def test_failing_http_api_is_retried_before_it_is_reported(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """n2 is slow, n3 hangs, and n1 considers both alive."""
-    monkeypatch.setattr(windows, "RETRY_DELAY_S", 0.0)
+    monkeypatch.setattr(cluster_queries, "RETRY_DELAY_S", 0.0)
     asked: list[tuple[str, bool]] = []
 
     def answer(at: str, patient: bool) -> tuple[int, dict[str, str], bytes]:

@@ -18,9 +18,9 @@ from cluster.analysis.incident_stages import STAGES
 from cluster.membership.members import NodeId
 from tests.cli.scenarios import FIVE, incidents_at
 from tests.tui.story import BACK, DEAD, QUIET, paused_story, split_story, story
+from tui.cli.cluster_queries import NodeRecords
 from tui.cli.incidents_text import incidents, incidents_text
 from tui.cli.status_text import to_json
-from tui.cli.windows import NodeRecords
 
 COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
 

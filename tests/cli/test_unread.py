@@ -12,7 +12,7 @@ import masterless
 from cluster.client.protocol import HttpReply
 from cluster.client.transport import Transport
 from tests.tui.story import DEAD, QUIET, view_at
-from tui.cli import look, operate
+from tui.cli import inspection, operate
 from tui.cli.errors import EXIT_UNREACHABLE, EXIT_USAGE, CommandError
 
 
@@ -35,7 +35,7 @@ def unread(monkeypatch: pytest.MonkeyPatch, *words: str) -> int:
 def test_status_exit_code_reflects_health_with_a_closed_pipe(
     monkeypatch: pytest.MonkeyPatch, how: tuple[str, ...], at: int, code: int
 ) -> None:
-    monkeypatch.setattr(look, "cluster_view", lambda _: (view_at(at), at))
+    monkeypatch.setattr(inspection, "cluster_view", lambda _: (view_at(at), at))
     assert unread(monkeypatch, "status", "7400", *how) == code
 
 
@@ -46,7 +46,7 @@ def test_error_keeps_its_exit_code_with_a_closed_pipe(
     def nobody(_: str) -> None:
         raise CommandError("no node answers there", EXIT_UNREACHABLE)
 
-    monkeypatch.setattr(look, "cluster_view", nobody)
+    monkeypatch.setattr(inspection, "cluster_view", nobody)
     assert unread(monkeypatch, "status", "7400", *how) == EXIT_UNREACHABLE
     assert unread(monkeypatch, "status", "7400", "--bogus") == EXIT_USAGE
 

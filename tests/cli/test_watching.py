@@ -9,9 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 from tests.tui.story import DEAD, QUIET, view_at
-from tui.cli import look
-from tui.cli.asking import FailoverAddresses
+from tui.cli import inspection
 from tui.cli.errors import EXIT_UNREACHABLE, CommandError, NoAnswerError
+from tui.cli.http_requests import FailoverAddresses
 from tui.cli.status_text import status
 
 
@@ -57,11 +57,11 @@ def test_watch_continues_through_an_outage_until_ctrl_c(
         if next(turns, None) is None:
             raise KeyboardInterrupt
 
-    monkeypatch.setattr(look, "cluster_view", cluster_view)
-    monkeypatch.setattr(look, "wait_a_second", wait)
+    monkeypatch.setattr(inspection, "cluster_view", cluster_view)
+    monkeypatch.setattr(inspection, "wait_a_second", wait)
     monkeypatch.setattr(FailoverAddresses, "add", lambda *_: None)
     with pytest.raises(KeyboardInterrupt):
-        look.status(argparse.Namespace(address="n1", json=False, watch=True, wait=None))
+        inspection.status(argparse.Namespace(address="n1", json=False, watch=True, wait=None))
     said = capsys.readouterr().out
     assert status(view_at(QUIET), QUIET).verdict in said
     assert said.count("no node answers at n1") == 1
@@ -70,7 +70,7 @@ def test_watch_continues_through_an_outage_until_ctrl_c(
 def waited(capsys: pytest.CaptureFixture[str], within_s: float = 60.0) -> tuple[int, str, str]:
     """Run `status --wait`, and return its exit status, standard output and standard error."""
     args = argparse.Namespace(address="n1", json=False, watch=False, wait=within_s)
-    code = look.status(args)
+    code = inspection.status(args)
     said = capsys.readouterr()
     return code, said.out, said.err
 
@@ -104,8 +104,8 @@ def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
             raise NoAnswerError(f"no node answers at {at}")
         return found, found.at
 
-    monkeypatch.setattr(look, "cluster_view", cluster_view)
-    monkeypatch.setattr(look, "wait_a_second", lambda: None)
+    monkeypatch.setattr(inspection, "cluster_view", cluster_view)
+    monkeypatch.setattr(inspection, "wait_a_second", lambda: None)
     code, said, meanwhile = waited(capsys)
     assert (code, next(views, None)) == (0, None)
     assert said.startswith(status(quiet, quiet.at).verdict)

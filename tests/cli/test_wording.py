@@ -35,12 +35,13 @@ from tests.tui.story import (
     story,
     view_at,
 )
-from tui.cli.asking import send_request
+from tui.cli.cluster_queries import NodeRecords
 from tui.cli.errors import CommandError
 from tui.cli.flow_text import PipelineWatch, merge_flows
+from tui.cli.http_requests import send_request
 from tui.cli.incidents_text import incidents, incidents_text
 from tui.cli.kv import KvResponse, kv_notes
-from tui.cli.places_text import (
+from tui.cli.partitions_text import (
     farewell_for,
     plan_for,
     plan_text,
@@ -52,7 +53,6 @@ from tui.cli.rooms_text import (
     rooms_text,
 )
 from tui.cli.status_text import status, status_text
-from tui.cli.windows import NodeRecords
 from tui.status.restarts import waits_for
 from tui.view.model import NodeView
 

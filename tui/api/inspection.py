@@ -14,9 +14,9 @@ from cluster.client.failover import join_addresses, parse_addresses
 from cluster.client.sync_client import Client
 from cluster.client.tls import client_context
 from tui.api.status import Status
-from tui.cli.asking import REQUEST_TIMEOUT_S, RETRY_TIMEOUT_S, SHORT_TIMEOUT_S, command_error
+from tui.cli.cluster_queries import fetch_cluster_view
 from tui.cli.errors import CommandError
-from tui.cli.windows import fetch_cluster_view
+from tui.cli.http_requests import REQUEST_TIMEOUT_S, RETRY_TIMEOUT_S, SHORT_TIMEOUT_S, command_error
 from tui.engines.errors import PollErrorKind
 from tui.engines.registry import ForeignError, without_secrets
 from tui.sources.polled import read_cluster

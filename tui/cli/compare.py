@@ -258,7 +258,7 @@ def pair(args: argparse.Namespace) -> int:
     from cluster.sim.cluster import NotReachedError
     from cluster.sim.workers import reduce_gc_frequency
     from tui.cli.compare_text import pair_document, pair_list_text, pair_text
-    from tui.cli.trials import TrialOutput
+    from tui.cli.sim_check import TrialOutput
 
     _check_theme_option(args)
     if args.name is None and args.export is not None:

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from cluster.input_limits import parse_json
 from tui.cli.argument_types import address, header_text, read_standard_input
-from tui.cli.asking import connect
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
+from tui.cli.http_requests import connect
 from tui.cli.options import ADDRESS_HELP
 from tui.cli.output import ignore_broken_pipe, show, warn
 from tui.cli.parser import Commands, Parser

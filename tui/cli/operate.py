@@ -9,8 +9,8 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from tui.cli.argument_types import address, fraction_argument, milliseconds, non_negative_integer
-from tui.cli.asking import cluster_view, send_command, send_request
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.http_requests import cluster_view, send_command, send_request
 from tui.cli.options import ADDRESS_HELP, add_address
 from tui.cli.output import discard, say, show
 from tui.cli.parser import Commands, Parser, run_async
@@ -110,7 +110,7 @@ def add_fault(words: Commands) -> None:
 
 def fault(args: argparse.Namespace) -> int:
     """Inject or remove a network fault, and print the node's active faults."""
-    from tui.cli.windows import unknown_peers
+    from tui.cli.cluster_queries import unknown_peers
 
     if args.verb == "heal" and args.everywhere:
         return _inject(args, lambda faults, _: faults.heal())
@@ -231,8 +231,8 @@ def add_partitions(words: Commands) -> None:
 
 def transfers(args: argparse.Namespace) -> int:
     """Show all transfers, or cancel or resume one of this node's."""
-    from tui.cli.places_text import transfers as pending
-    from tui.cli.places_text import transfers_text
+    from tui.cli.partitions_text import transfers as pending
+    from tui.cli.partitions_text import transfers_text
     from tui.cli.status_text import to_json
 
     if args.act:
@@ -255,7 +255,7 @@ def plan(args: argparse.Namespace) -> int:
     """Print the planned data movement. Return 1 if more partitions would be under-replicated."""
     from cluster.membership.members import NodeId
     from cluster.store.ring import PlanError
-    from tui.cli.places_text import plan_document, plan_for, plan_text
+    from tui.cli.partitions_text import plan_document, plan_for, plan_text
     from tui.cli.status_text import to_json
 
     if not args.join and not args.drain:
@@ -284,7 +284,7 @@ def forget(args: argparse.Namespace) -> int:
     """Show the effect of removing nodes permanently, ask for confirmation and remove them."""
     from cluster.membership.members import NodeId
     from cluster.store.ring import PlanError
-    from tui.cli.places_text import farewell_for, farewell_text
+    from tui.cli.partitions_text import farewell_for, farewell_text
     from tui.cli.status_text import to_json
 
     names = tuple(map(NodeId, dict.fromkeys(args.nodes)))

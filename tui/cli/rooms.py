@@ -8,8 +8,8 @@ import sys
 from typing import TYPE_CHECKING, Any, Final
 
 from tui.cli.argument_types import read_standard_input, room_name
-from tui.cli.asking import connect, send_request
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
+from tui.cli.http_requests import connect, send_request
 from tui.cli.options import add_address
 from tui.cli.output import ignore_broken_pipe, show, warn
 from tui.cli.parser import Commands

@@ -281,7 +281,7 @@ def sim(args: argparse.Namespace) -> int:
     if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
         sentence = "--seeds cannot be used with --seed, --episodes, --history, --elle or --shiviz"
         raise CommandError(sentence, EXIT_USAGE)
-    from tui.cli.trials import TrialOutput, sweep, trial
+    from tui.cli.sim_check import TrialOutput, sweep, trial
 
     output = TrialOutput(json=args.json, prog=args.prog)
     if args.seeds is not None:

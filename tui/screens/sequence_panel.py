@@ -13,8 +13,8 @@ from tui.screens.sequence_traffic import paint_traffic_panel
 from tui.status.foreign import without
 from tui.status.sequence import SequenceDiagram, operation_labels, sequence_of
 from tui.status.stories import Story, operation_kind, operation_result, title
-from tui.view.flights import MessageFamily, rates
 from tui.view.format import counted, latency
+from tui.view.message_rates import MessageFamily, rates
 from tui.view.model import ClusterView, Memo
 
 _FOOTER_MIN_HEIGHT: Final = 12

@@ -30,8 +30,8 @@ from cluster.facts import (
 from cluster.membership.members import Claim, MemberState, NodeId
 from tui.status.message_terms import message_terms
 from tui.status.stories import LEARNERS_MAX, Arrow, Story
-from tui.view.flights import family_of
 from tui.view.format import counted, joined, latency
+from tui.view.message_rates import family_of
 from tui.view.model import ClusterView, Memo
 
 CLIENT: Final = NodeId("")

@@ -8,15 +8,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from tui.cli.argument_types import address, seconds
-from tui.cli.asking import (
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
+from tui.cli.export import add_export, check_export_options, export_recording
+from tui.cli.http_requests import (
     FailoverAddresses,
     check_reachable,
     cluster_records,
     cluster_view,
     watch_external,
 )
-from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
-from tui.cli.export import add_export, check_export_options, export_recording
 from tui.cli.options import (
     DURATION_HELP,
     PLAIN_HELP,

@@ -241,7 +241,7 @@ def cluster_view(address: str) -> Any:
     """Fetch a snapshot from every node, and return the cluster view and the current time."""
     if "://" in address:
         return external_view(address)
-    from tui.cli.windows import fetch_cluster_view
+    from tui.cli.cluster_queries import fetch_cluster_view
 
     view, now = fetch_cluster_view(request_sender(address), address, CommandError, retry_request)
     if not view.nodes:
@@ -302,7 +302,7 @@ async def watch_external(address: str, take: Any) -> int:
 def cluster_records(address: str) -> Any:
     """Fetch the incident history of every node, and return it with the current time."""
     from cluster.runtime.clock import now
-    from tui.cli.windows import fetch_failure_history
+    from tui.cli.cluster_queries import fetch_failure_history
 
     result = fetch_failure_history(request_sender(address), address, CommandError)
     if result is None:
