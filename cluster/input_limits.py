@@ -9,12 +9,12 @@ from __future__ import annotations
 import errno
 import json
 import os
-import re
 import select
 import stat
-from itertools import accumulate
 from time import monotonic
 from typing import IO, Any, Final, Literal
+
+from cluster.json_depth import check_json_depth
 
 MIB: Final = 1_048_576
 SECRET_FILE_BYTES_MAX: Final = MIB
@@ -27,7 +27,6 @@ METADATA_FILE_BYTES_MAX: Final = 65_536
 STANDARD_INPUT_BYTES_MAX: Final = 4 * MIB
 PIPE_TIMEOUT_S: Final = 5
 """Maximum time to read a pipe or a device that is specified as a file, in seconds."""
-JSON_DEPTH_MAX: Final = 512
 
 InputLimitKind = Literal["too-large", "timeout", "not-regular", "bad-path"]
 
@@ -115,14 +114,5 @@ def parse_json(document: bytes | str) -> Any:
     """Like `json.loads`, but raise `ValueError` for nesting deeper than `JSON_DEPTH_MAX`."""
     if not isinstance(document, str):
         document = document.decode(json.detect_encoding(document), "surrogatepass")
-    if document.count("[") + document.count("{") > JSON_DEPTH_MAX:
-        structure = re.sub(r'"(?:[^"\\]++|\\.)*+"?', "", document)
-        if nests_deeper(structure, JSON_DEPTH_MAX):
-            raise ValueError(f"the JSON is nested more than {JSON_DEPTH_MAX} levels deep")
+    check_json_depth(document)
     return json.loads(document)
-
-
-def nests_deeper(structure: str, depth_max: int) -> bool:
-    """Return whether brackets and braces nest deeper than `depth_max` in a text without strings."""
-    steps = (1 if match[0] in "[{" else -1 for match in re.finditer(r"[][{}]", structure))
-    return any(depth > depth_max for depth in accumulate(steps))

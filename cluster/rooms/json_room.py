@@ -21,6 +21,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.config import RoomsConfig
+from cluster.json_depth import MESSAGE_DEPTH_MAX, check_json_depth
 from cluster.rooms.behaviour import (
     BEHAVIOUR_NAME_PATTERN,
     CallbackContext,
@@ -368,6 +369,7 @@ def _check_json_value(value: Any, path: str) -> None:
 
 def _decode_message(text: bytes) -> Any:
     try:
+        check_json_depth(text.decode(errors="replace"), MESSAGE_DEPTH_MAX)
         return _decode(text)
-    except UNDECODABLE as error:
+    except (ValueError, *UNDECODABLE) as error:
         raise UnknownMessageError(f"the message is not valid JSON: {error}") from None

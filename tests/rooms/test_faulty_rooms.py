@@ -11,6 +11,7 @@ import pytest
 from cluster.config import DEMO
 from cluster.facts import Fact, PulseReported, RoomExited, RoomMoveBegan, SnapshotTaken
 from cluster.inputs import DrainCommand, RequestId, SnapshotQuery
+from cluster.json_depth import MESSAGE_DEPTH_MAX
 from cluster.messages import GetRequest, ReadResponse, Refusal, RoomRequest, RoomResponse
 from cluster.rooms.behaviour import Keep, decode_checkpoint
 from cluster.rooms.execution import WorkerBehaviour, execute_in_process
@@ -21,6 +22,7 @@ from cluster.rooms.json_room import (
     RoomContext,
     TookTooLongError,
     UnknownMessageError,
+    _decode_message,
 )
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.snapshot import RoomCode
@@ -283,6 +285,12 @@ def test_a_quarantine_during_a_merge_keeps_the_calls_of_both_sides() -> None:
     records = [decode_checkpoint(sibling) for sibling in read.versions.siblings]
     states = [json.loads(r.state) for r in records if r is not None and r.failed and r.state]
     assert [(state.get("left"), state.get("right")) for state in states] == [(1, 1)]
+
+
+def test_message_beyond_the_depth_limit_is_rejected() -> None:
+    depth = MESSAGE_DEPTH_MAX + 1
+    with pytest.raises(UnknownMessageError, match=str(MESSAGE_DEPTH_MAX)):
+        _decode_message(b"[" * depth + b"]" * depth)
 
 
 def test_deeply_nested_states_can_be_merged() -> None:

@@ -1,0 +1,25 @@
+"""Limits the nesting of JSON, so that the limit doesn't depend on Python's recursion depth."""
+
+from __future__ import annotations
+
+import re
+from itertools import accumulate
+from typing import Final
+
+JSON_DEPTH_MAX: Final = 512
+MESSAGE_DEPTH_MAX: Final = 1_000
+"""Nesting of a message to a `JsonRoom`. Python 3.11 can't parse more."""
+
+
+def check_json_depth(document: str, depth_max: int = JSON_DEPTH_MAX) -> None:
+    """Raise `ValueError` if a JSON document is nested more than `depth_max` levels deep."""
+    if document.count("[") + document.count("{") > depth_max:
+        structure = re.sub(r'"(?:[^"\\]++|\\.)*+"?', "", document)
+        if nests_deeper(structure, depth_max):
+            raise ValueError(f"the JSON is nested more than {depth_max} levels deep")
+
+
+def nests_deeper(structure: str, depth_max: int) -> bool:
+    """Return whether brackets and braces nest deeper than `depth_max` in a text without strings."""
+    steps = (1 if match[0] in "[{" else -1 for match in re.finditer(r"[][{}]", structure))
+    return any(depth > depth_max for depth in accumulate(steps))
