@@ -41,6 +41,8 @@ _NAMED_MAX: Final = 14
 """Number of nodes that get a box when there are too many to name all."""
 _ARROW_CELLS_MIN: Final = 3
 _ROUTED_LINKS_MAX: Final = 10
+_SCALE_GAP: Final = 4
+"""Columns between a number of the scale and any other label."""
 
 
 class Arrow(NamedTuple):
@@ -154,17 +156,24 @@ class _Painter:
         x, y = self.band.cell_at(pin.turn)
         ink = Ink("badge", "accent", bold=True)
         outward = pin.turn < 0.5
+        # A label directly above or below a tall node would look like a part of that node.
+        margins = [
+            Box(area.x, area.y - 1, area.width, area.height + 2)
+            for area in self.areas.values()
+            if area.height > 1
+        ]
         for rightward, label in product((outward, not outward), pin.labels):
             text = f" {KEY_MARK} {label} " if rightward else f" {label} {KEY_MARK} "
             box = Box(x - 1 if rightward else x + 2 - len(text), y, len(text), 1)
-            if self._label(text, [box], ink, over_band=True):
+            if not overlaps(box, margins, 1) and self._label(text, [box], ink, over_band=True):
                 break
         else:
             self.frame.text(x, y, KEY_MARK, ink.fg, bg=ink.bg, bold=True)
             self.reserved.append(Box(x, y, 1, 1))
             label = pin.labels[-1]
             home = Box(x - len(label) // 2, y, len(label), 1)
-            self._label(label, nearby(home, len(label), 3), Ink("accent", bold=True))
+            places = (box for box in nearby(home, len(label), 5) if not overlaps(box, margins, 1))
+            self._label(label, places, Ink("accent", bold=True))
         if pin.caption:
             home = Box(x - len(pin.caption) // 2, y, len(pin.caption), 1)
             self._label(pin.caption, self._outside_band(home, 3), Ink("accent"))
@@ -191,7 +200,9 @@ class _Painter:
             (f"{last} ╎ {first}", x - len(last) - 1, top),
             (middle, x - len(middle) // 2, bottom),
         ):
-            self._label(text, [Box(left, y, len(text), 1)], Ink("faint"))
+            # A number close to another label would read as a part of that label.
+            if not overlaps(box := Box(left, y, len(text), 1), self.reserved, _SCALE_GAP):
+                self._label(text, [box], Ink("faint"))
 
     # --- nodes and walls -------------------------------------------------------------------------
 
