@@ -158,7 +158,7 @@ async def _resolve_in_thread(
 async def resolve_own_addresses(names: Names, say: Callable[[str], None]) -> NamesChanged:
     """Wait until the node's own names resolve, and return all resolved addresses.
 
-    Raise `BindError` after `OWN_NAME_S`, or if peers could not reach the resolved address.
+    Raise `BindError` after `OWN_NAME_TIMEOUT_S`, or if peers could not reach the result.
     """
     if names.numeric and (numeric_addresses := names.resolve()) is not None:
         return numeric_addresses

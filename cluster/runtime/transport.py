@@ -554,7 +554,7 @@ class FramedStream(asyncio.Protocol):
     def _reject_http_client(self, data: bytes) -> bool:
         """Respond if the connection is from an HTTP client, and return whether it is.
 
-        The rest of the request is discarded until the client disconnects or `STRANGER_S` has passed.
+        The rest of the request is discarded until the client disconnects or the timeout expires.
         Closing a socket with unread data would reset the connection, and the response would be lost.
         """
         if self._misdirected:

@@ -46,7 +46,7 @@ def let_any_majority_found(patch: pytest.MonkeyPatch) -> None:
 
     def find_any_majority(self: Election) -> Quorum | None:
         self.first_founders = frozenset()
-        return find_quorum(self) if len(self._granted()) >= self.needed else None
+        return find_quorum(self) if len(self._granted_votes()) >= self.needed else None
 
     patch.setattr(Election, "_find_quorum", find_any_majority)
 
