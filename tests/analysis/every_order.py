@@ -1,4 +1,4 @@
-"""The definition of linearizability, tried out: every subset of the maybes, every order."""
+"""Brute-force linearizability check that tries every order and every subset of unknown outcomes."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from cluster.analysis.history import ClientOperation
 
 
 def has_an_order(operations: tuple[ClientOperation, ...]) -> bool:
-    """By trying every order. For a handful of operations."""
+    """Return whether a valid order exists. The search is exponential, so keep histories small."""
     due = [d for d in operations if d.outcome == "ok"]
     maybe = [d for d in operations if d.outcome == "maybe" and d.changes]
     maybe += [d for d in due if d.again]

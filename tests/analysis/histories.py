@@ -1,7 +1,7 @@
-"""Histories written by hand, short enough to be read as sentences.
+"""Builders for short hand-written histories.
 
-`story(write("a", 0, 10), read(20, 30, "a"))`: an operation without an end is one nobody knows the
-end of. Numbers and clients follow from the order.
+An example is `story(write("a", 0, 10), read(20, 30, "a"))`. An operation without an end time has an
+unknown outcome. Operation numbers and clients are assigned by position.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ def count(amount: int, invoked: int, ended: int = 0, *, key: str = "c") -> Clien
 
 
 def refused(op: ClientOperation) -> ClientOperation:
-    """It was certainly not done."""
+    """Mark an operation as definitely not applied."""
     return replace(op, outcome="failed")
 
 
 def twice(op: ClientOperation) -> ClientOperation:
-    """It was tried again after a try that may still happen."""
+    """Mark an operation as retried after an attempt that might still be applied."""
     return replace(op, again=True)
 
 
@@ -47,7 +47,7 @@ def outcome(ended: int) -> OperationOutcome:
 
 
 def story(*operations: ClientOperation) -> tuple[ClientOperation, ...]:
-    """Numbered from 1; each is another client's."""
+    """Number the operations from 1, and assign each to a different client."""
     return tuple(
         replace(op, number=number, client=number, node=NodeId(f"n{number % 5 + 1}"))
         for number, op in enumerate(operations, 1)

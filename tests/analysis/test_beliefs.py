@@ -1,4 +1,4 @@
-"""Beliefs and reports as incidents need them: kept of every node, in its present life."""
+"""Tests of the per-node state from which incidents are derived."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from tests.tui.story import N4, START
 from tui.view.model import LAB
 
 
-def test_a_rotten_record_explains_no_silence() -> None:
-    # `sim --faults hell --seed 290`: it never heals, and an unnoticed cut waited for it for ever.
+def test_corrupted_record_is_not_treated_as_an_active_fault() -> None:
+    # Corruption is never healed, so an incident that waited for it would stay open.
     def told(kind: FaultKind) -> IncidentLog:
         fault = FaultInjected(kind, N4)
         return advance(IncidentLog(), Fact(LAB, 1, 1, START, START, fault))

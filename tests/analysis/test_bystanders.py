@@ -1,4 +1,4 @@
-"""Whoever nobody hurt has no incident, whatever a node that was cut off said of it."""
+"""Tests that a healthy node has no incident, even when a partitioned node accuses it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ MENDING: tuple[FaultOrder, ...] = ("undo", "undo", "heal", "resume", "start")
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_only_those_who_were_hurt_have_failed(seed: int) -> None:
+def test_only_nodes_with_injected_faults_have_incidents(seed: int) -> None:
     rng = Random(seed)
     nodes = 5 + seed % 3
     session = WatchSession(Setup(seed, nodes, lasting_us=90 * SECOND, rooms=0, answers_per_s=0))

@@ -1,6 +1,6 @@
-"""Histories as elle-cli wants them, against the form of its README and its own example files.
+"""Tests of the export to elle-cli, based on the format in its README and example files.
 
-elle-cli itself (a Java archive) was not run here.
+The tests don't run elle-cli itself.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def rows(export: ElleFile) -> list[dict[str, Any]]:
     return json.loads(export.text)
 
 
-def test_a_register_becomes_transactions_of_one_step() -> None:
+def test_register_is_exported_as_single_step_transactions() -> None:
     history = history_of(
         [
             span("write", "a", begun=1),
@@ -62,7 +62,7 @@ def test_a_register_becomes_transactions_of_one_step() -> None:
     assert found[-1]["value"] == [["w", "other", 2]]
 
 
-def test_what_a_register_cannot_say_is_left_out_and_counted() -> None:
+def test_operations_that_a_register_cannot_express_are_omitted_and_counted() -> None:
     history = history_of(
         [
             span("write", "a", begun=1),
@@ -76,14 +76,14 @@ def test_what_a_register_cannot_say_is_left_out_and_counted() -> None:
     assert [row["value"] for row in rows(export)] == [[["w", "k", 1]]] * 2
 
 
-def test_a_key_that_was_only_read_is_a_register_that_holds_nothing() -> None:
+def test_key_that_was_only_read_is_exported_as_an_empty_register() -> None:
     history = history_of([span("write", "a", begun=1), span("read", None, begun=3, key="empty")])
     (export,) = elle_files(history)
     assert (export.operations, export.left_out) == (2, 0)
     assert rows(export)[-1]["value"] == [["r", "empty", None]]
 
 
-def test_a_set_becomes_additions_and_whole_reads() -> None:
+def test_set_is_exported_as_adds_and_full_reads() -> None:
     history = history_of(
         [
             span("add", "x", begun=1, key="s/1"),
@@ -98,7 +98,7 @@ def test_a_set_becomes_additions_and_whole_reads() -> None:
     assert ends == [("add", 1), ("add", 2), ("read", [1, 2]), ("read", [])]
 
 
-def test_a_counter_becomes_additions_and_one_that_falls_is_left_out() -> None:
+def test_counter_is_exported_as_adds_unless_it_is_decremented() -> None:
     rising = history_of([span("count", 3, begun=1), span("read", None, 3, begun=3)])
     falling = history_of([span("count", -3, begun=1), span("read", None, -3, begun=3)])
     (export,) = elle_files(rising)
@@ -113,7 +113,7 @@ def test_a_counter_becomes_additions_and_one_that_falls_is_left_out() -> None:
     assert (left.operations, left.left_out) == (0, 2)
 
 
-def test_an_unsure_write_is_info_and_its_process_is_never_heard_of_again() -> None:
+def test_write_with_unknown_outcome_is_info_and_its_process_is_not_reused() -> None:
     history = history_of(
         [
             span("write", "a", begun=1, ended=2, end="info"),
@@ -135,7 +135,7 @@ def test_an_unsure_write_is_info_and_its_process_is_never_heard_of_again() -> No
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_no_process_does_two_things_at_once_and_no_order_is_invented(seed: int) -> None:
+def test_export_keeps_processes_sequential_and_preserves_real_time_order(seed: int) -> None:
     rng = Random(seed)
     spans = [
         span("write", i, begun=(at := rng.randrange(100)), ended=at + rng.randrange(10))
@@ -165,7 +165,7 @@ def test_no_process_does_two_things_at_once_and_no_order_is_invented(seed: int) 
             assert (place[b.asked, True] > place[a.asked, False]) is after or a is b
 
 
-def test_the_end_of_each_operation_is_found_again() -> None:
+def test_each_invocation_is_paired_with_its_completion() -> None:
     spans = [span("write", i, begun=i, ended=i + 5) for i in range(10)]
     told: list[tuple[JepsenOp, JepsenOp | None]] = pair_with_completions(history_of(spans))
     assert all(end is not None and end.value == begun.value for begun, end in told)

@@ -1,4 +1,4 @@
-"""The incident record: when it opens, how its stages begin and end, and when there is none."""
+"""Tests of incident tracking: when an incident opens, and how its stages begin and end."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ from tui.view.model import LAB
 
 Tell = Callable[[], tuple[Fact, ...]]
 AT = START + 5 * SECOND
-"""When something happens in a `lively` cluster."""
+"""Time of the event in a `lively` cluster."""
 
 
 def book_of(facts: Iterable[Fact], until: int = 2**63) -> IncidentLog:
@@ -77,14 +77,14 @@ def only(facts: Iterable[Fact]) -> Incident:
     return incident
 
 
-# --- one kill, from the first moment to the last ---------------------------------------------------
+# --- stages of a kill ------------------------------------------------------------------------------
 
 
-def test_nothing_has_happened_in_a_quiet_cluster() -> None:
+def test_healthy_cluster_has_no_incidents() -> None:
     assert book_of(story(), QUIET).incidents == ()
 
 
-def test_a_kill_opens_the_record_before_anybody_has_noticed() -> None:
+def test_kill_opens_an_incident_before_it_is_detected() -> None:
     incident = incident_at(KILLED + 10 * MS)
     assert (incident.subject, incident.fault, incident.began) == (N4, "kill", KILLED)
     assert incident.stage("silent").open
@@ -92,20 +92,20 @@ def test_a_kill_opens_the_record_before_anybody_has_noticed() -> None:
     assert wait_of(incident.stage("back")) == "restart"
 
 
-def test_the_first_suspicion_ends_the_silence_and_has_a_witness_and_a_cause() -> None:
+def test_first_suspicion_ends_the_silent_stage_with_a_witness_and_a_cause() -> None:
     silent = incident_at(SUSPECTED).stage("silent")
     assert (silent.ended - KILLED, silent.witness) == (310 * MS, "n2")
     assert silent.causes[0].node == "n2"
 
 
-def test_a_suspicion_says_who_suspects_and_when_it_ends_by_itself() -> None:
+def test_suspected_stage_lists_the_suspecting_nodes_and_the_deadline() -> None:
     suspected = incident_at(SUSPECTED).stage("suspected")
     assert suspected.open
     assert wait_of(suspected) == "refutation n1 n2 n5"
     assert suspected.due == KILLED + 910 * MS
 
 
-def test_death_spreads_until_the_last_live_view_has_heard() -> None:
+def test_dead_stage_ends_when_the_last_live_node_learns_of_the_death() -> None:
     spreading = incident_at(KILLED + 960 * MS).stage("dead")
     assert wait_of(spreading) == "gossip n1 n5"
     dead = incident_at(DEAD).stage("dead")
@@ -113,7 +113,7 @@ def test_death_spreads_until_the_last_live_view_has_heard() -> None:
     assert dead.witness == "n5"
 
 
-def test_whoever_declared_it_dead_first_counts_though_its_word_came_last() -> None:
+def test_earliest_death_declaration_counts_even_if_it_arrives_last() -> None:
     told = [fact for fact in story() if fact.at < KILLED + 5 * SECOND]
     deaths = [
         fact
@@ -129,27 +129,27 @@ def test_whoever_declared_it_dead_first_counts_though_its_word_came_last() -> No
     assert in_order.stage("dead").ended > in_order.stage("dead").began
 
 
-def test_hints_are_counted_while_they_collect() -> None:
+def test_hints_are_counted_while_they_accumulate() -> None:
     hints = incident_at(DEAD).stage("hints")
     assert hints.open
     assert hints.count == 60
     assert wait_of(hints) == "hints-stored n1 n3 n5"
 
 
-def test_a_new_life_is_back_when_every_live_view_has_it_alive() -> None:
+def test_restarted_node_is_back_when_all_live_nodes_mark_it_alive() -> None:
     back = incident_at(STARTED + 320 * MS).stage("back")
     assert (back.began - STARTED, wait_of(back)) == (110 * MS, "gossip n2 n5")
     assert incident_at(STARTED + 500 * MS).stage("back").ended == STARTED + 399 * MS
 
 
-def test_hints_return_and_say_how_many_are_left_and_where() -> None:
+def test_hint_delivery_stage_reports_the_remaining_hints_and_their_nodes() -> None:
     returned = incident_at(STARTED + 700 * MS).stage("returned")
     assert wait_of(returned) == "hints-delivered n1 n3 n5"
     assert extract_data(returned.waiting_on)[:2] == ["78", "126"]
     assert returned.count == 48
 
 
-def test_the_record_closes_when_all_agree_again() -> None:
+def test_incident_closes_when_all_nodes_agree_again() -> None:
     incident = only(story())
     assert incident.ended == incident.stage("trees clean").ended > incident.stage("one view").ended
     assert not incident.false_alarm
@@ -160,7 +160,7 @@ def test_the_record_closes_when_all_agree_again() -> None:
     assert not any(s.waiting_on or wait_of(s) for s in incident.stages)
 
 
-def test_trees_are_clean_when_all_pairs_were_compared_since_and_nothing_differs() -> None:
+def test_trees_are_clean_once_all_replica_pairs_are_compared_and_equal() -> None:
     returned = incident_at(STARTED + 1_600 * MS).stage("returned").ended
     early = incident_at(STARTED + 1_700 * MS)
     assert early.stage("trees clean").began == returned
@@ -183,13 +183,13 @@ def incident_with_differing_replica() -> Incident:
     return only([unlike(fact) for fact in story()])
 
 
-def test_a_copy_that_differs_keeps_the_record_open() -> None:
+def test_differing_replica_keeps_the_incident_open() -> None:
     incident = incident_with_differing_replica()
     assert not incident.ended
     assert wait_of(incident.stage("trees clean")) == "tree-repair n1"
 
 
-# --- moments beside the stages ---------------------------------------------------------------------
+# --- milestones ------------------------------------------------------------------------------------
 
 
 def test_the_milestones_of_a_kill_have_a_time_a_witness_and_a_cause() -> None:
@@ -204,7 +204,7 @@ def test_the_milestones_of_a_kill_have_a_time_a_witness_and_a_cause() -> None:
         assert moment.causes[0].node == moment.witness
 
 
-def test_the_fault_is_the_cause_of_the_silence_and_the_first_fallback_write_of_the_hints() -> None:
+def test_silent_and_hints_stages_take_their_causes_from_milestones() -> None:
     incident = incident_at(KILLED + 10 * MS)
     assert incident.stage("silent").causes == incident.milestone("fault").causes
     later = incident_at(DEAD)
@@ -212,7 +212,7 @@ def test_the_fault_is_the_cause_of_the_silence_and_the_first_fallback_write_of_t
     assert later.stage("hints").causes == later.milestone("fallback write").causes
 
 
-def test_a_probe_missed_before_anybody_was_accused_is_found_when_the_record_opens() -> None:
+def test_missed_probe_before_the_first_suspicion_is_added_to_the_incident() -> None:
     unknown = [f for f in story() if f.node != LAB]
     assert book_of(unknown, KILLED + 290 * MS).incidents == ()
     (incident,) = book_of(unknown, SUSPECTED).incidents
@@ -226,14 +226,14 @@ def test_a_refused_connection_needs_no_missed_probe() -> None:
     assert only(facts).milestone("missed probe").at == 0
 
 
-def test_hints_that_nobody_told_one_by_one_are_dated_by_the_next_pulse() -> None:
+def test_first_fallback_write_is_dated_by_the_next_pulse_without_hint_facts() -> None:
     facts = [f for f in story() if not isinstance(f.payload, HintStored)]
     first = only(facts).milestone("fallback write")
     assert first.at - KILLED == 790 * MS
     assert first.count == 0
 
 
-def test_an_earlier_moment_that_is_told_later_replaces_the_first() -> None:
+def test_earlier_milestone_that_arrives_late_replaces_the_recorded_one() -> None:
     facts = list(story())
     missed = next(f for f in facts if isinstance(f.payload, ProbeMissed))
     index = next(i for i, f in enumerate(facts) if f.at > DEAD and f.node == "n3")
@@ -242,11 +242,11 @@ def test_an_earlier_moment_that_is_told_later_replaces_the_first() -> None:
     assert (milestone.at, milestone.witness, milestone.count) == (early.at, "n3", 2)
 
 
-# --- the other endings -----------------------------------------------------------------------------
+# --- other outcomes --------------------------------------------------------------------------------
 
 
 @pytest.mark.slow
-def test_a_removed_member_is_rebuilt_elsewhere_and_the_record_closes_without_it() -> None:
+def test_incident_of_a_removed_member_closes_after_its_replicas_are_rebuilt() -> None:
     incident = only(removed_story())
     assert incident.removed
     assert not incident.returned
@@ -256,13 +256,13 @@ def test_a_removed_member_is_rebuilt_elsewhere_and_the_record_closes_without_it(
 
 
 @pytest.mark.slow
-def test_while_it_is_rebuilt_the_record_says_who_fills_how_much() -> None:
+def test_rebuild_stage_reports_the_transferring_nodes_and_the_amount() -> None:
     rebuilt = incident_at(KILLED + 9_600 * MS, removed_story).stage("rebuilt")
     assert wait_of(rebuilt) == "transfers n1 n2 n3 n5"
     assert "30" in extract_data(rebuilt.waiting_on)
 
 
-def test_a_removed_member_that_comes_back_goes_on_with_its_record() -> None:
+def test_removed_member_that_returns_reopens_its_incident() -> None:
     facts = list(removed_story())
     closed = only(facts)
     at = facts[-1].at + SECOND
@@ -277,7 +277,7 @@ def test_a_removed_member_that_comes_back_goes_on_with_its_record() -> None:
 
 
 @pytest.mark.parametrize("away", [30 * SECOND, 300 * MS], ids=["long", "until all but agreed"])
-def test_one_view_of_a_removed_member_that_is_back_does_not_count_the_time_it_was_away(
+def test_one_view_stage_of_a_returned_member_excludes_its_downtime(
     away: int,
 ) -> None:
     others = [NodeId(name) for name in ("n1", "n2", "n3", "n5")]
@@ -291,7 +291,7 @@ def test_one_view_of_a_removed_member_that_is_back_does_not_count_the_time_it_wa
                 teller.believe(node, at, teller.claim(N4, state, "n2"), "timer")
         teller.beat(off + 250 * MS, returned)
         teller.start(N4, returned)
-        # The others see it before the lab does, and one of them before the rest.
+        # The peers detect the return before the lab does, and one peer is first.
         for node in others:
             teller.believe(node, returned + 20 * MS, teller.claim(N4, ALIVE), "pushpull", N4)
             teller.believe(N4, returned + 140 * MS, teller.claim(node, ALIVE), "boot")
@@ -306,7 +306,7 @@ def test_one_view_of_a_removed_member_that_is_back_does_not_count_the_time_it_wa
 
 
 @pytest.mark.slow
-def test_a_suspect_that_answers_in_time_was_a_false_alarm() -> None:
+def test_suspect_that_refutes_in_time_is_a_false_alarm() -> None:
     incident = only(paused_story())
     assert incident.false_alarm
     assert incident.fault == "pause"
@@ -315,7 +315,7 @@ def test_a_suspect_that_answers_in_time_was_a_false_alarm() -> None:
     assert incident.stage("suspected").ended == incident.ended
 
 
-def test_a_false_alarm_is_over_when_its_hints_are_back() -> None:
+def test_false_alarm_ends_when_its_hints_are_delivered() -> None:
     def blink(teller: Teller) -> None:
         n2 = NodeId("n2")
         teller.say(LAB, AT, FaultInjected("pause", N4))
@@ -345,7 +345,7 @@ def test_a_false_alarm_is_over_when_its_hints_are_back() -> None:
     assert incident.stage("dead").skipped
 
 
-def test_a_pause_that_nobody_noticed_is_over_a_moment_after_it_ends() -> None:
+def test_undetected_pause_closes_shortly_after_the_node_resumes() -> None:
     def blink(teller: Teller) -> None:
         teller.say(LAB, AT, FaultInjected("pause", N4))
         teller.say(LAB, AT, ProcessObserved(N4, "paused", 4104, Address("")))
@@ -359,7 +359,7 @@ def test_a_pause_that_nobody_noticed_is_over_a_moment_after_it_ends() -> None:
     assert incident.ended - AT == 200 * MS
 
 
-def test_a_farewell_is_no_incident() -> None:
+def test_graceful_leave_is_not_an_incident() -> None:
     def leave(teller: Teller) -> None:
         left = teller.claim(N4, MemberState.LEFT)
         teller.say(N4, AT, MemberChanged(left, ALIVE, "operator", N4))
@@ -372,7 +372,7 @@ def test_a_farewell_is_no_incident() -> None:
     assert book_of(lively(leave)).incidents == ()
 
 
-def test_a_process_that_ends_without_a_farewell_is_an_incident_though_nobody_injected_it() -> None:
+def test_crash_without_an_injected_fault_is_an_incident() -> None:
     def crash(teller: Teller) -> None:
         teller.say(LAB, AT, ProcessObserved(N4, "gone", 4104, Address("")))
 
@@ -380,7 +380,7 @@ def test_a_process_that_ends_without_a_farewell_is_an_incident_though_nobody_inj
     assert (incident.subject, incident.fault, incident.began) == (N4, "", AT)
 
 
-def test_without_a_lab_the_record_begins_with_the_last_sign_of_life() -> None:
+def test_incident_without_a_lab_begins_at_the_last_sign_of_life() -> None:
     def fall_silent(teller: Teller) -> None:
         teller.down.add(N4)
         teller.deaf[N4] = AT
@@ -394,7 +394,7 @@ def test_without_a_lab_the_record_begins_with_the_last_sign_of_life() -> None:
     assert incident.stage("silent").ended == AT + 800 * MS
 
 
-def test_a_member_found_dead_when_the_observer_comes_is_an_open_incident() -> None:
+def test_member_that_is_dead_when_observation_starts_has_an_open_incident() -> None:
     teller = Teller()
     opening(teller, START + 2 * SECOND)
     teller.down.add(N4)
@@ -412,10 +412,10 @@ def test_a_member_found_dead_when_the_observer_comes_is_an_open_incident() -> No
     assert not incident.ended
 
 
-# --- several at once -------------------------------------------------------------------------------
+# --- concurrent failures ---------------------------------------------------------------------------
 
 
-def test_two_failures_have_two_records() -> None:
+def test_two_failures_have_separate_incidents() -> None:
     def two(teller: Teller) -> None:
         teller.kill(N4, AT)
         teller.kill(NodeId("n2"), AT + 300 * MS)
@@ -428,7 +428,7 @@ def test_two_failures_have_two_records() -> None:
     assert book.open_for(N4) is not None
 
 
-def test_who_starts_again_and_remembers_another_alive_is_no_proof_of_its_return() -> None:
+def test_stale_view_of_a_restarted_node_does_not_mark_another_node_as_back() -> None:
     n2, others = NodeId("n2"), [NodeId(name) for name in ("n1", "n3", "n5")]
 
     def two(teller: Teller) -> None:
@@ -452,7 +452,7 @@ def test_who_starts_again_and_remembers_another_alive_is_no_proof_of_its_return(
 
 
 @pytest.mark.slow
-def test_in_a_split_the_smaller_side_is_what_failed() -> None:
+def test_partition_opens_incidents_for_the_minority_side() -> None:
     book = book_of(split_story())
     assert [(i.subject, i.fault) for i in book.incidents] == [
         ("n1", "partition"),
@@ -460,7 +460,7 @@ def test_in_a_split_the_smaller_side_is_what_failed() -> None:
     ]
 
 
-def test_what_an_isolated_node_thinks_of_the_others_is_no_incident() -> None:
+def test_suspicions_of_an_isolated_node_open_no_incidents() -> None:
     def isolate(teller: Teller) -> None:
         teller.say(LAB, AT, FaultInjected("isolate", N4))
         for name in ("n1", "n2", "n3", "n5"):
@@ -472,8 +472,8 @@ def test_what_an_isolated_node_thinks_of_the_others_is_no_incident() -> None:
 
 
 @pytest.mark.slow
-def test_an_accusation_heard_from_those_who_were_cut_off_is_no_incident() -> None:
-    """After a heal the smaller side tells whom it held dead: they are doubted for a moment."""
+def test_accusation_from_the_minority_side_opens_no_incident() -> None:
+    """After a partition heals, the minority side gossips its outdated death declarations."""
     facts = list(split_story())
     end, n3 = facts[-1].at, NodeId("n3")
     last = next(f for f in reversed(facts) if f.node == n3)
@@ -487,7 +487,7 @@ def test_an_accusation_heard_from_those_who_were_cut_off_is_no_incident() -> Non
     assert [i.subject for i in book_of([*facts, told]).incidents] == ["n1", "n2"]
 
 
-def test_a_second_death_closes_the_record_of_the_first_life() -> None:
+def test_second_kill_closes_the_incident_of_the_previous_epoch() -> None:
     facts = [f for f in story() if f.at <= STARTED + 700 * MS]
     again = Fact(LAB, START + 1, 1, STARTED + 800 * MS, 0, FaultInjected("kill", N4))
     first, second = book_of([*facts, again]).incidents
@@ -496,7 +496,7 @@ def test_a_second_death_closes_the_record_of_the_first_life() -> None:
     assert not second.ended
 
 
-def test_only_the_last_records_are_kept() -> None:
+def test_number_of_retained_incidents_is_bounded() -> None:
     teller = Teller()
     opening(teller, START + 2 * SECOND)
     book = book_of(teller.sorted())
@@ -508,11 +508,11 @@ def test_only_the_last_records_are_kept() -> None:
     assert len(book.incidents) == INCIDENTS_MAX
 
 
-# --- always ----------------------------------------------------------------------------------------
+# --- invariants ------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("tell", [story, removed_story, paused_story, split_story])
-def test_no_stage_ends_before_it_begins_and_none_waits_once_it_is_over(tell: Tell) -> None:
+def test_stages_never_end_before_they_begin_or_wait_after_they_end(tell: Tell) -> None:
     book = IncidentLog()
     for fact in tell():
         book = advance(book, fact)

@@ -1,4 +1,4 @@
-"""Linearizability: what is called so, what is not and by which name, against the definition."""
+"""Tests of the linearizability checker and its anomaly names, including a brute-force comparison."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def judged(*operations: ClientOperation, complete: bool = True) -> KeyVerdict:
 
 
 def anomaly(*operations: ClientOperation) -> tuple[str, list[int]]:
-    """The name of what is wrong, and the numbers of the operations that show it."""
+    """Return the name of the anomaly and the numbers of the operations that show it."""
     verdict = judged(*operations)
     assert verdict.linearizable == "no"
     assert verdict.anomaly is not None
@@ -44,95 +44,95 @@ def fine(*operations: ClientOperation) -> bool:
     return verdict.linearizable == "yes"
 
 
-# --- what one register could have done -----------------------------------------------------------
+# --- linearizable histories ----------------------------------------------------------------------
 
 
-def test_writes_and_reads_one_after_the_other() -> None:
+def test_sequential_writes_and_reads_are_linearizable() -> None:
     assert fine(read(1, 2), write("a", 3, 4), read(5, 6, "a"), write("b", 7, 8), read(9, 10, "b"))
 
 
-def test_a_read_beside_a_write_may_show_either_value() -> None:
+def test_read_concurrent_with_a_write_may_return_either_value() -> None:
     assert fine(write("a", 0, 1), write("b", 10, 20), read(12, 18, "a"))
     assert fine(write("a", 0, 1), write("b", 10, 20), read(12, 18, "b"))
 
 
-def test_two_reads_beside_a_write_may_see_it_come() -> None:
+def test_reads_concurrent_with_a_write_may_return_the_old_then_the_new_value() -> None:
     assert fine(write("a", 0, 1), write("b", 10, 40), read(12, 18, "a"), read(20, 30, "b"))
 
 
-def test_a_maybe_may_have_happened_late_or_never() -> None:
+def test_write_with_unknown_outcome_may_apply_late_or_never() -> None:
     assert fine(write("a", 0, 1), write("m", 2), read(10, 11, "a"), read(50, 51, "m"))
     assert fine(write("a", 0, 1), write("m", 2), read(10, 11, "a"), read(50, 51, "a"))
 
 
-def test_a_delete_makes_it_absent_and_a_maybe_delete_may() -> None:
+def test_delete_removes_the_value_and_an_unacknowledged_delete_may() -> None:
     assert fine(write("a", 0, 1), delete(2, 3), read(4, 5), write("b", 6, 7), read(8, 9, "b"))
     assert fine(write("a", 0, 1), delete(2), read(4, 5, "a"), read(6, 7))
 
 
-def test_a_write_that_was_tried_twice_may_happen_twice() -> None:
+def test_retried_write_may_be_applied_twice() -> None:
     ops = write("a", 0, 10), write("b", 20, 30), read(40, 50, "a")
     assert not fine(*ops)
     assert fine(twice(ops[0]), *ops[1:])
 
 
-def test_what_was_refused_did_not_happen_and_a_failed_read_says_nothing() -> None:
+def test_rejected_writes_and_failed_reads_are_ignored() -> None:
     assert fine(refused(write("x", 0, 1)), refused(read(2, 3)), read(4, 5))
 
 
-# --- what it could not, by name ------------------------------------------------------------------
+# --- anomalies -----------------------------------------------------------------------------------
 
 
-def test_a_read_that_was_told_two_siblings_is_two_values_at_once() -> None:
+def test_read_of_two_siblings_is_reported_as_two_values_at_once() -> None:
     ops = write("a", 0, 10), write("b", 0, 10), read(20, 30, "a", "b")
     assert anomaly(*ops) == ("two values at once", [3])
 
 
-def test_a_value_that_nobody_wrote_is_from_nowhere() -> None:
+def test_unwritten_value_is_reported_as_value_from_nowhere() -> None:
     assert anomaly(write("a", 0, 10), read(20, 30, "x")) == ("value from nowhere", [2])
 
 
-def test_a_value_that_was_refused_is_from_nowhere() -> None:
+def test_rejected_value_is_reported_as_value_from_nowhere() -> None:
     ops = refused(write("a", 0, 10)), read(20, 30, "a")
     assert anomaly(*ops) == ("value from nowhere", [1, 2])
 
 
-def test_a_value_that_is_read_before_it_is_written_is_from_nowhere() -> None:
+def test_value_read_before_its_write_is_reported_as_value_from_nowhere() -> None:
     assert anomaly(read(0, 10, "a"), write("a", 20, 30)) == ("value from nowhere", [1, 2])
 
 
-def test_an_acknowledged_write_that_nobody_ever_reads_is_lost() -> None:
+def test_acknowledged_write_that_is_never_read_is_lost() -> None:
     ops = write("a", 0, 10), write("b", 20, 30), read(40, 50, "a"), read(60, 70, "a")
     assert anomaly(*ops) == ("lost write", [1, 2, 3])
     assert anomaly(write("a", 1, 10), read(20, 30)) == ("lost write", [1, 2])
 
 
-def test_a_read_of_something_older_than_what_others_read_is_stale() -> None:
+def test_read_of_an_outdated_value_is_stale() -> None:
     ops = write("a", 0, 10), write("b", 20, 30), read(40, 50, "a"), read(60, 70, "b")
     assert anomaly(*ops) == ("stale read", [1, 2, 3])
 
 
-def test_a_missed_write_that_something_newer_replaced_is_only_a_stale_read() -> None:
+def test_missed_write_that_is_later_overwritten_is_only_a_stale_read() -> None:
     ops = write("a", 0, 10), write("b", 20, 30), read(40, 50, "a")
     assert anomaly(*ops, write("c", 60, 70), read(80, 90, "c")) == ("stale read", [1, 2, 3])
 
 
-def test_a_deleted_value_that_is_read_again_came_back() -> None:
+def test_read_of_a_deleted_value_is_reported_as_resurrected() -> None:
     ops = write("a", 0, 10), delete(20, 30), read(40, 50, "a")
     assert anomaly(*ops) == ("deleted value came back", [1, 2, 3])
 
 
-def test_of_two_reads_beside_one_write_the_second_may_not_show_less() -> None:
+def test_reads_concurrent_with_a_write_must_be_monotonic() -> None:
     ops = write("a", 0, 10), write("b", 20, 90), read(30, 40, "b"), read(50, 60, "a")
     assert anomaly(*ops) == ("read went back in time", [1, 2, 3, 4])
 
 
-def test_a_maybe_that_was_seen_may_not_be_unseen() -> None:
+def test_observed_write_with_unknown_outcome_cannot_be_undone() -> None:
     ops = write("a", 0, 10), write("m", 20), read(30, 40, "m"), read(50, 60, "a")
     assert anomaly(*ops) == ("read went back in time", [1, 2, 3, 4])
 
 
-def test_a_value_that_comes_again_without_being_written_again_went_back_in_time() -> None:
+def test_value_that_reappears_without_a_write_is_a_non_monotonic_read() -> None:
     ops = write("a", 0, 10), write("b", 0, 10)
     assert fine(*ops, read(20, 30, "a"))
     assert fine(*ops, read(20, 30, "b"))
@@ -141,19 +141,19 @@ def test_a_value_that_comes_again_without_being_written_again_went_back_in_time(
     assert {1, 2} <= set(shown)
 
 
-def test_readers_at_the_same_time_may_disagree() -> None:
+def test_concurrent_reads_that_disagree_are_an_anomaly() -> None:
     ops = write("a", 0, 10), write("b", 0, 10), read(20, 30, "a"), read(20, 30, "b")
     assert anomaly(*ops) == ("readers disagree", [1, 2, 3, 4])
 
 
-def test_nothing_read_where_only_earlier_deletes_could_explain_it() -> None:
+def test_empty_read_explained_only_by_earlier_deletes_is_non_monotonic() -> None:
     ops = delete(1, 5), write("a", 10, 20), delete(12, 18), read(30, 40, "a"), read(50, 60)
     name, shown = anomaly(*ops)
     assert name == "read went back in time"
     assert {4, 5} <= set(shown)
 
 
-def test_among_many_operations_only_those_that_show_it_are_named() -> None:
+def test_anomaly_lists_only_the_operations_that_show_it() -> None:
     before = [write(f"v{n}", 10 * n + 1, 10 * n + 5) for n in range(50)]
     reads = [read(10 * n + 6, 10 * n + 9, f"v{n}") for n in range(50)]
     ops = *before, *reads, delete(1_000, 1_100), read(1_010, 1_020), read(1_030, 1_040, "v49")
@@ -164,7 +164,7 @@ def test_among_many_operations_only_those_that_show_it_are_named() -> None:
 # --- bounds, keys, counters, incomplete histories -------------------------------------------------
 
 
-def test_past_its_bound_the_search_is_undecided_and_never_passes() -> None:
+def test_search_that_exceeds_its_limit_is_undecided() -> None:
     operations = steps_of(
         story(*(write(f"v{n}", n, 1_000) for n in range(9)), read(1, 2_000, "v3"))
     )
@@ -178,7 +178,7 @@ def test_past_its_bound_the_search_is_undecided_and_never_passes() -> None:
     assert check_key("k", list(story(*ops))).linearizable == "no"
 
 
-def test_keys_are_judged_apart_and_counters_are_left_out() -> None:
+def test_keys_are_checked_separately_and_counters_are_skipped() -> None:
     operations = story(
         write("a", 0, 10),
         read(20, 30, "a"),
@@ -194,13 +194,13 @@ def test_keys_are_judged_apart_and_counters_are_left_out() -> None:
     assert check_linearizable(operations[:2]).answer == "yes"
 
 
-def test_an_incomplete_history_is_undecided_where_a_value_has_no_origin() -> None:
+def test_incomplete_history_with_an_unexplained_value_is_undecided() -> None:
     ops = write("a", 0, 10), read(20, 30, "x")
     assert judged(*ops, complete=False).linearizable == "undecided"
     assert judged(*ops).linearizable == "no"
 
 
-def test_what_is_there_in_the_end_is_part_of_the_judgement() -> None:
+def test_final_values_are_included_in_the_check() -> None:
     operations = story(write("a", 0, 10), write("b", 20, 30))
     assert check_linearizable(operations).answer == "yes"
     made = check_linearizable(with_final_reads(operations, {"k": ("a",)}, 100))
@@ -219,8 +219,11 @@ def sequential(
     *,
     sure_deletes: bool = False,
 ) -> tuple[ClientOperation, ...]:
-    """What clients of one register would tell: each operation happens at one moment between its
-    invocation and its end; some are never acknowledged, whether they happened or not."""
+    """Generate the history of a correct register.
+
+    Each operation takes effect at one instant between its invocation and its end. Some operations
+    are never acknowledged, whether or not they took effect.
+    """
     free = [0] * clients
     planned: list[tuple[int, int, int, int]] = []
     for _ in range(operations):
@@ -251,7 +254,7 @@ def sequential(
 
 
 @pytest.mark.parametrize("deletes", [0.0, 0.1])
-def test_what_one_register_did_is_always_linearizable(deletes: float) -> None:
+def test_history_of_a_correct_register_is_linearizable(deletes: float) -> None:
     for seed in range(60):
         print(f"seed {seed}")
         operations = sequential(Random(seed), 120, 5, deletes)
@@ -261,7 +264,7 @@ def test_what_one_register_did_is_always_linearizable(deletes: float) -> None:
 
 
 @pytest.mark.slow
-def test_one_read_changed_to_what_was_surely_replaced_is_found() -> None:
+def test_injected_stale_read_is_detected() -> None:
     found = 0
     for seed in range(60):
         print(f"seed {seed}")
@@ -291,7 +294,7 @@ moments = st.integers(0, 14)
 
 @st.composite
 def histories(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
-    """Anything at all, of up to six operations; values may be written more than once."""
+    """Generate an arbitrary history of up to six operations, in which values can repeat."""
     operations: list[ClientOperation] = []
     for _ in range(draw(st.integers(1, 6))):
         began = draw(moments)
@@ -316,7 +319,7 @@ def histories(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
 
 
 @given(histories())
-def test_the_verdict_is_that_of_trying_every_order(operations: tuple[ClientOperation, ...]) -> None:
+def test_verdict_matches_brute_force_search(operations: tuple[ClientOperation, ...]) -> None:
     truth = has_an_order(operations)
     verdict = check_key("k", list(operations))
     assert verdict.linearizable == ("yes" if truth else "no")
@@ -329,7 +332,7 @@ def test_the_verdict_is_that_of_trying_every_order(operations: tuple[ClientOpera
 
 @st.composite
 def unique(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
-    """Each value is written once, nothing is deleted, reads show what had begun to be written."""
+    """Generate a history with unique values and no deletes, whose reads return started writes."""
     operations: list[ClientOperation] = []
     for number in range(draw(st.integers(2, 4))):
         began = draw(moments)
@@ -345,7 +348,7 @@ def unique(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
 
 
 @given(unique())
-def test_with_unique_values_two_clusters_contradict_each_other_exactly_if_there_is_no_order(
+def test_contradiction_check_matches_the_search_for_unique_values(
     operations: tuple[ClientOperation, ...],
 ) -> None:
     core = find_contradiction(operations)
@@ -363,7 +366,7 @@ def test_with_unique_values_two_clusters_contradict_each_other_exactly_if_there_
 
 
 @pytest.mark.parametrize("deletes", [0.0, 0.1])
-def test_two_thousand_operations_of_eight_clients_are_judged_quickly(deletes: float) -> None:
+def test_two_thousand_operations_of_eight_clients_are_checked_quickly(deletes: float) -> None:
     seed = 3
     print(f"seed {seed}")
     operations = list(sequential(Random(seed), 2_000, 8, deletes))
@@ -372,23 +375,23 @@ def test_two_thousand_operations_of_eight_clients_are_judged_quickly(deletes: fl
     took = process_time() - began
     print(f"{took:.3f} s, {verdict.states} states")
     assert verdict.linearizable == "yes"
-    assert took < 4.0  # 0.1 s on an idle machine; the bar is 2 s
+    assert took < 4.0  # 0.1 s on an idle machine; the target is 2 s
 
 
 @pytest.mark.slow
-def test_mistakes_late_in_a_long_history_are_found_quickly() -> None:
+def test_anomalies_late_in_a_long_history_are_found_quickly() -> None:
     seed = 4
     print(f"seed {seed}")
     operations = list(sequential(Random(seed), 2_000, 8, sure_deletes=True))
     reads = [place for place, op in enumerate(operations) if op.kind == "read" and op.told]
     names: list[str] = []
     for place in reads[-30::3]:
-        # Nothing there: to rule that out takes a search, for it may be any delete's doing.
+        # An empty read requires a search, because any delete could explain it.
         wrong = [*operations[:place], replace(operations[place], told=()), *operations[place + 1 :]]
         began = process_time()
         verdict = check_key("k", wrong)
         took = process_time() - began
-        assert took < 4.0  # 0.2 s on an idle machine; the bar is 2 s
+        assert took < 4.0  # 0.2 s on an idle machine; the target is 2 s
         if verdict.anomaly is not None:
             print(f"{took:.3f} s, {verdict.states} states, {verdict.anomaly.sentence}")
             assert len(verdict.anomaly.operations) < 12

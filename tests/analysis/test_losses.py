@@ -1,4 +1,4 @@
-"""Lost writes and stale reads: one small history a rule."""
+"""Tests of the detection of lost writes and stale reads, with one small history per rule."""
 
 from __future__ import annotations
 
@@ -27,92 +27,92 @@ def stale(*operations: ClientOperation, siblings: bool = False) -> list[tuple[in
     ]
 
 
-def test_a_key_of_which_nobody_ever_got_an_answer_shows_values_from_nowhere_all_the_same() -> None:
+def test_unwritten_final_value_is_reported_for_a_key_without_responses() -> None:
     asked = book(read(0, 0, key="mute"))
     assert asked.unexplained_values(()) == []
     assert [(each.key, each.value) for each in asked.unexplained_values(("x",))] == [("mute", "x")]
 
 
-# --- lost, the last write wins -----------------------------------------------------------------
+# --- lost writes under last-write-wins ---------------------------------------------------------
 
 
-def test_a_write_that_is_there_is_not_lost() -> None:
+def test_surviving_write_is_not_lost() -> None:
     assert lost(write("a", 0, 10), found=("a",)) == []
 
 
-def test_an_acknowledged_write_of_which_nothing_is_left_is_lost() -> None:
+def test_missing_acknowledged_write_is_lost() -> None:
     assert lost(write("a", 0, 10), found=()) == ["a"]
 
 
-def test_a_write_that_was_rolled_back_to_the_one_before_is_lost() -> None:
+def test_rolled_back_write_is_lost() -> None:
     assert lost(write("a", 0, 10), write("b", 20, 30), found=("a",)) == ["b"]
 
 
-def test_a_write_that_a_later_one_replaced_is_not_lost() -> None:
+def test_overwritten_write_is_not_lost() -> None:
     assert lost(write("a", 0, 10), write("b", 20, 30), found=("b",)) == []
 
 
-def test_of_two_concurrent_writes_either_may_have_been_the_last() -> None:
+def test_either_of_two_concurrent_writes_may_win() -> None:
     assert lost(write("a", 0, 10), write("b", 5, 15), found=("a",)) == []
     assert lost(write("a", 0, 10), write("b", 5, 15), found=("b",)) == []
 
 
-def test_both_of_two_concurrent_writes_are_lost_when_neither_is_there() -> None:
+def test_concurrent_writes_are_both_lost_if_neither_survives() -> None:
     assert lost(write("a", 1, 10), write("b", 5, 15), found=()) == ["a", "b"]
 
 
-def test_a_lost_write_that_was_itself_replaced_is_not_counted_again() -> None:
+def test_overwritten_write_is_not_counted_when_its_successor_is_lost() -> None:
     ops = write("a", 0, 10), write("b", 20, 30), write("c", 40, 50)
     assert lost(*ops, found=("a",)) == ["c"]
 
 
-def test_a_maybe_that_is_found_accounts_for_whatever_was_there() -> None:
+def test_surviving_write_with_unknown_outcome_may_overwrite_any_value() -> None:
     assert lost(write("m", 0), write("a", 20, 30), found=("m",)) == []
 
 
-def test_a_maybe_that_is_not_found_excuses_nothing() -> None:
+def test_missing_write_with_unknown_outcome_does_not_explain_a_loss() -> None:
     assert lost(write("a", 0, 10), write("m", 20), found=()) == ["a"]
 
 
-def test_a_write_that_was_refused_or_never_acknowledged_cannot_be_lost() -> None:
+def test_rejected_or_unacknowledged_write_is_never_lost() -> None:
     assert lost(refused(write("a", 0, 10)), write("m", 20), found=()) == []
 
 
-def test_absence_is_accounted_for_by_a_delete_that_may_have_come_later() -> None:
+def test_possibly_later_delete_explains_a_missing_value() -> None:
     assert lost(write("a", 1, 10), delete(5, 8), found=()) == []
     assert lost(write("a", 20, 30), delete(5), found=()) == []
     assert lost(write("a", 20, 30), delete(5, 8), found=()) == ["a"]
 
 
-def test_a_delete_after_which_an_older_value_is_back_is_lost() -> None:
+def test_delete_is_lost_if_an_older_value_reappears() -> None:
     assert lost(write("a", 0, 10), delete(20, 30), found=("a",)) == ["delete"]
 
 
-def test_a_write_that_was_tried_twice_may_happen_again_later() -> None:
+def test_retried_write_may_be_applied_again_later() -> None:
     assert lost(twice(write("a", 0, 10)), write("b", 20, 30), found=("a",)) == []
 
 
-def test_touching_moments_claim_no_order() -> None:
+def test_operations_that_share_a_boundary_instant_are_concurrent() -> None:
     assert lost(write("a", 0, 10), write("b", 10, 20), found=("a",)) == []
     assert lost(write("a", 0, 10), write("b", 11, 20), found=("a",)) == ["b"]
 
 
-# --- lost, siblings ----------------------------------------------------------------------------
+# --- lost writes with siblings -----------------------------------------------------------------
 
 
-def test_with_siblings_a_write_nobody_had_seen_must_still_be_there() -> None:
+def test_with_siblings_an_unobserved_write_must_survive() -> None:
     ops = write("a", 0, 10), write("b", 20, 30)
     assert lost(*ops, found=("b",)) == []
     assert lost(*ops, found=("b",), siblings=True) == ["a"]
     assert lost(*ops, found=("a", "b"), siblings=True) == []
 
 
-def test_with_siblings_what_a_later_writer_had_seen_is_replaced_even_at_second_hand() -> None:
+def test_with_siblings_a_transitively_observed_write_is_superseded() -> None:
     ops = write("a", 0, 10), write("b", 20, 30, saw=(1,)), write("c", 40, 50, saw=(2,))
     assert lost(*ops, found=("c",), siblings=True) == []
 
 
-def test_with_siblings_a_delete_that_had_seen_a_write_accounts_for_it() -> None:
+def test_with_siblings_a_delete_supersedes_the_writes_that_it_observed() -> None:
     assert lost(write("a", 0, 10), delete(20, 30, saw=(1,)), found=(), siblings=True) == []
     assert lost(write("a", 0, 10), delete(20, 30), found=(), siblings=True) == ["a"]
 
@@ -125,40 +125,40 @@ def test_with_siblings_only_the_last_of_a_lost_chain_is_counted() -> None:
 # --- stale reads -------------------------------------------------------------------------------
 
 
-def test_a_read_that_misses_what_was_acknowledged_before_it_is_stale() -> None:
+def test_read_that_misses_an_earlier_acknowledged_write_is_stale() -> None:
     assert stale(write("a", 0, 10), write("b", 20, 30), read(40, 50, "a")) == [(3, "b")]
     assert stale(write("a", 0, 10), read(20, 30)) == [(2, "a")]
 
 
-def test_a_read_beside_a_write_may_show_either() -> None:
+def test_read_concurrent_with_a_write_may_return_either_value() -> None:
     ops = write("a", 0, 10), write("b", 20, 30)
     assert stale(*ops, read(25, 50, "a")) == []
     assert stale(*ops, read(25, 50, "b")) == []
 
 
-def test_a_read_that_shows_something_newer_is_not_stale() -> None:
+def test_read_of_a_newer_value_is_not_stale() -> None:
     assert stale(write("a", 0, 10), write("b", 20), read(40, 50, "b")) == []
 
 
-def test_a_read_before_anything_was_acknowledged_owes_nothing() -> None:
+def test_read_before_any_acknowledged_write_is_not_stale() -> None:
     assert stale(write("a", 10, 20), read(0, 15)) == []
 
 
-def test_a_read_of_nothing_is_explained_by_a_delete_that_had_begun() -> None:
+def test_empty_read_is_explained_by_a_started_delete() -> None:
     assert stale(write("a", 0, 10), delete(20), read(30, 40)) == []
     assert stale(write("a", 0, 10), read(30, 40), delete(50, 60)) == [(2, "a")]
 
 
-def test_a_read_of_what_was_deleted_is_stale() -> None:
+def test_read_of_a_deleted_value_is_stale() -> None:
     assert stale(write("a", 0, 10), delete(20, 30), read(40, 50, "a")) == [(3, "delete")]
 
 
-def test_with_several_siblings_one_that_is_new_enough_is_enough() -> None:
+def test_read_is_not_stale_if_one_sibling_is_current() -> None:
     ops = write("a", 0, 10), write("b", 20, 30)
     assert stale(*ops, read(40, 50, "a", "b")) == []
 
 
-def test_with_siblings_a_read_must_show_every_write_that_nobody_had_seen() -> None:
+def test_with_siblings_a_read_must_return_every_unobserved_write() -> None:
     ops = write("a", 0, 10), write("b", 20, 30)
     assert stale(*ops, read(40, 50, "b"), siblings=True) == [(3, "a")]
     seen = write("a", 0, 10), write("b", 20, 30, saw=(1,))
@@ -166,14 +166,14 @@ def test_with_siblings_a_read_must_show_every_write_that_nobody_had_seen() -> No
     assert stale(*seen, read(40, 50, "a"), siblings=True) == [(3, "b")]
 
 
-def test_a_read_that_failed_is_not_judged() -> None:
+def test_failed_read_is_not_checked() -> None:
     assert stale(write("a", 0, 10), refused(read(20, 30))) == []
 
 
-# --- values from nowhere, counters, incomplete histories -----------------------------------------
+# --- unexplained values, counters and incomplete histories ---------------------------------------
 
 
-def test_a_value_that_nobody_wrote_or_that_was_refused_is_from_nowhere() -> None:
+def test_unwritten_or_rejected_value_is_unexplained() -> None:
     made = book(refused(write("a", 0, 10)), read(20, 30, "a"), read(20, 30, "x"))
     assert [(n.value, n.code) for n in made.unexplained_values(("y",))] == [
         ("a", "write-rejected"),
@@ -182,12 +182,12 @@ def test_a_value_that_nobody_wrote_or_that_was_refused_is_from_nowhere() -> None
     ]
 
 
-def test_a_value_that_is_read_before_its_write_begins_is_from_nowhere() -> None:
+def test_value_read_before_its_write_begins_is_unexplained() -> None:
     made = book(read(0, 10, "a"), write("a", 20, 30))
     assert [n.code for n in made.unexplained_values(None)] == ["written-later"]
 
 
-def test_an_incomplete_history_accuses_nobody_for_what_it_did_not_hear() -> None:
+def test_incomplete_history_reports_no_anomalies_for_unknown_values() -> None:
     ops = write("a", 0, 10), read(20, 30, "older")
     assert not book(*ops, complete=False).unexplained_values(("older",))
     assert not book(*ops, complete=False).stale()
@@ -195,14 +195,14 @@ def test_an_incomplete_history_accuses_nobody_for_what_it_did_not_hear() -> None
     assert book(*ops).stale()
 
 
-def test_a_counter_lacks_only_what_no_unknown_count_explains() -> None:
+def test_counter_deficit_excludes_updates_with_unknown_outcomes() -> None:
     counts = count(5, 0, 10), count(3, 20, 30), count(-2, 40), refused(count(9, 60, 70))
     assert counts_missing(counts, 8) == 0
     assert counts_missing(counts, 6) == 0
     assert counts_missing(counts, 4) == 2
 
 
-def test_a_key_that_nobody_could_read_is_unread_and_not_lost() -> None:
+def test_unreadable_key_is_counted_as_unread_and_not_as_lost() -> None:
     made = measure(
         RunHistory(story(write("a", 0, 10), write("b", 0, 10, key="j")), final={"j": ()})
     )
@@ -210,12 +210,12 @@ def test_a_key_that_nobody_could_read_is_unread_and_not_lost() -> None:
     assert made.lost[0].write.key == "j"
 
 
-def test_a_key_of_which_nobody_could_learn_anything_accuses_nobody() -> None:
+def test_key_with_only_failed_reads_has_no_anomalies() -> None:
     made = measure(RunHistory(story(refused(read(0, 10))), final={"k": ()}))
     assert (made.acknowledged, made.reads, made.nowhere_count) == (0, 0, 0)
 
 
-def test_counters_and_sets_are_not_judged_as_registers() -> None:
+def test_counters_and_sets_are_not_checked_as_registers() -> None:
     made = measure(
         RunHistory(
             story(count(5, 0, 10), read(20, 30, "5", key="c")), totals={"c": 2}, final={"c": ()}
@@ -251,7 +251,7 @@ def precedes(a: ClientOperation, b: ClientOperation) -> bool:
 
 
 @given(histories(), st.sampled_from([(), ("v0",), ("v1",), ("v2", "v3")]))
-def test_lost_and_stale_agree_with_the_definition_looked_up_pair_by_pair(
+def test_lost_writes_and_stale_reads_match_the_pairwise_definition(
     operations: tuple[ClientOperation, ...], found: tuple[str, ...]
 ) -> None:
     writes = [d for d in operations if d.changes]

@@ -1,4 +1,4 @@
-"""Availability, outages, masters, moves: small histories, each named for what it shows."""
+"""Tests of the measurement of availability, outages, dual masters and moved replicas."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def judged(
 # --- availability ------------------------------------------------------------------------------
 
 
-def test_operations_are_counted_in_the_span_in_which_they_began() -> None:
+def test_operations_are_counted_in_the_bucket_of_their_start_time() -> None:
     made = judged(write("a", 10, 20), refused(write("b", 50, 60)), write("c", 90), read(210, 220))
     assert [(b.began - made.began, b.ok, b.failed, b.maybe) for b in made.buckets] == [
         (0, 1, 1, 1),
@@ -40,12 +40,12 @@ def test_operations_are_counted_in_the_span_in_which_they_began() -> None:
     assert made.buckets[1].share is None
 
 
-def test_of_nothing_no_share_is_claimed() -> None:
+def test_empty_history_has_no_availability_figure() -> None:
     assert judged().availability is None
     assert judged().longest_outage.us == 0
 
 
-def test_an_answer_that_comes_too_late_is_no_service() -> None:
+def test_late_response_does_not_count_as_available() -> None:
     made = judged(write("a", 10, 20), write("b", 30, 99), within_us=50)
     assert (made.total.ok, made.total.late) == (1, 1)
     assert judged(write("b", 30, 80), within_us=50).total.late == 0
@@ -66,7 +66,7 @@ def test_buckets_are_bounded_and_the_totals_are_not() -> None:
 # --- outages -----------------------------------------------------------------------------------
 
 
-def test_an_outage_lasts_from_the_first_try_since_the_last_success_to_the_next_success() -> None:
+def test_outage_lasts_from_the_first_attempt_after_a_success_to_the_next_success() -> None:
     made = judged(
         write("a", 10, 20),
         refused(write("b", 50, 60)),
@@ -76,21 +76,21 @@ def test_an_outage_lasts_from_the_first_try_since_the_last_success_to_the_next_s
     assert made.longest_outage == Outage(50, 180)
 
 
-def test_what_was_under_way_at_the_last_success_waits_from_then_on() -> None:
+def test_outage_of_a_pending_operation_starts_at_the_last_success() -> None:
     made = judged(write("a", 5, 200), write("b", 10, 100))
     assert made.longest_outage == Outage(100, 200)
 
 
-def test_a_time_in_which_nobody_asked_is_no_outage() -> None:
+def test_idle_period_is_not_an_outage() -> None:
     assert judged(write("a", 10, 20), write("b", 900, 905)).longest_outage.us == 10
 
 
-def test_an_outage_that_nothing_ends_lasts_until_the_end_of_the_run() -> None:
+def test_unresolved_outage_lasts_until_the_end_of_the_run() -> None:
     made = judged(write("a", 10, 20), refused(write("b", 100, 110)), until=1_000)
     assert made.longest_outage == Outage(100, 1_000)
 
 
-def test_an_operation_that_never_ended_waits_to_the_end() -> None:
+def test_unfinished_operation_extends_the_outage_to_the_end_of_the_run() -> None:
     assert judged(write("a", 10, 20), write("b", 100), until=1_000).longest_outage.us == 900
 
 
@@ -99,13 +99,13 @@ def test_one_success_is_enough_to_end_an_outage() -> None:
     assert made.longest_outage == Outage(160, 400)
 
 
-def test_who_gives_up_after_service_is_back_waited_all_the_while() -> None:
-    """A paused master: what it was asked fails seconds after its successor has taken over."""
+def test_request_that_fails_after_recovery_still_counts_towards_the_outage() -> None:
+    """Requests to a paused master fail seconds after its successor has taken over."""
     made = judged(write("a", 10, 20), refused(write("b", 100, 2_100)), write("c", 1_290, 1_300))
     assert made.longest_outage == Outage(100, 1_300)
 
 
-def test_a_screen_sees_an_outage_grow_while_somebody_waits() -> None:
+def test_live_outage_grows_while_a_request_is_pending() -> None:
     running = Availability(0)
     running.add(story(write("a", 0, 10))[0])
     assert running.outage(500).us == 0
@@ -118,7 +118,7 @@ def test_a_screen_sees_an_outage_grow_while_somebody_waits() -> None:
 # --- masters -----------------------------------------------------------------------------------
 
 
-def test_two_masters_count_only_while_both_reign() -> None:
+def test_dual_master_time_counts_only_overlapping_terms() -> None:
     reigns = [MasterSpan(N1, 0, 0, 100), MasterSpan(N2, 0, 60, 140), MasterSpan(N3, 0, 130)]
     assert dual_master_us(reigns, 150) == 40 + 10
 
@@ -128,11 +128,11 @@ def test_three_masters_at_once_are_not_counted_twice() -> None:
     assert dual_master_us(reigns, 99) == 10
 
 
-def test_one_node_that_began_twice_is_one_master() -> None:
+def test_overlapping_terms_of_one_node_count_as_one_master() -> None:
     assert dual_master_us([MasterSpan(N1, 1, 0, 50), MasterSpan(N1, 2, 40, 90)], 99) == 0
 
 
-def test_a_term_with_two_masters_is_told_even_when_they_never_met() -> None:
+def test_term_with_two_masters_is_reported_even_without_overlap() -> None:
     reigns = [
         MasterSpan(N1, 3, 0, 10),
         MasterSpan(N2, 3, 20, 30),
@@ -155,7 +155,7 @@ def seen(node: NodeId, state: Literal["running", "paused", "gone"]) -> ProcessOb
     return ProcessObserved(node, state, 1, Address(""))
 
 
-def test_a_paused_master_is_none_until_it_runs_again() -> None:
+def test_paused_master_does_not_count_until_it_resumes() -> None:
     masters = MasterHistory()
     hear(
         masters,
@@ -173,7 +173,7 @@ def test_a_paused_master_is_none_until_it_runs_again() -> None:
     assert dual_master_us(masters.spans, 400) == 50
 
 
-def test_a_master_that_died_has_to_begin_anew_unless_it_is_the_only_one_there_can_be() -> None:
+def test_restarted_master_needs_a_new_term_unless_it_is_the_fixed_master() -> None:
     for fixed, spans in ((NOBODY, 1), (N1, 2)):
         masters = MasterHistory(fixed)
         hear(
@@ -189,7 +189,7 @@ def test_a_master_that_died_has_to_begin_anew_unless_it_is_the_only_one_there_ca
 # --- moves -------------------------------------------------------------------------------------
 
 
-def test_a_move_is_a_copy_at_a_node_that_had_none() -> None:
+def test_move_is_a_replica_on_a_node_that_had_none() -> None:
     before = {"a": (N1, N2), "b": (N1, N2), "c": (N1, N2), "gone": (N1,)}
     after = {"a": (N2, N1), "b": (N3, N2), "c": (N3, NodeId("n4")), "new": (N3,)}
     made = count_moves(before, after)
@@ -198,16 +198,16 @@ def test_a_move_is_a_copy_at_a_node_that_had_none() -> None:
     assert made.keys_share == 2 / 3
 
 
-def test_a_copy_that_moves_between_old_members_moved_needlessly() -> None:
+def test_move_between_existing_members_is_counted_as_unnecessary() -> None:
     made = count_moves({"a": (N1,), "b": (N2,)}, {"a": (N2,), "b": (N3,)})
     assert (made.places_moved, made.needlessly) == (2, 1)
 
 
-def test_without_tables_nothing_moved() -> None:
+def test_nothing_moves_without_placement_tables() -> None:
     assert judged().moved.keys_share == 0.0
 
 
-# --- the live figures are the final ones, and it is quick -----------------------------------------
+# --- incremental measurement and cost -------------------------------------------------------------
 
 
 def many(seed: int, operations: int, keys: int) -> tuple[ClientOperation, ...]:
@@ -225,7 +225,7 @@ def many(seed: int, operations: int, keys: int) -> tuple[ClientOperation, ...]:
     return story(*made)
 
 
-def test_folding_one_by_one_gives_what_judging_the_whole_gives() -> None:
+def test_incremental_and_batch_measurements_agree() -> None:
     seed = 5
     print(f"seed {seed}")
     operations = many(seed, 2_000, 50)
@@ -241,7 +241,7 @@ def test_folding_one_by_one_gives_what_judging_the_whole_gives() -> None:
 
 
 @pytest.mark.slow
-def test_twenty_thousand_operations_are_judged_in_a_moment() -> None:
+def test_twenty_thousand_operations_are_measured_quickly() -> None:
     seed = 6
     print(f"seed {seed}")
     for siblings in (False, True):
@@ -251,4 +251,4 @@ def test_twenty_thousand_operations_are_judged_in_a_moment() -> None:
         took = process_time() - began
         print(f"{took:.3f} s, {made.stale_count} stale")
         assert made.total.tried == 20_000
-        assert took < 1.0  # 0.2 s on an idle machine; the bar is 0.3
+        assert took < 1.0  # 0.2 s on an idle machine; the target is 0.3 s

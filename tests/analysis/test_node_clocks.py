@@ -1,4 +1,4 @@
-"""A node is judged by when it was heard, whatever its clock says."""
+"""Tests of the estimation and correction of each node's clock offset."""
 
 from __future__ import annotations
 
@@ -16,35 +16,35 @@ SECOND = 1_000_000
 DAY = 86_400 * SECOND
 START = 1_000 * DAY
 LATE = 3_000
-"""What a fact takes to come."""
+"""Delivery delay of a fact, in microseconds."""
 
 
 def told(clocks: NodeClocks, ahead: int, began: int, lasting_s: int, late: int = LATE) -> list[int]:
-    """What is news while a node tells something each second."""
+    """Feed one fact per second, and return the offsets that are reported."""
     moments = range(began, began + lasting_s * SECOND, SECOND)
     found = [clocks.measure(N1, at + ahead, at + late) for at in moments]
     return [news for news in found if news is not None]
 
 
 @pytest.mark.parametrize("ahead", [30 * DAY, 4 * SECOND, -4 * SECOND, -8 * 3_600 * SECOND])
-def test_a_wrong_clock_is_told_once_and_known_from_the_first_fact(ahead: int) -> None:
+def test_clock_offset_is_detected_from_the_first_fact_and_reported_once(ahead: int) -> None:
     clocks = NodeClocks()
     assert told(clocks, ahead, START, 60) == [ahead - LATE]
     assert clocks.ahead_us(N1) == ahead - LATE
 
 
-def test_clocks_that_are_nearly_right_are_left_alone() -> None:
+def test_small_clock_offsets_are_ignored() -> None:
     assert told(NodeClocks(), SECOND, START, 20) == told(NodeClocks(), -SECOND, START, 20) == []
 
 
-def test_facts_that_were_kept_up_for_a_moment_are_only_late() -> None:
+def test_briefly_delayed_facts_are_not_mistaken_for_a_clock_offset() -> None:
     clocks = NodeClocks()
     told(clocks, 0, START, 10)
     assert told(clocks, 0, START + 10 * SECOND, 3, late=4 * SECOND) == []
     assert told(clocks, 0, START + 17 * SECOND, 10) == []
 
 
-def test_a_clock_that_stops_with_its_machine_is_followed_and_so_is_its_correction() -> None:
+def test_clock_jump_after_a_suspend_and_its_correction_are_both_tracked() -> None:
     clocks = NodeClocks()
     told(clocks, 0, START, 10)
     slept = START + 3_600 * SECOND
@@ -52,7 +52,7 @@ def test_a_clock_that_stops_with_its_machine_is_followed_and_so_is_its_correctio
     assert told(clocks, 0, slept + 12 * SECOND, 12) == [0]
 
 
-def test_all_moments_that_a_fact_names_are_moved_and_never_stays_never() -> None:
+def test_all_timestamps_of_a_fact_are_shifted_except_unset_ones() -> None:
     raised = SuspicionRaised(NodeId("n2"), 1, 0, N1, "silent", START + DAY)
     (fact,) = to_local_time([Fact(N1, 1, 1, START, START, raised)], DAY)
     assert (fact.at, fact.hlc, fact.id) == (START - DAY, START - DAY, (N1, 1, 1))
@@ -62,8 +62,8 @@ def test_all_moments_that_a_fact_names_are_moved_and_never_stays_never() -> None
     assert to_local_time([Fact(N1, 1, 2, START, START, never)], DAY)[0].payload == never
 
 
-def test_no_fact_that_names_a_moment_is_forgotten() -> None:
-    """Fields that hold a moment are called so."""
+def test_every_fact_type_with_a_timestamp_is_shifted() -> None:
+    """Timestamp fields are recognized by name."""
     moments = ("at", "since", "heard", "deadline", "started_at", "oldest_at")
     for payload in EVERY:
         named = {f.name for f in inspected(payload) if f.name in moments}

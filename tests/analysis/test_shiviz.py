@@ -1,4 +1,4 @@
-"""Traces as ShiViz reads them: its two-line form, and clocks that prove what they order."""
+"""Tests of the export to ShiViz: the two-line log format and its vector clocks."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def received(sender: str, number: int) -> MessageReceived:
 
 
 def parsed(log: str) -> list[tuple[str, Clock, str]]:
-    """As ShiViz would: with the regular expression of the first line."""
+    """Parse a log as ShiViz does, with the regular expression on its first line."""
     pattern, empty, rest = log.split("\n", 2)
     assert empty == ""
     found = re.findall(pattern.replace("?<", "?P<"), rest)
@@ -48,7 +48,7 @@ def below(a: Clock, b: Clock) -> bool:
     return a != b and all(count <= b.get(host, 0) for host, count in a.items())
 
 
-def test_a_message_orders_its_ends_and_nothing_else() -> None:
+def test_message_orders_only_its_send_and_receive_events() -> None:
     log = shiviz_log(
         [
             fact("n1", 1, 10, sent(1, "n2")),
@@ -68,18 +68,18 @@ def test_a_message_orders_its_ends_and_nothing_else() -> None:
     ]
 
 
-def test_clocks_of_nodes_that_disagree_about_the_time_do_not_break_the_order() -> None:
+def test_clock_skew_does_not_change_the_causal_order() -> None:
     log = shiviz_log([fact("n2", 1, 5, received("n1", 1)), fact("n1", 1, 900, sent(1, "n2"))])
     assert [host for host, _, _ in parsed(log)] == ["n1", "n2"]
 
 
-def test_a_message_whose_sending_is_not_known_is_an_event_of_its_receiver_alone() -> None:
+def test_receive_without_a_known_send_is_a_local_event() -> None:
     log = shiviz_log([fact("n2", 1, 5, received("n1", 1))])
     assert parse_events(log) == [("n2", {"n2": 1}, "1 n1")]
 
 
-def test_facts_that_contradict_each_other_stop_nothing() -> None:
-    """Two nodes that each received before the other sent cannot be; both are told all the same."""
+def test_contradictory_facts_are_still_exported() -> None:
+    """Each node receives before the other sends, which is impossible."""
     facts = [
         fact("n1", 1, 1, received("n2", 1)),
         fact("n1", 2, 2, sent(1, "n2")),
@@ -89,7 +89,7 @@ def test_facts_that_contradict_each_other_stop_nothing() -> None:
     assert len(parsed(shiviz_log(facts))) == 4
 
 
-def test_what_happens_inside_a_node_is_told_when_asked_for() -> None:
+def test_internal_events_are_exported_on_request() -> None:
     facts = [fact("n1", 1, 1, NodeStopped("two\nlines"))]
     assert shiviz_log(facts) == PARSER + "\n\n"
     ((host, clock, event),) = parsed(shiviz_log(facts, messages_only=False))
@@ -97,12 +97,12 @@ def test_what_happens_inside_a_node_is_told_when_asked_for() -> None:
     assert event.startswith("node.stop ")
 
 
-def test_a_fact_told_twice_is_one_event() -> None:
+def test_duplicate_fact_is_exported_once() -> None:
     one = fact("n1", 1, 1, sent(1, "n2", key="k", about="n3"))
     assert parse_events(shiviz_log([one, one])) == [("n1", {"n1": 1}, "1 n2 n3")]
 
 
-def test_a_real_trace_gives_each_host_a_count_without_gaps_and_sends_below_receives() -> None:
+def test_simulated_trace_has_gapless_clocks_and_sends_precede_receives() -> None:
     world = World(4, seed=5, config=DEMO)
     world.until(world.agreed, 5, "a ring")
     for i in range(10):

@@ -1,8 +1,8 @@
-"""Words and fields that old recordings, data directories and plots are read by.
+"""Tests that the names and fields of stored formats stay compatible.
 
-`formats.txt` beside this file holds them as they are. A line there may grow at its end by fields that
-have a default (`?`); any other change to a line makes files that people have unreadable. After a
-change of the good sort, `python -m tests.compat.test_formats` writes the file anew.
+`formats.txt` lists the current formats. A line may grow at its end by fields that have a default
+(`?`). Any other change makes existing files unreadable. After a compatible change, run `python -m
+tests.compat.test_formats` to regenerate the file.
 """
 
 from collections.abc import Iterator
@@ -27,7 +27,7 @@ PINNED = Path(__file__).with_name("formats.txt")
 
 
 def _inner(shape: inspect.Type) -> Iterator[inspect.Type]:
-    """A type's parts down to the next struct, itself included."""
+    """Yield the component types, down to and including the next struct."""
     yield shape
     if isinstance(shape, inspect.StructType):
         return
@@ -39,7 +39,7 @@ def _inner(shape: inspect.Type) -> Iterator[inspect.Type]:
 
 
 def _lines(place: str, shape: inspect.Type, seen: set[type]) -> Iterator[str]:
-    """One line for each struct reached, named by the field that leads to it: classes may be renamed."""
+    """Yield one line per reachable struct, identified by field path so that classes can be renamed."""
     for part in _inner(shape):
         if isinstance(part, inspect.LiteralType):
             yield f"{place} is one of: {' | '.join(map(str, part.values))}"
@@ -53,7 +53,7 @@ def _lines(place: str, shape: inspect.Type, seen: set[type]) -> Iterator[str]:
 
 
 def formats() -> str:
-    """Everything pinned, as text."""
+    """Return all pinned formats as text."""
     seen: set[type] = set()
     tags = {body: body.__struct_config__.tag for body in get_args(Message)}
     messages = [f"message {tag} is called {KINDS[body]}" for body, tag in tags.items()]
@@ -75,7 +75,7 @@ def formats() -> str:
     return "\n\n".join("\n".join(part) for part in parts) + "\n"
 
 
-def test_old_recordings_still_read() -> None:
+def test_stored_formats_match_the_pinned_formats() -> None:
     same = formats() == PINNED.read_text("utf-8")
     assert same, (
         "if lines only grew, run `python -m tests.compat.test_formats` and read the difference"

@@ -1,4 +1,4 @@
-"""A running cluster of an earlier release is upgraded node by node, and partly back, while clients write."""
+"""Tests of a rolling upgrade from an earlier release and a partial rollback, under write load."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ MAJORITY = ("--architecture", "majority", "--founders", ",".join(NAMES))
 
 
 def source(release: str, path: Path) -> Path:
-    """The release's modules, as they were."""
+    """Extract the source code of a release."""
     packed = subprocess.run(
         ("git", "-C", ROOT, "archive", release, "cluster"), capture_output=True, check=False
     )
@@ -37,7 +37,7 @@ def source(release: str, path: Path) -> Path:
 
 
 class Nodes:
-    """Each keeps its disk and its addresses, whichever release runs it."""
+    """Node processes that keep their data directories and addresses across releases."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -90,7 +90,7 @@ def masterless(*words: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.parametrize(
     ("release", "architecture"), [*((release, ()) for release in RELEASES), ("72649a08", MAJORITY)]
 )
-async def test_an_upgrade_node_by_node_and_partly_back_loses_nothing(
+async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
     release: str, architecture: tuple[str, ...], tmp_path: Path
 ) -> None:
     before = source(release, tmp_path / "release")

@@ -1,7 +1,7 @@
-"""Checkers of histories, for Maelstrom's workloads.
+"""History checkers for Maelstrom's workloads.
 
-Written from what Jepsen's `set-full`, `unique-ids` and Maelstrom's counter checkers are documented
-to decide. Each takes a history and returns a verdict; none knows how the history was made.
+They follow the documentation of Jepsen's `set-full` and `unique-ids` checkers and of Maelstrom's
+counter checker. Each takes a history and returns a verdict.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ class Element(Struct):
     """The known history of one element, for `set-full`."""
 
     known: JepsenOp | None = None
-    """When it first was known to exist: its add was acknowledged, or a read showed it."""
+    """Time at which the element's add was acknowledged or a read first returned it."""
     last_present: JepsenOp | None = None
-    """The latest invocation of a read that showed it."""
+    """Latest invocation of a read that returned the element."""
     last_absent: JepsenOp | None = None
 
 
 def quantiles(values: list[int]) -> dict[str, int]:
-    """Least, middle, 95 %, 99 %, most."""
+    """Return the minimum, median, 95th and 99th percentiles, and maximum."""
     ranked = sorted(values)
     marks = {"0": 0.0, "0.5": 0.5, "0.95": 0.95, "0.99": 0.99, "1": 1.0}
     return {
@@ -43,16 +43,16 @@ def quantiles(values: list[int]) -> dict[str, int]:
 
 
 def frozen(value: object) -> object:
-    """A JSON value that can be put into a set."""
+    """Return a hashable form of a JSON value."""
     return tuple(map(frozen, cast("list[object]", value))) if isinstance(value, list) else value
 
 
 def set_full(history: list[JepsenOp], add: str = "add") -> Verdict:
-    """Which elements became visible everywhere, which were lost, and how long it took.
+    """Classify each element as stable, stale or lost, and measure its latency.
 
-    An element is *stable* once every later read shows it, *lost* if a read that began after it was
-    known does not show it and no later one does, *stale* if it took any time to become stable. The
-    stable latency is the time from when it was known to the last read that missed it.
+    An element is *stable* once every later read returns it, and *stale* if that took any time. It
+    is *lost* if a read that began after it was known misses it and no later read returns it. The
+    stable latency runs from when the element was known to the last read that missed it.
     """
     elements: dict[object, Element] = {}
     duplicated: Counter[object] = Counter()
@@ -122,7 +122,9 @@ def _judged(
 
 
 def everywhere(history: list[JepsenOp], add: str = "add") -> Verdict:
-    """Every acknowledged element is in every final read (stricter than `set_full` needs to be)."""
+    """Check that every final read has every acknowledged element, which is stricter than
+    `set_full`.
+    """
     done = {
         frozen(b.value)
         for b, e in pair_with_completions(history)
@@ -138,7 +140,7 @@ def everywhere(history: list[JepsenOp], add: str = "add") -> Verdict:
 
 
 def unique_ids(history: list[JepsenOp]) -> Verdict:
-    """No id was given twice."""
+    """Check that no ID was issued twice."""
     given = Counter(frozen(op.value) for op in history if op.f == "generate" and op.kind == "ok")
     twice = [value for value, count in given.items() if count > 1]
     return Verdict(
@@ -147,7 +149,7 @@ def unique_ids(history: list[JepsenOp]) -> Verdict:
 
 
 def echo(history: list[JepsenOp]) -> Verdict:
-    """Everybody got back what they sent."""
+    """Check that each response equals its request."""
     wrong = [
         (begun.value, ended.value)
         for begun, ended in pair_with_completions(history)
@@ -158,9 +160,9 @@ def echo(history: list[JepsenOp]) -> Verdict:
 
 
 def counter(history: list[JepsenOp]) -> Verdict:
-    """Final reads are the sum of all acknowledged adds, and of any of those nobody knows about.
+    """Check that final reads equal the acknowledged adds plus any subset of the indeterminate adds.
 
-    Reads before the end may lack any adds, but show none that nobody had asked for yet.
+    An earlier read may miss adds, but must not include an add that had not been invoked.
     """
     known = sum(cast("int", op.value) for op in history if op.f == "add" and op.kind == "ok")
     acceptable = {known}
@@ -189,7 +191,7 @@ def counter(history: list[JepsenOp]) -> Verdict:
 
 
 def availability(history: list[JepsenOp]) -> Verdict:
-    """Total availability: every operation on a running node succeeded."""
+    """Check that every operation on a running node succeeded."""
     ends = Counter(ended.kind if ended else "open" for _, ended in pair_with_completions(history))
     failed = [
         (op.f, op.kind, op.value) for op in history if op.kind in ("fail", "info") and not op.final

@@ -1,4 +1,4 @@
-"""A Maelstrom test on real processes: `masterless maelstrom`, pipes, the computer's clock."""
+"""Runs a Maelstrom test against real `masterless maelstrom` processes over pipes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ END_S = 5.0
 
 
 class RealClock:
-    """The event loop's."""
+    """The clock of the event loop."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -37,7 +37,7 @@ def command(workload: str, flush_ms: int, given: bool) -> list[str]:
 async def run_real(
     options: Options, workload: str, *, flush_ms: int = 20, given: bool = False
 ) -> Runner:
-    """Run one test to its end, in its own time. Leaves no process behind."""
+    """Run one test in real time, and stop all of its processes."""
     processes: dict[str, asyncio.subprocess.Process] = {}
     ended = asyncio.Event()
     errors: list[BaseException] = []
@@ -85,7 +85,7 @@ async def run_real(
 async def _end(
     processes: dict[str, asyncio.subprocess.Process], readers: list[asyncio.Task[None]]
 ) -> None:
-    """Close their inputs: they end by themselves; who does not is killed."""
+    """Close the standard input of each process, and kill those that don't exit."""
     for process in processes.values():
         if process.stdin is not None:
             process.stdin.close()

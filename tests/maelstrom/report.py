@@ -1,4 +1,4 @@
-"""Maelstrom's result tables for our tests, beside the published figures where there are any."""
+"""Result tables in Maelstrom's format, with published figures for comparison."""
 
 from __future__ import annotations
 
@@ -20,14 +20,15 @@ GUIDE = {
     ("line", 10, "constant"): (12.01, 86, 193, 224),
     ("grid", 10, "constant"): (None, 11, 56, 72),
 }
-"""Maelstrom's guide, 25 nodes and 100 operations/s: messages/op, then p50, p99 and most in ms."""
+"""Maelstrom's guide, 25 nodes and 100 operations/s: messages/op, then p50, p99 and maximum in ms.
+"""
 
 BARS = ((30.0, 400, 600), (20.0, 1_000, 2_000))
-"""Fly.io's Gossip Glomers 3d and 3e: below so many messages/op, median and most in ms."""
+"""Limits of Fly.io's Gossip Glomers 3d and 3e: messages/op, then median and maximum in ms."""
 
 
 class Result(Struct):
-    """One test, judged."""
+    """The checked result of one test."""
 
     valid: bool
     operations: int
@@ -41,7 +42,7 @@ class Result(Struct):
 
 
 def judge(runner: Runner, workload: str) -> Result:
-    """Every checker that a workload has."""
+    """Run every checker of a workload."""
     history = runner.history
     verdicts: dict[str, Verdict] = {"availability": checkers.availability(history)}
     match workload:
@@ -61,7 +62,7 @@ def judge(runner: Runner, workload: str) -> Result:
 
 
 def lines(runner: Runner, result: Result, options: Options, given: bool) -> list[str]:
-    """The report."""
+    """Return the lines of the report."""
     told = [f"seed {options.seed}: {options.nodes} nodes, {options.rate:g} operations/s"]
     told[0] += f" for {options.seconds:g} s, {options.latency_ms} ms {options.distribution}"
     told[0] += f", {runner.partitions} partitions" if options.partition else ""
@@ -81,7 +82,7 @@ def lines(runner: Runner, result: Result, options: Options, given: bool) -> list
 
 
 def _beside(result: Result, options: Options, given: bool) -> list[str]:
-    """Our figures and the published ones, for the same nodes and load."""
+    """Compare the measured and published figures for the same cluster size and load."""
     if (options.nodes, options.rate) != (25, 100.0) or options.partition:
         return []
     ours = (result.messages_per_op, *(result.latency(q) for q in ("0.5", "0.99", "1")))

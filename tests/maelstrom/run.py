@@ -1,8 +1,9 @@
-"""Our own small Maelstrom as a command.
+"""Command line of the built-in Maelstrom-style test runner.
 
     python -m tests.maelstrom.run --workload broadcast --nodes 25 --rate 100 --latency 100 --for 20
 
-Virtual time unless `--real`. Exit code 0 if everything is valid, 1 if not.
+It uses virtual time unless you pass `--real`. It exits with 0 if all checks pass, and with 1
+otherwise.
 """
 
 from __future__ import annotations
@@ -100,7 +101,7 @@ def arguments() -> argparse.ArgumentParser:
 
 
 def elle_words(op: JepsenOp, workload: str) -> JepsenOp:
-    """An operation as exports know it: a broadcast adds to a set, a counter counts."""
+    """Convert an operation for export: a broadcast is a set add, and a counter add is a count."""
     if op.f == "broadcast":
         return replace(op, f="add")
     return replace(op, f="count") if op.f == "add" and "counter" in workload else op

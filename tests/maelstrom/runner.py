@@ -1,9 +1,9 @@
-"""Our own small Maelstrom: clients, a network between the nodes, partitions, a history.
+"""A small Maelstrom-style test runner with clients, a network, partitions and a history.
 
-Written from the published protocol and the guide's description of a test: `init` to everybody, a
-topology for broadcasts, operations at a rate, partitions that come and go, healing, ten seconds of
-recovery, a final read at every node. It knows nodes only by the lines that they take and write,
-and time only by a clock that it is given, so it runs real processes and virtual time alike.
+It follows the published protocol and guide. A test sends `init` to every node and a topology for
+broadcasts, runs operations at a fixed rate during partitions, heals the network, waits ten seconds
+and reads from every node. The runner only exchanges lines with nodes and takes its clock as an
+argument, so it supports both real processes and virtual time.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ DEFINITE = frozenset((1, 10, 11, 12, 14, 20, 21, 22, 30))
 
 
 class Options(Struct, frozen=True):
-    """One test."""
+    """The parameters of one test."""
 
     workload: str = "broadcast"
     nodes: int = 5
@@ -37,15 +37,15 @@ class Options(Struct, frozen=True):
     seconds: float = 10.0
     partition: bool = False
     interval_s: float = 10.0
-    """How long a partition lasts, and the peace after it, on average."""
+    """Mean duration of a partition and of the healthy period after it."""
     recovery_s: float = 10.0
-    """Peace before the final reads."""
+    """Recovery time before the final reads."""
     topology: str = "grid"
     seed: int = 1
 
 
 class Clock(Protocol):
-    """Whoever keeps the time."""
+    """A real or virtual clock."""
 
     def now(self) -> int: ...
     def later(self, delay_us: int, action: Callable[[], None]) -> None: ...
@@ -110,7 +110,7 @@ class Runner:
     # --- the network ----------------------------------------------------------------------------
 
     def wrote(self, data: bytes) -> None:
-        """A node wrote a line."""
+        """Handle a line that a node wrote."""
         line = msgspec.json.decode(data, type=Envelope)
         if not line.dest.startswith("n"):
             self.client_messages += 1
@@ -140,7 +140,7 @@ class Runner:
     # --- the phases -----------------------------------------------------------------------------
 
     def begin(self) -> None:
-        """Everything else follows."""
+        """Start the first phase, which schedules the others."""
         for i, name in enumerate(self.names):
             asked = {"type": "init", "msg_id": 0, "node_id": name, "node_ids": self.names}
             self._say(f"c{i}", name, asked)

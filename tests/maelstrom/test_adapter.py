@@ -1,4 +1,4 @@
-"""The adapter, line by line: what Maelstrom's protocol asks of any node."""
+"""Tests of the adapter against Maelstrom's line protocol."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ NOW = 1_000_000_000 * SECOND
 
 
 class Talk:
-    """A node alone, asked by one client."""
+    """A single node with one client."""
 
     def __init__(self, workload: Workload = "broadcast") -> None:
         self.complaints: list[str] = []
@@ -40,11 +40,11 @@ class Talk:
         return self
 
 
-def test_init_is_answered_at_once_by_a_node_alone() -> None:
+def test_single_node_answers_init_immediately() -> None:
     Talk().init()
 
 
-def test_init_waits_for_the_others_but_not_for_ever() -> None:
+def test_init_waits_for_peers_until_a_timeout() -> None:
     talk = Talk()
     body = {"type": "init", "msg_id": 1, "node_id": "n1", "node_ids": ["n1", "n2"]}
     lines = talk.raw(msgspec.json.encode({"src": "c0", "dest": "n1", "body": body}))
@@ -61,7 +61,7 @@ def test_init_waits_for_the_others_but_not_for_ever() -> None:
 
 
 @pytest.mark.parametrize("payload", [1, "text", None, [1, {"a": [True, 1.5]}], {"ü": "\n"}])
-def test_an_echo_comes_back_unchanged_whatever_it_is(payload: object) -> None:
+def test_echo_returns_any_payload_unchanged(payload: object) -> None:
     answer = Talk("echo").init().ask(type="echo", echo=payload)
     assert answer["type"] == "echo_ok"
     assert answer["echo"] == payload
@@ -88,7 +88,7 @@ def test_an_element_of_any_json_is_read_back_unchanged(payload: object) -> None:
     assert len(talk.ask(type="read")["value"]) == 2
 
 
-def test_a_counter_counts_down_only_where_it_may() -> None:
+def test_only_the_pn_counter_accepts_negative_deltas() -> None:
     up, both = Talk("g-counter").init(), Talk("pn-counter").init()
     assert both.ask(type="read")["value"] == 0
     assert up.ask(type="add", delta=3)["type"] == "add_ok"
@@ -97,14 +97,14 @@ def test_a_counter_counts_down_only_where_it_may() -> None:
     assert (up.ask(type="read")["value"], both.ask(type="read")["value"]) == (3, -5)
 
 
-def test_an_amount_that_json_cannot_say_exactly_is_malformed() -> None:
+def test_delta_that_is_not_a_safe_json_integer_is_malformed() -> None:
     talk = Talk("pn-counter").init()
     for delta in (2**60, -(2**60), 1.5, "1", None):
         assert talk.ask(type="add", delta=delta)["code"] == 12
     assert talk.ask(type="read")["value"] == 0
 
 
-def test_unique_ids_of_two_lives_of_a_node_differ() -> None:
+def test_unique_ids_differ_across_restarts() -> None:
     first, second = Talk("unique-ids"), Talk("unique-ids")
     second.now += MS
     ids = [talk.ask(type="generate")["id"] for talk in (first.init(), second.init(), first)]
@@ -119,7 +119,7 @@ def test_topology_is_acknowledged() -> None:
 # --- errors ----------------------------------------------------------------------------------------
 
 
-def test_a_request_before_init_is_refused_as_certainly_not_done() -> None:
+def test_request_before_init_fails_with_a_definite_error() -> None:
     error = Talk().ask(type="read")
     assert (error["type"], error["code"]) == ("error", 11)
 
@@ -132,18 +132,18 @@ def test_a_request_of_another_workload_is_not_supported() -> None:
     assert Talk("echo").init().ask(type="read")["code"] == 10
 
 
-def test_a_request_without_its_field_is_malformed() -> None:
+def test_request_with_a_missing_field_is_malformed() -> None:
     talk = Talk().init()
     assert talk.ask(type="echo")["code"] == 12
     assert talk.ask(type="broadcast")["code"] == 12
     assert talk.ask(type="topology", topology=3)["code"] == 12
 
 
-def test_a_second_init_is_refused() -> None:
+def test_second_init_is_rejected() -> None:
     assert Talk().init().ask(type="init", node_id="n1", node_ids=["n1"])["code"] == 22
 
 
-def test_a_node_that_is_not_in_the_list_is_refused() -> None:
+def test_init_of_an_unlisted_node_is_rejected() -> None:
     assert Talk().ask(type="init", node_id="n1", node_ids=["n2"])["code"] == 12
 
 
@@ -151,25 +151,25 @@ def test_a_node_that_is_not_in_the_list_is_refused() -> None:
     "line",
     [b"", b"{", b"[]", b"\xff\xfe", b'{"src":"c1"}', b'{"src":1,"dest":2,"body":{}}', b"[" * 5_000],
 )
-def test_what_is_no_message_is_complained_of_and_dropped(line: bytes) -> None:
+def test_invalid_line_is_logged_and_dropped(line: bytes) -> None:
     talk = Talk().init()
     assert talk.raw(line) == []
     assert len(talk.complaints) == 1
 
 
-def test_a_packet_of_nonsense_between_nodes_is_complained_of_and_dropped() -> None:
+def test_invalid_peer_packet_is_logged_and_dropped() -> None:
     talk = Talk().init()
     body = {"type": "masterless", "packet": "bm9uc2Vuc2U="}
     assert talk.raw(msgspec.json.encode({"src": "n2", "dest": "n1", "body": body})) == []
     assert len(talk.complaints) == 1
 
 
-def test_a_late_answer_is_not_taken_for_a_request() -> None:
+def test_late_reply_is_not_handled_as_a_request() -> None:
     body = {"type": "read_ok", "in_reply_to": 7}
     line = msgspec.json.encode({"src": "c1", "dest": "n1", "body": body})
     assert Talk().init().raw(line) == []
 
 
-def test_only_a_timeout_and_a_crash_leave_open_what_happened() -> None:
+def test_only_timeout_and_crash_errors_are_indefinite() -> None:
     assert [code for code in Code if not code.definite] == [Code.TIMEOUT, Code.CRASH]
     assert {int(code) for code in Code} == {0, 1, 10, 11, 12, 13, 14, 20, 21, 22, 30}

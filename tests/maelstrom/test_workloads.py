@@ -1,4 +1,4 @@
-"""Maelstrom's workloads over the core: small ones on real processes, partitions on virtual time."""
+"""Tests of Maelstrom's workloads: short runs on real processes, and partitions in virtual time."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def tried(options: Options, workload: Workload, flush_ms: int = 20, given: bool 
 
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("workload", get_args(Workload))
-def test_a_workload_is_valid_and_wholly_available_through_partitions(
+def test_workload_is_valid_and_totally_available_during_partitions(
     workload: Workload, seed: int
 ) -> None:
     shape = Options(
@@ -39,7 +39,7 @@ def test_a_workload_is_valid_and_wholly_available_through_partitions(
 
 
 @pytest.mark.slow
-def test_broadcasts_of_a_long_partition_are_all_there_after_it() -> None:
+def test_broadcasts_during_a_long_partition_are_delivered_after_it_heals() -> None:
     shape = Options(
         seed=7, nodes=7, rate=40, latency_ms=50, seconds=40, partition=True, interval_s=30
     )
@@ -71,7 +71,7 @@ def figures(
 
 
 @pytest.mark.slow
-def test_the_bars_of_an_efficient_broadcast_are_met() -> None:
+def test_broadcast_meets_the_gossip_glomers_3d_limits() -> None:
     """Fly.io's Gossip Glomers 3d: 25 nodes, 100 ms, 100 operations/s."""
     result = figures(flush_ms=20)
     assert result.messages_per_op < 30
@@ -80,7 +80,7 @@ def test_the_bars_of_an_efficient_broadcast_are_met() -> None:
 
 
 @pytest.mark.slow
-def test_the_bars_of_a_more_efficient_broadcast_are_met_by_waiting_longer() -> None:
+def test_broadcast_with_longer_batching_meets_the_gossip_glomers_3e_limits() -> None:
     """Fly.io's Gossip Glomers 3e."""
     result = figures(flush_ms=100)
     assert result.messages_per_op < 20
@@ -93,10 +93,10 @@ def test_the_bars_of_a_more_efficient_broadcast_are_met_by_waiting_longer() -> N
     ("topology", "latency", "messages", "median", "most"),
     [("grid", 100, 27.81, 452, 791), ("tree4", 100, 11.99, 386, 505), ("line", 10, 12.01, 86, 224)],
 )
-def test_flooding_along_given_links_costs_what_maelstroms_guide_measured(
+def test_flooding_matches_the_figures_in_the_maelstrom_guide(
     topology: str, latency: int, messages: float, median: int, most: int
 ) -> None:
-    """So our runner measures as theirs does. Membership and digests come on top."""
+    """This calibrates the runner against Maelstrom. Membership and digests add a few messages."""
     result = figures(0, topology, given=True, latency=latency)
     broadcasts = result.verdicts["set-full"].notes["attempt-count"]
     assert isinstance(broadcasts, int)

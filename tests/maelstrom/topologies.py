@@ -1,4 +1,4 @@
-"""Maelstrom's arrangements of nodes: who is whose neighbour."""
+"""Maelstrom's network topologies."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ KINDS = ("grid", "line", "total", "tree2", "tree3", "tree4")
 
 
 def topology(kind: str, names: list[str]) -> dict[str, list[str]]:
-    """The neighbours of each node."""
+    """Return the neighbours of each node."""
     count = len(names)
     edges: set[tuple[int, int]] = set()
     match kind:

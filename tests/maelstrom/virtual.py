@@ -1,4 +1,4 @@
-"""A Maelstrom test on virtual time: the very adapter that serves a process, on a heap."""
+"""Runs a Maelstrom test in virtual time, with the adapter that real processes use."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ START_US = 1_000_000_000_000_000
 
 
 class VirtualClock:
-    """A heap of what is to happen."""
+    """A clock backed by a heap of scheduled events."""
 
     def __init__(self) -> None:
         self._now = START_US
@@ -35,7 +35,7 @@ class VirtualClock:
 
 
 class VirtualNode:
-    """An adapter, ticked when it wants to be."""
+    """An adapter whose timers run on the virtual clock."""
 
     def __init__(
         self, adapter: MaelstromAdapter, clock: VirtualClock, write: Callable[[bytes], None]
@@ -75,7 +75,7 @@ def run(
     given: bool = False,
     facts: list[Fact] | None = None,
 ) -> Runner:
-    """Run one test to its end, as fast as this machine can."""
+    """Run one test to completion without real delays."""
     clock = VirtualClock()
     nodes: dict[str, VirtualNode] = {}
     runner = Runner(options, clock, lambda name, line: nodes[name].take(line))

@@ -1,8 +1,7 @@
-"""A mastered cluster in a storm: clients that try once, faults of all kinds, one judge at the end.
+"""A cluster with a master under random faults, with clients that never retry.
 
-What a cluster of terms and votes promises is checked without knowing how it keeps it: its history
-is linearizable, an acknowledged write is never lost, no term has two masters, and once all is
-healed it serves again.
+The checks treat the cluster as a black box: the history is linearizable, no acknowledged write is
+lost, no term has two masters, and the cluster serves again after all faults are healed.
 """
 
 from __future__ import annotations
@@ -37,12 +36,13 @@ KEYS = 3
 SERVES_WITHIN_US = 20 * SECOND
 STORM: tuple[FaultsName, ...] = ("kills", "pauses", "partitions", "lossy", "disks", "clocks")
 SPARED = ("join", "leave")
-"""Wipes and rot hit one node only, the schedule's victim: a majority of the disks is never lost."""
+"""Wipes and corruption affect only the schedule's victim, so a majority of disks always survives.
+"""
 
 
 @dataclass
 class Storm:
-    """One world and what its clients saw."""
+    """One simulation and the history of its clients."""
 
     seed: int
     kind: ArchitectureName
@@ -74,7 +74,7 @@ class Storm:
             if episode.kind not in SPARED
         ]
         found.sort(key=lambda e: (e.at, e.kind, e.subject))
-        # Each kind comes at the pace at which it comes alone: every other one is enough together.
+        # Each fault kind is scheduled at its full rate, so the combination uses every other fault.
         chosen = found[:: 1 + self.seed % 3]
         return tuple(replace(e, number=i) for i, e in enumerate(chosen, 1))
 
@@ -127,7 +127,7 @@ class Storm:
     # --- the run --------------------------------------------------------------------------------
 
     def run(self) -> None:
-        """The storm, the heal, and what is left."""
+        """Inject the faults, heal them, and read the final values."""
         world = self.world
         self.faults.start_initial_nodes(list(FOUNDERS))
         world.run(world.now + 3 * SECOND)
@@ -142,7 +142,7 @@ class Storm:
         self.final = {f"k{k}": self._read(f"k{k}") for k in range(KEYS)}
 
     def _read(self, key: str) -> tuple[str, ...]:
-        """What any node says, once the cluster serves again."""
+        """Read the final value of a key after the cluster has recovered."""
         found: list[Versions] = []
         end = self.world.now + SERVES_WITHIN_US
         while not found and self.world.now < end:

@@ -1,4 +1,4 @@
-"""A small cluster of one architecture, and short words for what is done to it."""
+"""A small simulated cluster of one architecture, with helpers for requests and faults."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PATIENCE_US = 5 * SECOND
 
 
 class Mastered:
-    """Five founders that have found each other and their master."""
+    """Five founders that have formed a cluster and agreed on a master."""
 
     def __init__(self, kind: ArchitectureName, seed: int = 1, queue_max: int = 64) -> None:
         architecture = ArchitectureConfig(kind=kind, founders=FOUNDERS, queue_max=queue_max)
@@ -33,32 +33,32 @@ class Mastered:
         self.wait(3)
 
     def start(self, name: str) -> None:
-        """Start a node, with some that run as seeds."""
+        """Start a node, with running nodes as its seeds."""
         others = [n for n, host in self.world.hosts.items() if host.node is not None]
         self.world.start(name, tuple(others[:2]))
 
     def wait(self, seconds: float) -> None:
-        """Let time pass."""
+        """Advance virtual time."""
         self.world.run(self.world.now + int(seconds * SECOND))
 
     def until(self, condition: Callable[[], bool], seconds: float = 20) -> bool:
-        """Run until it holds; False if it does not within so many seconds."""
+        """Run until the condition holds, and return False on timeout."""
         return self.world.until(condition, int(seconds * SECOND))
 
     def ask(self, node: str, request: Request) -> Response | None:
-        """Be a client that waits for its answer."""
+        """Send a request and wait for the response."""
         box: list[Response | None] = []
         self.world.ask(node, request, box.append)
         assert self.world.until(lambda: bool(box), PATIENCE_US), f"{node} never answered"
         return box[0]
 
     def put(self, node: str, key: str, value: str) -> str:
-        """The outcome of a write, or what refused it."""
+        """Write a value, and return the outcome or the error code."""
         answer = self.ask(node, PutRequest(key.encode(), value.encode()))
         return answer.outcome if isinstance(answer, WriteResponse) else getattr(answer, "error", "")
 
     def get(self, node: str, key: str) -> str:
-        """A value, "" for absent, or what refused the read after an exclamation mark."""
+        """Return the value, "" if the key is absent, or "!" followed by the error code."""
         answer = self.ask(node, GetRequest(key.encode()))
         if isinstance(answer, ReadResponse):
             values = [s.value for s in answer.versions.siblings if s.value is not None]
@@ -66,17 +66,17 @@ class Mastered:
         return f"!{getattr(answer, 'error', '')}"
 
     def node(self, name: str) -> Node:
-        """A running node."""
+        """Return a running node."""
         node = self.world.host(name).node
         assert node is not None
         return node
 
     def rule(self, name: str) -> FollowedMaster:
-        """Whom a node takes for the master."""
+        """Return a node's view of the master and term."""
         return self.node(name).policy.rule()
 
     def masters(self) -> list[NodeId]:
-        """Who runs and acts as master."""
+        """Return the running nodes that act as master."""
         return [
             name
             for name, host in self.world.hosts.items()
@@ -84,11 +84,11 @@ class Mastered:
         ]
 
     def told(self, kind: type) -> list[Fact]:
-        """All facts of a kind so far."""
+        """Return all facts of one type so far."""
         return [fact for fact in self.facts if isinstance(fact.payload, kind)]
 
     def copies(self, name: str) -> dict[bytes, str]:
-        """What is on a node's disk."""
+        """Return the records on a node's disk."""
         disk = self.world.host(name).disk
         found: dict[bytes, str] = {}
         for partition, key in disk.record_keys():
@@ -98,7 +98,7 @@ class Mastered:
         return found
 
     def cut(self, *side: str) -> None:
-        """Split the cluster: these nodes, and all others."""
+        """Partition these nodes from the other nodes."""
         network = self.world.network
         for a in self.world.hosts:
             for b in self.world.hosts:
@@ -106,5 +106,5 @@ class Mastered:
                     network.cut(a, b)
 
     def heal(self) -> None:
-        """Mend all links."""
+        """Heal all links."""
         self.world.network.heal()

@@ -1,4 +1,4 @@
-"""Stories of the five architectures: what each promises, and what breaks it."""
+"""Tests of the guarantees and failure modes of the five architectures."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ KINDS: tuple[ArchitectureName, ...] = ("single", "primary", "failover", "majorit
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_is_written_through_any_node_is_read_through_any_other(kind: ArchitectureName) -> None:
+def test_write_through_any_node_is_readable_through_every_node(kind: ArchitectureName) -> None:
     them = Mastered(kind)
     for number, name in enumerate(FOUNDERS):
         assert them.put(name, f"k{number}", f"v{number}") == "ok"
@@ -34,7 +34,7 @@ def test_what_is_written_through_any_node_is_read_through_any_other(kind: Archit
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_counter_counts_and_a_deleted_key_is_absent(kind: ArchitectureName) -> None:
+def test_counters_and_deletes_work_in_every_architecture(kind: ArchitectureName) -> None:
     them = Mastered(kind)
     for name in FOUNDERS:
         answer = them.ask(name, UpdateRequest(b"votes", CounterAdd(2)))
@@ -52,7 +52,7 @@ def test_a_counter_counts_and_a_deleted_key_is_absent(kind: ArchitectureName) ->
 
 
 @pytest.mark.parametrize("kind", KINDS[:4])
-def test_a_quorum_of_the_clients_choice_is_refused_where_the_architecture_chooses(
+def test_client_quorum_is_rejected_if_the_architecture_fixes_it(
     kind: ArchitectureName,
 ) -> None:
     answer = Mastered(kind).ask("n2", PutRequest(b"k", b"v", w=2))
@@ -61,7 +61,7 @@ def test_a_quorum_of_the_clients_choice_is_refused_where_the_architecture_choose
 
 
 @pytest.mark.parametrize("seed", range(1, 9))
-def test_a_majority_counts_exactly_when_each_writes_only_over_what_it_read(seed: int) -> None:
+def test_conditional_writes_under_majority_lose_no_increments(seed: int) -> None:
     them = Mastered("majority", seed)
     done = unknown = refused = 0
 
@@ -80,7 +80,7 @@ def test_a_majority_counts_exactly_when_each_writes_only_over_what_it_read(seed:
             them.world.kill("n1")
         live = [name for name in FOUNDERS if turn < 6 or name != "n1"]
         a, b = live[turn % len(live)], live[(turn + 1) % len(live)]
-        reads = read(a), read(b)  # both see the same, and one of them is too late
+        reads = read(a), read(b)  # both read the same version, so one write fails
         for name, before in zip((a, b), reads, strict=True):
             answer = them.ask(name, add(before)) if before is not None else None
             match answer:
@@ -100,7 +100,7 @@ def test_a_majority_counts_exactly_when_each_writes_only_over_what_it_read(seed:
     assert refused > 3
 
 
-def test_a_majority_writes_a_new_key_once_until_it_is_deleted() -> None:
+def test_majority_creates_a_key_only_once_until_it_is_deleted() -> None:
     them = Mastered("majority")
 
     def outcome(answer: Response | None) -> str:
@@ -120,7 +120,7 @@ def test_a_majority_writes_a_new_key_once_until_it_is_deleted() -> None:
 
 
 @pytest.mark.parametrize("kind", ["single", "primary"])
-def test_without_its_fixed_master_a_cluster_of_four_live_nodes_does_nothing(
+def test_cluster_rejects_all_requests_while_its_fixed_master_is_dead(
     kind: ArchitectureName,
 ) -> None:
     them = Mastered(kind)
@@ -135,7 +135,7 @@ def test_without_its_fixed_master_a_cluster_of_four_live_nodes_does_nothing(
     assert them.get("n4", "k") == "v"
 
 
-def test_what_the_lost_master_was_asked_is_in_doubt_and_what_it_was_not_is_refused() -> None:
+def test_pending_write_is_indeterminate_and_later_writes_are_rejected_when_master_dies() -> None:
     them = Mastered("single")
     box: list[Response | None] = []
     them.world.ask("n2", PutRequest(b"k", b"v"), box.append)
@@ -161,7 +161,7 @@ def test_wording_of_a_write_rejected_because_the_master_is_dead() -> None:
     assert refused.detail == "not written: the master, n1, is marked as dead"
 
 
-def test_a_bounded_mailbox_refuses_what_has_no_room_and_answers_the_rest() -> None:
+def test_bounded_queue_rejects_the_overflow_and_serves_the_rest() -> None:
     them = Mastered("primary", queue_max=8)
     answers: list[Response | None] = []
     for number in range(50):
@@ -174,7 +174,7 @@ def test_a_bounded_mailbox_refuses_what_has_no_room_and_answers_the_rest() -> No
     assert sum(isinstance(a, WriteResponse) and a.outcome == "ok" for a in answers) == 9
 
 
-def test_an_unbounded_mailbox_works_on_for_clients_that_have_gone() -> None:
+def test_unbounded_queue_executes_requests_that_have_timed_out() -> None:
     them = Mastered("primary", queue_max=0)
     answers: list[Response | None] = []
     for number in range(3_000):
@@ -189,7 +189,7 @@ def test_an_unbounded_mailbox_works_on_for_clients_that_have_gone() -> None:
     assert them.get("n2", "k2999") == "v"
 
 
-def test_a_dead_workers_share_goes_to_others_and_nearly_everything_moves() -> None:
+def test_worker_death_moves_most_partitions() -> None:
     them = Mastered("primary")
     for number in range(40):
         assert them.put("n1", f"k{number}", f"v{number}") == "ok"
@@ -215,7 +215,7 @@ def test_a_dead_workers_share_goes_to_others_and_nearly_everything_moves() -> No
 # --- failover ------------------------------------------------------------------------------------
 
 
-def test_the_next_name_takes_over_from_a_dead_master_and_keeps_what_it_had_sent() -> None:
+def test_next_node_takes_over_from_a_dead_master_and_keeps_replicated_writes() -> None:
     them = Mastered("failover")
     assert them.put("n4", "k", "v") == "ok"
     them.wait(0.1)
@@ -230,7 +230,7 @@ def test_the_next_name_takes_over_from_a_dead_master_and_keeps_what_it_had_sent(
     assert not them.told(WritesDiscarded)
 
 
-def test_a_paused_master_comes_back_as_a_second_one_and_the_others_writes_are_thrown_away() -> None:
+def test_resumed_master_causes_the_writes_of_its_successor_to_be_discarded() -> None:
     them = Mastered("failover")
     them.world.pause("n1")
     assert them.until(lambda: them.rule("n3").master == "n2", 6)
@@ -244,7 +244,7 @@ def test_a_paused_master_comes_back_as_a_second_one_and_the_others_writes_are_th
     assert [(f.node, f.payload.count, f.payload.master) for f in discarded] == [("n2", 10, "n1")]  # type: ignore[union-attr]
 
 
-def test_a_split_makes_two_masters_and_a_heal_loses_what_one_of_them_acknowledged() -> None:
+def test_partition_creates_two_masters_and_healing_loses_the_writes_of_one() -> None:
     them = Mastered("failover")
     assert them.put("n1", "before", "v") == "ok"
     them.cut("n1", "n2")
@@ -261,7 +261,7 @@ def test_a_split_makes_two_masters_and_a_heal_loses_what_one_of_them_acknowledge
     assert len(ended) == 1
 
 
-def test_a_follower_that_missed_writes_copies_everything() -> None:
+def test_follower_that_missed_writes_resynchronizes_fully() -> None:
     them = Mastered("failover")
     network = them.world.network
     network.cut(NodeId("n1"), NodeId("n4"))
@@ -271,7 +271,7 @@ def test_a_follower_that_missed_writes_copies_everything() -> None:
     assert them.until(lambda: them.copies("n4") == them.copies("n1"), 3)
 
 
-def test_a_paused_follower_does_not_mistake_its_own_sleep_for_the_masters_silence() -> None:
+def test_paused_follower_does_not_take_over_when_it_resumes() -> None:
     them = Mastered("failover")
     them.world.pause("n2")
     them.wait(2)
@@ -284,7 +284,7 @@ def test_a_paused_follower_does_not_mistake_its_own_sleep_for_the_masters_silenc
 # --- majority ------------------------------------------------------------------------------------
 
 
-def test_the_side_without_a_majority_accepts_nothing_and_nothing_is_lost() -> None:
+def test_minority_side_rejects_writes_and_nothing_is_lost() -> None:
     them = Mastered("majority")
     assert them.masters() == ["n1"]
     assert them.put("n5", "k", "before") == "ok"
@@ -303,7 +303,7 @@ def test_the_side_without_a_majority_accepts_nothing_and_nothing_is_lost() -> No
     assert all(copy == copies[0] for copy in copies)
 
 
-def test_a_paused_master_that_wakes_is_refused_because_its_term_is_over() -> None:
+def test_resumed_master_cannot_write_in_its_expired_term() -> None:
     them = Mastered("majority")
     answers: list[Response | None] = []
     them.world.pause("n1")
@@ -319,7 +319,7 @@ def test_a_paused_master_that_wakes_is_refused_because_its_term_is_over() -> Non
 
 
 @pytest.mark.slow
-def test_a_stale_write_is_refused_by_every_follower_and_told() -> None:
+def test_followers_reject_and_report_a_write_from_an_old_term() -> None:
     for seed in range(1, 12):
         them = Mastered("majority", seed)
         assert them.put("n1", "k", "old") == "ok"
@@ -339,7 +339,7 @@ def test_a_stale_write_is_refused_by_every_follower_and_told() -> None:
     pytest.fail("no seed let the old master write before it heard of its successor")
 
 
-def test_two_of_five_voters_may_die_and_three_may_not() -> None:
+def test_five_voters_tolerate_two_failures_but_not_three() -> None:
     them = Mastered("majority")
     assert them.put("n1", "k", "v") == "ok"
     them.world.kill("n1")
@@ -357,7 +357,7 @@ def test_two_of_five_voters_may_die_and_three_may_not() -> None:
     assert them.get("n1", "k") == "w"
 
 
-def test_a_write_that_reached_one_follower_only_is_settled_one_way_by_the_next_master() -> None:
+def test_next_master_resolves_a_partially_replicated_write_consistently() -> None:
     them = Mastered("majority")
     network = them.world.network
     for name in ("n3", "n4", "n5"):
@@ -379,7 +379,7 @@ def test_a_write_that_reached_one_follower_only_is_settled_one_way_by_the_next_m
     assert {them.get(name, "k") for name in running} == {first}
 
 
-def test_a_member_that_joined_later_holds_everything_and_has_no_vote() -> None:
+def test_member_that_joined_later_replicates_all_data_but_has_no_vote() -> None:
     them = Mastered("majority")
     assert them.put("n2", "k", "v") == "ok"
     them.start("n6")
@@ -392,7 +392,7 @@ def test_a_member_that_joined_later_holds_everything_and_has_no_vote() -> None:
     assert them.put("n6", "k", "x") == "no master"
 
 
-def test_a_voter_whose_disk_was_lost_has_no_vote_before_it_has_copied_a_master() -> None:
+def test_wiped_voter_has_no_vote_until_it_has_caught_up() -> None:
     them = Mastered("majority")
     assert them.put("n2", "k", "v") == "ok"
     for name in ("n3", "n4", "n5"):
@@ -403,7 +403,7 @@ def test_a_voter_whose_disk_was_lost_has_no_vote_before_it_has_copied_a_master()
         them.world.wipe(name)
         them.start(name)
     them.wait(6)
-    # n1, n2 and two that know nothing run: with n5 gone, their four are no majority that knows.
+    # With n5 down, n1, n2 and two wiped nodes don't form a majority of intact disks.
     assert them.masters() == []
     them.start("n5")
     assert them.until(lambda: len(them.masters()) == 1, 8)
@@ -416,7 +416,7 @@ def test_a_voter_whose_disk_was_lost_has_no_vote_before_it_has_copied_a_master()
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["n1", "n3"])
-def test_a_damaged_record_is_never_answered_as_absent_and_comes_back(name: str) -> None:
+def test_corrupt_record_is_never_read_as_absent_and_is_repaired(name: str) -> None:
     them = Mastered("majority")
     for number in range(6):
         assert them.put("n2", f"k{number}", "v") == "ok"
@@ -428,11 +428,11 @@ def test_a_damaged_record_is_never_answered_as_absent_and_comes_back(name: str) 
     assert them.until(lambda: [them.get("n4", f"k{i}") for i in range(6)] == ["v"] * 6, 20)
     counted = UpdateRequest(b"k0", CounterAdd(1))
     assert isinstance(them.ask("n4", counted), Refusal), "a plain value is there, and is not lost"
-    if name == "n1":  # a follower's damage is found when somebody reads it
+    if name == "n1":  # a follower detects corruption only on a read
         assert them.until(lambda: len({str(them.copies(n)) for n in FOUNDERS}) == 1, 20)
 
 
-def test_a_node_away_for_long_does_not_depose_the_master_by_its_return() -> None:
+def test_returning_node_does_not_depose_the_master() -> None:
     them = Mastered("majority")
     them.cut("n5")
     them.wait(6)
@@ -442,7 +442,7 @@ def test_a_node_away_for_long_does_not_depose_the_master_by_its_return() -> None
     assert them.rule("n5").term == them.rule("n1").term == 1
 
 
-def test_a_master_whose_disk_refuses_a_write_resigns() -> None:
+def test_master_resigns_when_its_disk_is_full() -> None:
     them = Mastered("majority")
     them.world.host("n1").disk.full = True
     answer = them.put("n1", "k", "v")
@@ -453,7 +453,7 @@ def test_a_master_whose_disk_refuses_a_write_resigns() -> None:
 
 
 @pytest.mark.parametrize("kind", ["failover", "majority"])
-def test_everybody_agrees_on_one_master_and_says_so(kind: ArchitectureName) -> None:
+def test_all_nodes_agree_on_one_master_and_report_it(kind: ArchitectureName) -> None:
     them = Mastered(kind)
     rules = {(them.rule(n).master, them.rule(n).term) for n in FOUNDERS}
     assert rules == {("n1", 1)}
@@ -463,7 +463,7 @@ def test_everybody_agrees_on_one_master_and_says_so(kind: ArchitectureName) -> N
     assert [(f.node, f.payload.term) for f in began] == [("n1", 1)]  # type: ignore[union-attr]
 
 
-def test_a_restart_of_the_whole_majority_cluster_remembers_its_terms() -> None:
+def test_terms_survive_a_restart_of_the_whole_cluster() -> None:
     them = Mastered("majority")
     assert them.put("n1", "k", "v") == "ok"
     term = them.rule("n1").term

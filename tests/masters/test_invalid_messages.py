@@ -1,4 +1,4 @@
-"""Whatever peers say about masters, terms and copies: a node goes on."""
+"""Tests that a node survives arbitrary messages about masters, terms and replicas."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ SENDERS = (*FOUNDERS, "n9", "")
 
 
 class Junk:
-    """Well-formed nonsense."""
+    """A generator of well-formed messages with random content."""
 
     def __init__(self, rng: Random) -> None:
         self.rng = rng
@@ -74,7 +74,7 @@ class Junk:
         return self.rng.random() < 0.5
 
     def body(self) -> Message:
-        """One message."""
+        """Return one random message."""
         key, count, number = self._key, self._count, self._number
         requests = (PutRequest(key(), b"v"), GetRequest(key()), DeleteRequest(key()))
         answers = (
@@ -104,7 +104,7 @@ def give(world: World, name: str, packet: Packet) -> None:
 
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize("kind", ["single", "primary", "failover", "majority", "masterless"])
-def test_nonsense_about_masters_never_raises_in_a_node(kind: ArchitectureName, seed: int) -> None:
+def test_random_master_messages_never_crash_a_node(kind: ArchitectureName, seed: int) -> None:
     print(f"seed {seed}")
     rng = Random(seed)
     junk = Junk(rng)
@@ -112,7 +112,7 @@ def test_nonsense_about_masters_never_raises_in_a_node(kind: ArchitectureName, s
     for number in range(600):
         name, sender = rng.choice(FOUNDERS), rng.choice(SENDERS)
         if them.world.host(name).node is None:
-            them.start(name)  # it was told of a later life of its own
+            them.start(name)  # the node halted on a claim with a later epoch of its name
         epoch = them.world.host(sender).disk.epoch if sender in FOUNDERS else 5
         packet = Packet("masterless", NodeId(sender), epoch, number, 0, False, junk.body())
         give(them.world, name, packet)

@@ -1,4 +1,4 @@
-"""Majorities in a storm: linearizable whatever happens; and the same judge sees those that are not."""
+"""Tests that `majority` is linearizable under random faults, and that the checker detects bugs."""
 
 from __future__ import annotations
 
@@ -15,18 +15,17 @@ from tests.masters.register_storm import Storm
 NORMAL = range(1, 9)
 SLOW = range(9, 69)
 DAMAGED = (90, 112, 174, 258)
-"""These showed reads, and a recovery, that took a damaged record for absent; and a new disk that voted
-as if it knew what the lost one had held."""
+"""Seeds in which a read or recovery meets a corrupt record, or a wiped disk is asked to vote."""
 
 
 def judged(storm: Storm) -> HistoryVerdict:
-    """Play a storm and judge all its clients saw, with what is left at the end."""
+    """Run the simulation, and check the clients' history together with the final values."""
     storm.run()
     return check_linearizable(with_final_reads(storm.operations, storm.final, storm.world.now + 1))
 
 
 def shared_terms(storm: Storm) -> list[int]:
-    """Terms that more than one node reigned in."""
+    """Return the terms that had more than one master."""
     terms: dict[int, set[str]] = defaultdict(set)
     for node, term in storm.reigns:
         terms[term].add(node)
@@ -41,13 +40,13 @@ def check(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", NORMAL)
-def test_a_majority_is_linearizable_in_a_storm(seed: int) -> None:
+def test_majority_is_linearizable_under_random_faults(seed: int) -> None:
     check(seed)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", DAMAGED)
-def test_damage_found_in_the_very_look_it_is_asked_for_is_not_answered_as_absence(
+def test_corruption_detected_during_a_read_is_not_reported_as_absence(
     seed: int,
 ) -> None:
     check(seed)
@@ -55,11 +54,11 @@ def test_damage_found_in_the_very_look_it_is_asked_for_is_not_answered_as_absenc
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SLOW)
-def test_a_majority_is_linearizable_in_many_more(seed: int) -> None:
+def test_majority_is_linearizable_on_many_more_seeds(seed: int) -> None:
     check(seed)
 
 
-def test_the_judge_sees_a_timer_lose_what_it_acknowledged() -> None:
+def test_checker_detects_writes_lost_by_failover() -> None:
     storm = Storm(1, "failover")
     found = judged(storm)
     assert found.answer == "no"
@@ -72,14 +71,14 @@ def test_the_judge_sees_a_timer_lose_what_it_acknowledged() -> None:
 
 
 @pytest.mark.slow
-def test_the_judge_sees_siblings_as_two_values_at_once() -> None:
+def test_checker_reports_siblings_as_two_values_at_once() -> None:
     found = judged(Storm(1, "masterless"))
     assert found.answer == "no"
     assert "two values at once" in {a.name for a in found.anomalies}
 
 
 def seen_within(limit: int, first: int = 1) -> int:
-    """The first seed whose storm is judged wrong, of `limit` seeds from `first` on; 0 if there is none."""
+    """Return the first of `limit` seeds from `first` on that fails the check, or 0."""
     for seed in range(first, first + limit):
         storm = Storm(seed, "majority")
         try:
@@ -90,7 +89,7 @@ def seen_within(limit: int, first: int = 1) -> int:
     return 0
 
 
-def test_a_master_that_commits_alone_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_checker_detects_a_master_that_commits_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     def alone(self: MasterWrites, number: int, holder: NodeId) -> None:
         self._enough = bool
         stored(self, number, holder)
@@ -101,7 +100,7 @@ def test_a_master_that_commits_alone_is_found(monkeypatch: pytest.MonkeyPatch) -
 
 
 @pytest.mark.slow
-def test_a_master_that_does_not_recover_from_a_majority_is_found(
+def test_checker_detects_a_master_that_recovers_without_a_majority(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def planted(self: Majority) -> None:
@@ -116,7 +115,7 @@ def test_a_master_that_does_not_recover_from_a_majority_is_found(
 
 
 @pytest.mark.slow
-def test_a_voter_that_forgets_its_promise_at_a_restart_is_found(
+def test_checker_detects_a_voter_that_forgets_its_promise_on_restart(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def forgets(self: Election) -> None:

@@ -1,4 +1,4 @@
-"""The mailbox of `primary`: one request after the other, refused or given up, never skipped."""
+"""Tests of the request queue of the `primary` architecture."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def waiting(world: World) -> int:
     return world.node("n1").policy.queued()
 
 
-def test_requests_are_answered_in_the_order_in_which_they_came() -> None:
+def test_requests_are_answered_in_arrival_order() -> None:
     world = cluster(queue_max=100)
     asked = put(world, "n1", 50)
     assert waiting(world) == 49
@@ -64,7 +64,7 @@ def test_requests_are_answered_in_the_order_in_which_they_came() -> None:
     assert outcomes(world, asked) == ["ok"] * 50
 
 
-def test_a_full_mailbox_refuses_at_once_and_for_certain() -> None:
+def test_full_queue_rejects_immediately_with_a_definite_error() -> None:
     world = cluster(queue_max=10)
     asked = put(world, "n1", 20)
     assert outcomes(world, asked)[11:] == ["overload"] * 9
@@ -77,8 +77,8 @@ def test_a_full_mailbox_refuses_at_once_and_for_certain() -> None:
 
 
 @pytest.mark.slow
-def test_an_unbounded_mailbox_does_not_empty_itself_when_its_clients_give_up() -> None:
-    """It once did: what had waited past the deadline was taken to be done as soon as it began."""
+def test_unbounded_queue_does_not_drain_faster_after_clients_time_out() -> None:
+    """A request that has waited past its deadline still takes the full service time."""
     world = cluster(queue_max=0)
     asked = put(world, "n2", 2_000)
     world.run(1)
@@ -94,7 +94,7 @@ def test_an_unbounded_mailbox_does_not_empty_itself_when_its_clients_give_up() -
     assert 0.8 * served < middle - after < 1.2 * served
 
 
-def test_what_clients_have_given_up_on_is_done_all_the_same() -> None:
+def test_timed_out_requests_are_still_executed() -> None:
     world = cluster(queue_max=0, data=DataConfig(operation_timeout_us=300_000))
     asked = put(world, "n2", 300)
     world.run(0.5)
@@ -106,7 +106,7 @@ def test_what_clients_have_given_up_on_is_done_all_the_same() -> None:
     assert [sibling.value for sibling in read.versions.siblings] == [b"v299"]
 
 
-def test_a_silent_worker_holds_up_those_who_wait_behind_it_and_not_for_ever() -> None:
+def test_unresponsive_worker_blocks_the_queue_until_a_timeout() -> None:
     world = cluster(queue_max=100)
     ring = world.node("n1").placement.ring
     keys = {

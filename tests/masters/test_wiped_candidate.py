@@ -1,4 +1,4 @@
-"""A voter that lost its disk becomes master: what it takes over must be what a majority of disks knows."""
+"""Tests that a new master recovers from a majority of intact disks, excluding wiped voters."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from cluster.masters.majority import Election
 from tests.masters.small_cluster import Mastered
 
 
-def test_a_master_with_an_empty_disk_asks_a_majority_of_others(
+def test_wiped_master_recovers_from_a_majority_of_other_nodes(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     them = Mastered("majority")
@@ -35,7 +35,7 @@ def test_a_master_with_an_empty_disk_asks_a_majority_of_others(
     assert them.get(old, "k") == "acknowledged"
 
 
-def test_a_new_disk_whose_vote_comes_late_is_no_part_of_the_majority(
+def test_late_vote_of_a_wiped_node_does_not_count_towards_recovery(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     them = Mastered("majority")

@@ -1,4 +1,4 @@
-"""One node and a hand that feeds it: what tests of a single node's words are made of."""
+"""Helpers that drive a single node with hand-made packets and timers."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def packet(
 
 
 class Lone:
-    """One node and a hand that feeds it."""
+    """A single node whose inputs the test supplies."""
 
     def __init__(self, *peers: str, config: Config = DEMO) -> None:
         self.now = START

@@ -1,4 +1,4 @@
-"""Wrong clocks cost nobody the membership: a boot epoch from another time is doubted once, then believed."""
+"""Tests of membership under clock skew: an implausible epoch is accepted once it is repeated."""
 
 from __future__ import annotations
 
@@ -16,18 +16,18 @@ AHEAD = START // MS + MONTH_MS
 
 
 def says(sender: Claim, *claims: Claim) -> Packet:
-    """A packet of that life of a member."""
+    """Return a packet from the given epoch of a member."""
     return replace(packet(sender.name, Gossip(), *claims), epoch=sender.epoch)
 
 
-def test_a_newcomer_whose_clock_is_a_month_ahead_joins_by_its_first_packet() -> None:
+def test_node_whose_clock_is_a_month_ahead_joins_with_its_first_packet() -> None:
     one = Lone("n2")
     ahead = claim("n3", epoch=AHEAD)
     one.hear(says(ahead, ahead))
     assert one.belief("n3") == ahead
 
 
-def test_an_epoch_from_another_time_is_believed_when_others_repeat_it() -> None:
+def test_implausible_epoch_is_accepted_when_it_is_repeated() -> None:
     one = Lone("n2")
     ahead = claim("n3", epoch=AHEAD)
     one.hear(packet("n2", Gossip(), ahead))
@@ -39,7 +39,7 @@ def test_an_epoch_from_another_time_is_believed_when_others_repeat_it() -> None:
     assert one.belief("n3") == ahead
 
 
-def test_a_damaged_epoch_ends_nobody_but_a_later_life_of_ones_own_name_does() -> None:
+def test_node_halts_on_an_implausible_later_epoch_of_its_name_only_if_repeated() -> None:
     one = Lone("n2")
     later = claim("n1", epoch=AHEAD)
     assert not any(isinstance(e, Halt) for e in one.hear(packet("n2", Gossip(), later)))
@@ -49,7 +49,7 @@ def test_a_damaged_epoch_ends_nobody_but_a_later_life_of_ones_own_name_does() ->
     assert ended[0].outlived_by == AHEAD
 
 
-def test_who_slept_does_not_remove_a_member_on_what_it_believed_before() -> None:
+def test_resumed_node_does_not_evict_a_member_based_on_stale_state() -> None:
     one = Lone("n2", "n3")
     one.hear(packet("n2", Gossip(), replace(claim("n3"), state=type(ALIVE).DEAD)))
     evict_after = DEMO.membership.evict_after_us

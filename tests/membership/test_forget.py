@@ -1,4 +1,4 @@
-"""Members that are lost for good: forgotten on an operator's word, and what happens if they return."""
+"""Tests of forgetting permanently lost members, and of what happens if they return."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def formed(size: int) -> World:
 
 
 def lose(world: World, *names: str) -> None:
-    """Their machines are gone, and everybody knows that they do not answer."""
+    """Kill the nodes, and wait until the other nodes have detected it."""
     for name in names:
         world.kill(name)
     world.until(lambda: all(world.all_see(name, MemberState.DEAD) for name in names), 8)
@@ -63,7 +63,7 @@ def read(world: World, at: str, key: bytes) -> set[bytes | None] | str:
     return {sibling.value for sibling in response.versions.siblings}
 
 
-def test_the_healthy_half_serves_every_key_once_the_lost_half_is_forgotten() -> None:
+def test_surviving_half_serves_every_key_after_the_lost_half_is_forgotten() -> None:
     world = formed(6)
     for i in range(120):
         put(world, "n1", b"key%d" % i)
@@ -98,10 +98,10 @@ def test_tombstones_do_not_wait_for_a_forgotten_member() -> None:
 
 
 @pytest.mark.parametrize("restarted", [False, True])
-def test_a_forgotten_node_that_returns_ends_with_a_sentence_and_brings_nothing_back(
+def test_forgotten_node_halts_on_return_and_resurrects_no_data(
     restarted: bool,
 ) -> None:
-    """`restarted`: everybody else has begun a new life since, and knows it from the disk."""
+    """With `restarted`, the other nodes restart and load the forgotten member from disk."""
     world = formed(4)
     written = put(world, "n1", b"key")
     world.run(0.2)
@@ -122,7 +122,7 @@ def test_a_forgotten_node_that_returns_ends_with_a_sentence_and_brings_nothing_b
     assert all(node.placement.ring.members == ("n1", "n2", "n3") for node in world.live())
 
 
-def test_the_same_name_on_a_new_disk_joins_and_the_old_disk_is_still_refused() -> None:
+def test_forgotten_name_can_rejoin_with_a_new_disk_but_not_the_old_one() -> None:
     world = formed(4)
     for i in range(50):
         put(world, "n1", b"key%d" % i)
@@ -139,7 +139,7 @@ def test_the_same_name_on_a_new_disk_joins_and_the_old_disk_is_still_refused() -
     assert halt_kind(world, "n4") == "newer-disk"
 
 
-def test_who_lives_is_not_forgotten() -> None:
+def test_live_or_unknown_member_cannot_be_forgotten() -> None:
     world = formed(3)
     for name, obstacle in (("n2", "alive"), ("n1", "self"), ("n9", "unknown")):
         response = forget(world, "n1", name)
@@ -152,8 +152,8 @@ def test_who_lives_is_not_forgotten() -> None:
     assert world.node("n1").members.state(NodeId("n3")) is MemberState.DEAD
 
 
-def test_a_minority_that_forgets_the_majority_harms_only_itself() -> None:
-    """An operator behind a split takes the other side for lost."""
+def test_minority_that_forgets_the_majority_affects_only_itself() -> None:
+    """An operator on one side of a partition assumes that the other side is lost."""
     world = formed(5)
     world.partition(("n1",), ("n2", "n3", "n4", "n5"))
     others = ("n2", "n3", "n4", "n5")
@@ -169,7 +169,7 @@ def test_a_minority_that_forgets_the_majority_harms_only_itself() -> None:
     assert world.node("n1").replica.read(partition_of(b"key", 64), b"key") == EMPTY
 
 
-def test_names_that_come_and_go_for_ever_leave_room(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_of_forgotten_members_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(membership, "FORGOTTEN_MAX", 3)
     world = formed(3)
     for i in range(4, 12):
@@ -184,7 +184,7 @@ def test_names_that_come_and_go_for_ever_leave_room(monkeypatch: pytest.MonkeyPa
     assert len({node.members.digest() for node in world.live()}) == 1
 
 
-def test_newcomers_take_the_place_of_members_that_have_left(
+def test_full_member_table_replaces_members_that_have_left(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(membership, "MEMBERS_MAX", 5)
@@ -204,8 +204,8 @@ def test_newcomers_take_the_place_of_members_that_have_left(
     assert NodeId("n3") not in one.node.members.claims
 
 
-def test_a_node_that_dies_in_its_first_moment_may_start_again() -> None:
-    """The others know its disk's birth, which it had no time to write down."""
+def test_node_that_crashes_right_after_its_first_start_can_restart() -> None:
+    """The peers know the creation time of its disk, which the node had not yet stored."""
     world = formed(3)
     world.start("n4", ("n1",))
     world.until(lambda: "n4" in world.node("n1").members.claims, 1, "n1 to meet n4")
@@ -218,7 +218,7 @@ def test_a_node_that_dies_in_its_first_moment_may_start_again() -> None:
     world.until(lambda: world.agreed() and len(world.live()) == 4, 10, "n4 to be back")
 
 
-def test_a_cluster_with_a_master_forgets_nobody() -> None:
+def test_cluster_with_a_master_rejects_forget() -> None:
     kind = ArchitectureConfig("majority", ("n1", "n2", "n3"))
     world = World(3, config=replace(DEMO, architecture=kind))
     world.run(3)

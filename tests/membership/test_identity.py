@@ -1,4 +1,4 @@
-"""Clusters stay apart, whoever gets whose address; and nobody is lost when old disks get an identity."""
+"""Tests of cluster identity: separation despite address reuse, and upgrades of old disks."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ A, B = ("a1", "a2", "a3"), ("b1", "b2", "b3")
 
 
 class ReleaseWithoutIdentities(ClusterIdentity):
-    """How nodes up to 04459d9 treat packets: they say no identity and look at none."""
+    """The behaviour of releases up to 04459d9, which neither send nor check an identity."""
 
     def boot(self, event: Booted, records: Records) -> None:
         pass
@@ -39,7 +39,7 @@ def identities(world: World, names: Iterable[str]) -> set[str]:
 
 
 def view(world: World, name: str) -> set[str]:
-    """Whom a node holds alive."""
+    """Return the members that a node considers alive."""
     node = world.host(name).node
     assert node is not None, f"{name} ended"
     return {n for n, c in node.members.claims.items() if c.state is MemberState.ALIVE}
@@ -56,11 +56,11 @@ def found(world: World, names: tuple[str, ...]) -> None:
     for name in names:
         world.start(name, () if name == names[0] else names[:1])
     assert world.until(lambda: whole(world, names), 20 * SECOND)
-    world.run(world.now + SECOND)  # until the members are on every disk
+    world.run(world.now + SECOND)  # until every node has stored the member list
 
 
 def stop(world: World, names: tuple[str, ...], *, forget: bool = True) -> None:
-    """`forget`: their disks are then those of a release without identities."""
+    """Stop the nodes. With `forget`, also remove the identity from their disks."""
     for name in names:
         world.kill(name)
         if forget:
@@ -68,7 +68,7 @@ def stop(world: World, names: tuple[str, ...], *, forget: bool = True) -> None:
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_a_cluster_that_gets_a_dead_members_address_stays_apart(seed: int) -> None:
+def test_cluster_that_reuses_a_dead_members_address_stays_separate(seed: int) -> None:
     world = World(seed, DEMO)
     told: list[str] = []
 
@@ -90,9 +90,9 @@ def test_a_cluster_that_gets_a_dead_members_address_stays_apart(seed: int) -> No
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_a_cluster_at_the_address_where_others_once_joined_stays_apart(seed: int) -> None:
+def test_cluster_that_reuses_a_seed_address_stays_separate(seed: int) -> None:
     world = World(seed, DEMO)
-    found(world, A)  # the others were sent to a1
+    found(world, A)  # a1 is the seed of the other nodes
     world.kill("a1")
     world.reuse_address("b1", "a1")
     world.reuse_address("a1", "a machine that never ran")
@@ -115,7 +115,7 @@ def test_old_disks_get_one_identity_when_all_nodes_start_at_once(size: int, seed
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_old_disks_get_one_identity_though_the_first_start_fell_into_a_partition(seed: int) -> None:
+def test_old_disks_converge_on_one_identity_after_starting_in_a_partition(seed: int) -> None:
     world = World(seed, DEMO)
     names = (*A, "a4", "a5")
     found(world, names)
@@ -133,7 +133,7 @@ def test_old_disks_get_one_identity_though_the_first_start_fell_into_a_partition
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_a_rolling_upgrade_loses_nobody(monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
+def test_rolling_upgrade_loses_no_members(monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
     world = World(seed, DEMO)
     with monkeypatch.context() as old:
         old.setattr(cluster.node, "ClusterIdentity", ReleaseWithoutIdentities)
@@ -144,7 +144,8 @@ def test_a_rolling_upgrade_loses_nobody(monkeypatch: pytest.MonkeyPatch, seed: i
         world.start(name)
         assert world.until(lambda: all(view(world, n) == set(A) for n in A), 20 * SECOND), name
         if index == 0:
-            with monkeypatch.context() as old:  # an old node that crashes meanwhile, and a new one
+            # an old node crashes during the upgrade, and a new node joins
+            with monkeypatch.context() as old:
                 old.setattr(cluster.node, "ClusterIdentity", ReleaseWithoutIdentities)
                 world.kill("a3")
                 world.start("a3")
@@ -155,7 +156,7 @@ def test_a_rolling_upgrade_loses_nobody(monkeypatch: pytest.MonkeyPatch, seed: i
     assert world.until(lambda: whole(world, A), 20 * SECOND)
 
 
-def test_two_old_clusters_stay_apart_after_their_first_start() -> None:
+def test_two_old_clusters_stay_separate_after_their_first_start() -> None:
     world = World(1, DEMO)
     found(world, A)
     found(world, B)
@@ -169,7 +170,7 @@ def test_two_old_clusters_stay_apart_after_their_first_start() -> None:
     assert view(world, "a1") == view(world, "a2") == {"a1", "a2"}
 
 
-def test_a_founder_that_lost_its_disk_comes_back_without_being_sent() -> None:
+def test_wiped_founder_rejoins_without_seeds() -> None:
     world = World(1, DEMO)
     found(world, A)
     before = identities(world, A)
@@ -182,7 +183,7 @@ def test_a_founder_that_lost_its_disk_comes_back_without_being_sent() -> None:
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_nodes_that_are_all_sent_to_each_other_are_one_cluster_also_after_a_power_cut(
+def test_mutually_seeded_nodes_form_one_cluster_even_after_a_power_cut(
     seed: int,
 ) -> None:
     world = World(seed, DEMO)
@@ -194,7 +195,7 @@ def test_nodes_that_are_all_sent_to_each_other_are_one_cluster_also_after_a_powe
         stop(world, A, forget=False)
 
 
-def test_an_operator_can_join_two_clusters_and_the_older_identity_holds() -> None:
+def test_joining_two_clusters_keeps_the_older_identity() -> None:
     world = World(1, DEMO)
     found(world, A)
     older = identities(world, A)
@@ -204,11 +205,11 @@ def test_an_operator_can_join_two_clusters_and_the_older_identity_holds() -> Non
     assert identities(world, A) == older
 
 
-def test_a_process_whose_name_has_begun_a_later_life_elsewhere_is_told_and_ends() -> None:
+def test_process_superseded_by_a_later_epoch_is_notified_and_halts() -> None:
     one, twin = Lone("n2"), Lone("n1")
     later = claim("n2", epoch=EPOCH + 5)
     one.hear(packet("n2", Gossip(), later))
-    # `n2` of before still runs, and pings: it gets no ack, but the claim that outlives it.
+    # The old `n2` still pings. It receives the newer claim instead of an ack.
     (said,) = [e for e in one.hear(packet("n2", Ping(1, NodeId("n1")))) if isinstance(e, Send)]
     assert (said.address, said.packet.claims) == (Address("10.0.0.2:7000"), (later,))
     ours = claim("n1", epoch=EPOCH + 5)
@@ -218,7 +219,7 @@ def test_a_process_whose_name_has_begun_a_later_life_elsewhere_is_told_and_ends(
     assert ours.gossip in end.reason
 
 
-def test_a_node_with_another_number_of_partitions_is_kept_out_and_ends() -> None:
+def test_node_with_a_different_partition_count_is_rejected_and_halts() -> None:
     member = Lone("n2")
     claims = (claim("n4"),)
     asks = Packet(

@@ -1,4 +1,4 @@
-"""Lifeguard as its users know it: a node that may itself be at fault accuses more slowly."""
+"""Tests of Lifeguard: a node that might itself be unhealthy suspects its peers more slowly."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def health(effects: list[Effect]) -> list[HealthChanged]:
 
 
 def failed_probe(one: Lone, *nacks: str) -> list[Effect]:
-    """A probe nobody answers, with nacks of these helpers."""
+    """Run a probe that gets no ack, with nacks from the given proxies."""
     target = next(to for to, kind in sends(one.fire("probe")) if kind == "Ping")
     one.fire("ping", "1")
     for helper in nacks:
@@ -45,7 +45,7 @@ def due(effects: list[Effect], *timer: str) -> int:
 # --- nacks -----------------------------------------------------------------------------------------
 
 
-def test_a_proxy_that_hears_nothing_says_so_after_four_fifths_of_the_probe_timeout() -> None:
+def test_proxy_sends_a_nack_after_80_percent_of_the_probe_timeout() -> None:
     for config in (DEMO, LAN):
         assert config.membership.nack_after_us == config.membership.probe_timeout_us * 8 // 10
     one = Lone("n2", "n3")
@@ -56,7 +56,7 @@ def test_a_proxy_that_hears_nothing_says_so_after_four_fifths_of_the_probe_timeo
     assert [(s.to, s.packet.body) for s in said] == [("n2", Nack(77, NodeId("n3")))]
 
 
-def test_an_ack_that_comes_after_the_nack_is_passed_on_all_the_same() -> None:
+def test_ack_after_a_nack_is_still_relayed() -> None:
     one = Lone("n2", "n3")
     one.hear(packet("n2", PingReq(77, NodeId("n3"), Address("10.0.0.3:7000"), nack=True)))
     one.fire("nack", "1")
@@ -70,29 +70,29 @@ def test_a_proxy_whose_ping_was_answered_sends_no_nack() -> None:
     assert one.fire("nack", "1") == []
 
 
-def test_nobody_is_asked_for_nacks_where_they_are_switched_off() -> None:
+def test_nacks_are_not_requested_when_disabled() -> None:
     one = Lone("n2", "n3", config=tuned(nacks=False))
     one.fire("probe")
     asked = [s.packet.body for s in one.fire("ping", "1") if isinstance(s, Send)]
     assert [isinstance(body, PingReq) and body.nack for body in asked] == [False]
 
 
-# --- the score -------------------------------------------------------------------------------------
+# --- local health score ----------------------------------------------------------------------------
 
 
-def test_each_missing_nack_is_a_sign_that_we_are_at_fault() -> None:
+def test_each_missing_nack_raises_the_health_score() -> None:
     one = Lone("n2", "n3", "n4", "n5")
     assert health(failed_probe(one)) == [HealthChanged(0, 3, "unheard")]
 
 
-def test_a_failed_probe_whose_helpers_all_sent_nacks_is_no_fault_of_ours() -> None:
+def test_failed_probe_with_all_nacks_does_not_raise_the_score() -> None:
     one = Lone("n2", "n3", "n4", "n5")
     effects = failed_probe(one, "n2", "n3", "n4", "n5")
     assert health(effects) == []
     assert any(isinstance(f, SuspicionRaised) for f in facts(effects))
 
 
-def test_the_same_nack_twice_counts_once_and_a_strangers_not_for_the_missing() -> None:
+def test_duplicate_nack_counts_once() -> None:
     one = Lone("n2", "n3", "n4")
     target = next(to for to, _ in sends(one.fire("probe")))
     helper = next(n for n in ("n2", "n3", "n4") if n != target)
@@ -102,13 +102,13 @@ def test_the_same_nack_twice_counts_once_and_a_strangers_not_for_the_missing() -
     assert health(one.fire("probed", "1")) == [HealthChanged(0, 1, "unheard")]
 
 
-def test_a_failed_probe_without_anybody_to_ask_counts_once() -> None:
+def test_failed_probe_without_proxies_counts_once() -> None:
     assert health(failed_probe(Lone("n2"))) == [HealthChanged(0, 1, "failed")]
     alone = Lone("n2", "n3", "n4", config=tuned(nacks=False))
     assert health(failed_probe(alone)) == [HealthChanged(0, 1, "failed")]
 
 
-def test_an_answered_probe_brings_the_score_down_and_never_below_well() -> None:
+def test_successful_probe_lowers_the_score_but_not_below_zero() -> None:
     one = Lone("n2")
     failed_probe(one)
     one.fire("probe")
@@ -117,13 +117,13 @@ def test_an_answered_probe_brings_the_score_down_and_never_below_well() -> None:
     assert health(one.hear(packet("n2", Ack(3, NodeId("n2"))))) == []
 
 
-def test_having_to_refute_is_a_sign_that_we_are_slow() -> None:
+def test_refuting_a_suspicion_raises_the_score() -> None:
     one = Lone("n2")
     effects = one.hear(packet("n2", Gossip(), claim("n1", SUSPECT, accuser=NodeId("n2"))))
     assert health(effects) == [HealthChanged(0, 1, "refuted")]
 
 
-def test_a_late_event_loop_is_a_sign_that_we_are_slow_and_the_score_has_an_end() -> None:
+def test_event_loop_lag_raises_the_score_up_to_its_maximum() -> None:
     one = Lone("n2")
     well = one.node.handle(ProcessMeasured(SWIM.health_lag_us, 0), one.now)
     late = [one.node.handle(ProcessMeasured(SWIM.health_lag_us + 1, 0), one.now) for _ in range(9)]
@@ -135,13 +135,13 @@ def test_a_late_event_loop_is_a_sign_that_we_are_slow_and_the_score_has_an_end()
     assert pulse.health == SWIM.health_max == 3
 
 
-# --- what the score changes --------------------------------------------------------------------------
+# --- effects of the score ----------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
     ("scaling", "period", "timeout"), [("none", 1, 1), ("interval", 3, 1), ("both", 3, 3)]
 )
-def test_a_node_in_doubt_probes_more_slowly_as_its_switch_says(
+def test_unhealthy_node_scales_its_probe_timing_as_configured(
     scaling: str, period: int, timeout: int
 ) -> None:
     one = Lone("n2", config=tuned(probe_scaling=scaling))
@@ -153,7 +153,7 @@ def test_a_node_in_doubt_probes_more_slowly_as_its_switch_says(
     assert due(effects, "ping", "1") == one.now + timeout * SWIM.probe_timeout_us
 
 
-def test_what_a_peers_kernel_says_does_not_wait_for_our_own_health() -> None:
+def test_refused_connection_is_handled_regardless_of_the_health_score() -> None:
     one = Lone("n2", "n3")
     one.node.handle(ProcessMeasured(SECOND, 0), one.now)
     peer = Address("10.0.0.2:7000")
@@ -168,7 +168,7 @@ def test_what_a_peers_kernel_says_does_not_wait_for_our_own_health() -> None:
 
 
 @pytest.mark.parametrize("reason", ["closed", "refused", "timeout"])
-def test_a_lost_link_starts_a_probe_at_once_and_is_never_a_verdict(reason: str) -> None:
+def test_lost_link_triggers_a_probe_but_never_a_state_change(reason: str) -> None:
     one = Lone("n2", "n3")
     effects: list[Effect] = []
     for _ in range(20):
@@ -186,7 +186,7 @@ def test_a_lost_link_starts_a_probe_at_once_and_is_never_a_verdict(reason: str) 
 # --- suspicion and buddies -----------------------------------------------------------------------------
 
 
-def test_a_fixed_suspicion_is_short_and_heeds_no_confirmation() -> None:
+def test_fixed_suspicion_timeout_ignores_confirmations() -> None:
     one = Lone("n2", "n3", "n4", "n5", config=tuned(suspicion="fixed"))
     suspect = claim("n5", SUSPECT, accuser=NodeId("n2"))
     effects = one.hear(packet("n2", Gossip(), suspect))
@@ -196,7 +196,7 @@ def test_a_fixed_suspicion_is_short_and_heeds_no_confirmation() -> None:
     assert not [f for f in facts(effects) if isinstance(f, SuspicionConfirmed)]
 
 
-def test_without_the_buddy_system_a_ping_to_a_suspect_says_nothing_of_it() -> None:
+def test_ping_omits_the_suspicion_without_the_buddy_system() -> None:
     one = Lone("n2", config=tuned(buddy=False, retransmit_mult=0))
     one.hear(packet("n3", Gossip(), claim("n2", SUSPECT, accuser=NodeId("n3"))))
     one.fire("gossip")
@@ -206,7 +206,7 @@ def test_without_the_buddy_system_a_ping_to_a_suspect_says_nothing_of_it() -> No
 
 
 @pytest.mark.parametrize(("members", "least", "most"), [(10, 4, 24), (100, 8, 48), (1000, 12, 72)])
-def test_patience_grows_with_the_logarithm_of_the_cluster_as_memberlists_does(
+def test_suspicion_timeout_grows_logarithmically_as_in_memberlist(
     members: int, least: int, most: int
 ) -> None:
     config = LAN.membership
@@ -218,7 +218,7 @@ def test_patience_grows_with_the_logarithm_of_the_cluster_as_memberlists_does(
 
 
 @pytest.mark.parametrize("members", range(1, 11))
-def test_up_to_ten_members_patience_is_as_configured(members: int) -> None:
+def test_suspicion_timeout_is_unscaled_for_up_to_ten_members(members: int) -> None:
     assert suspicion_timeout_us(SWIM, "silent", 2, 9, members) == SWIM.suspicion_min_us
     assert suspicion_timeout_us(SWIM, "silent", 0, 9, members) == SWIM.suspicion_max_us
     assert suspicion_timeout_us(SWIM, "refused", 0, 9, members) == SWIM.crash_suspicion_us

@@ -1,4 +1,4 @@
-"""Members' counts, kept up to date by increments, equal those of a look at everything."""
+"""Tests of the member table's incremental indexes and of the gossip queue."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ claims = st.builds(
 
 
 @given(st.lists(claims, max_size=40))
-def test_every_list_is_what_counting_afresh_gives(changes: list[Claim]) -> None:
+def test_incremental_lists_match_a_full_recomputation(changes: list[Claim]) -> None:
     roster = MemberTable(claim("n1"))
     held = {NodeId("n1"): claim("n1")}
     for change in changes:
@@ -40,7 +40,9 @@ def test_every_list_is_what_counting_afresh_gives(changes: list[Claim]) -> None:
 
 
 @given(st.lists(claims, max_size=20), st.lists(claims, max_size=20))
-def test_digests_are_equal_exactly_when_beliefs_are(a: list[Claim], b: list[Claim]) -> None:
+def test_digests_are_equal_exactly_when_the_tables_are_equal(
+    a: list[Claim], b: list[Claim]
+) -> None:
     one, two = MemberTable(claim("n1")), MemberTable(claim("n1"))
     for change in a:
         one.put(change)
@@ -59,7 +61,7 @@ def test_a_member_that_moved_is_found_at_its_new_address_only() -> None:
     assert roster.name_at(claim("n2").gossip) is None
 
 
-def test_an_address_taken_over_by_another_member_stays_its_own() -> None:
+def test_reused_address_stays_with_its_new_owner() -> None:
     roster = MemberTable(claim("n1"))
     roster.put(claim("n2"))
     heir = replace(claim("n3"), gossip=claim("n2").gossip)
@@ -69,9 +71,7 @@ def test_an_address_taken_over_by_another_member_stays_its_own() -> None:
 
 
 @given(st.lists(claims, min_size=1, max_size=30), st.integers(0, PACKET_BYTES_MAX))
-def test_rumours_fit_the_room_the_least_told_go_first_and_each_is_told_equally_often(
-    news: list[Claim], room: int
-) -> None:
+def test_rumours_fit_the_packet_and_the_least_sent_go_first(news: list[Claim], room: int) -> None:
     rumours = Rumours(2)
     for each in news:
         rumours.add(each)

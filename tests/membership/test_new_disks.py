@@ -1,4 +1,4 @@
-"""Members that come back with new disks: one is an ordinary repair, several at once may have taken keys with them."""
+"""Tests of members that return with new disks. Replacing several at once can lose keys."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def written(size: int = 5) -> World:
 
 
 def power_cut(world: World, *unmounted: str) -> dict[str, Disk]:
-    """All end at once and start again, some of them with empty disks; their real ones are returned."""
+    """Restart all nodes at once, some with empty disks, and return the original disks."""
     for name in NAMES:
         world.kill(name)
     real = {name: world.hosts[NodeId(name)].disk for name in unmounted}
@@ -39,20 +39,20 @@ def power_cut(world: World, *unmounted: str) -> dict[str, Disk]:
 
 
 def found(world: World) -> int:
-    """How many keys are read."""
+    """Return the number of readable keys."""
     answers = [world.call("n1", GetRequest(key)) for key in KEYS]
     return sum(isinstance(a, ReadResponse) and bool(a.versions.siblings) for a in answers)
 
 
 def suspects(world: World) -> set[str]:
-    """Members with new disks that others remember with older ones, and that may lack something."""
+    """Return the members whose disks were replaced and might be missing data."""
     known = {name for node in world.live() for name in node.members.replaced.names()}
     if len(known) < world.config.data.write_quorum:
         return set()
     return known & {node.name for node in world.live() if node.transfers.unproven}
 
 
-def test_keys_may_be_gone_when_a_whole_quorum_came_back_with_new_disks() -> None:
+def test_possible_data_loss_is_reported_when_a_quorum_returns_with_new_disks() -> None:
     world = written()
     assert not suspects(world), "a new cluster has lost nothing"
     real = power_cut(world, *LOST)
@@ -84,7 +84,7 @@ def test_keys_may_be_gone_when_a_whole_quorum_came_back_with_new_disks() -> None
     assert not suspects(world)
 
 
-def test_one_new_disk_after_another_is_an_ordinary_repair() -> None:
+def test_replacing_disks_one_at_a_time_loses_nothing() -> None:
     world = written()
     for name in LOST:
         world.kill(name)
@@ -97,7 +97,7 @@ def test_one_new_disk_after_another_is_an_ordinary_repair() -> None:
     assert not any(node.members.replaced.names() for node in world.live())
 
 
-def test_one_new_disk_while_another_member_is_away_is_no_loss() -> None:
+def test_replacing_one_disk_while_another_member_is_down_loses_nothing() -> None:
     world = written()
     world.kill("n2")
     world.until(
@@ -115,8 +115,8 @@ def test_one_new_disk_while_another_member_is_away_is_no_loss() -> None:
     assert found(world) == len(KEYS)
 
 
-def test_who_takes_its_places_again_after_a_loss_is_whole() -> None:
-    """So an operator says that the old disks will never return."""
+def test_draining_and_undraining_clears_the_data_loss_warning() -> None:
+    """This is how an operator confirms that the old disks will never return."""
     world = written()
     power_cut(world, *LOST)
     for name in LOST:
@@ -127,7 +127,7 @@ def test_who_takes_its_places_again_after_a_loss_is_whole() -> None:
     assert not suspects(world)
 
 
-def test_a_disk_that_was_restored_from_a_backup_is_refused_and_brings_nothing_back() -> None:
+def test_disk_restored_from_a_backup_is_rejected_and_resurrects_no_data() -> None:
     world = written(3)
     here = world.hosts[NodeId("n2")]
     world.kill("n2")
@@ -139,7 +139,7 @@ def test_a_disk_that_was_restored_from_a_backup_is_refused_and_brings_nothing_ba
     assert isinstance(read, ReadResponse)
     world.call("n1", DeleteRequest(KEYS[0], read.versions.context))
     world.run(5)
-    # As it was while it ran: nothing but the number of commits tells that it is not the last state.
+    # In a backup of a running node, only the commit count shows that it is outdated.
     running = deepcopy(here.disk)
     for key in KEYS[1:]:
         world.call("n1", PutRequest(key, b"later"))

@@ -1,4 +1,4 @@
-"""A node says which addresses speak to it under another secret."""
+"""Tests that a node reports the peers that use a different secret."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from cluster.inputs import Rejected, Requested, RequestId, SnapshotQuery
 from tests.membership.lone_node import Lone
 
 
-def test_a_snapshot_names_who_has_another_secret_and_no_damage() -> None:
+def test_snapshot_lists_peers_with_another_secret_but_not_corrupt_packets() -> None:
     lone = Lone("n2", "n3")
     for peer, detail in (
         ("10.0.0.2:7000", "knows another secret than this node"),

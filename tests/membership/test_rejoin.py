@@ -1,4 +1,6 @@
-"""No rejoin cliff: whoever is gone is tried for ever, seldom, and never all at once."""
+"""Tests of reconnection: unreachable members are retried indefinitely, with backoff and a rate
+limit.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,7 @@ def tuned(config: Config = DEMO, **changes: Any) -> Config:
 
 
 def tries(one: Lone, periods: int) -> list[tuple[int, str]]:
-    """When and where this node pushed its view, over so many reconnect periods."""
+    """Return the time and address of each reconnect attempt in the given number of periods."""
     made: list[tuple[int, str]] = []
     for _ in range(periods):
         one.now += SWIM.reconnect_period_us
@@ -47,7 +49,7 @@ def gone(*names: str, state: MemberState = DEAD) -> Lone:
 
 
 @pytest.mark.parametrize("state", [DEAD, REMOVED])
-def test_the_gone_are_tried_for_ever_at_growing_but_bounded_intervals(state: MemberState) -> None:
+def test_dead_members_are_retried_indefinitely_with_bounded_backoff(state: MemberState) -> None:
     made = [at for at, _ in tries(gone("n3", state=state), 400)]
     waits = [b - a for a, b in pairwise(made)]
     assert waits[0] <= 2 * SWIM.reconnect_period_us
@@ -58,11 +60,11 @@ def test_the_gone_are_tried_for_ever_at_growing_but_bounded_intervals(state: Mem
     assert len(set(waits)) > 1, "the waits must not march in step"
 
 
-def test_who_left_is_not_looked_for() -> None:
+def test_member_that_left_is_not_retried() -> None:
     assert tries(gone("n3", state=MemberState.LEFT), 50) == []
 
 
-def test_a_seed_that_nobody_was_met_at_is_tried_for_ever_too() -> None:
+def test_unreached_seed_is_retried_indefinitely() -> None:
     one = Lone("n2")
     seed = Address("10.0.0.9:7000")
     one.node.handle(Requested(RequestId(1), JoinCommand(seed)), one.now)
@@ -73,7 +75,7 @@ def test_a_seed_that_nobody_was_met_at_is_tried_for_ever_too() -> None:
     assert tries(one, 20) == []
 
 
-def test_however_many_are_gone_a_period_has_few_tries_and_each_has_its_turn() -> None:
+def test_reconnect_attempts_are_rate_limited_and_fair() -> None:
     names = [f"n{i}" for i in range(3, 33)]
     made = tries(gone(*names), 200)
     assert max(Counter(at for at, _ in made).values()) == SWIM.reconnect_tries
@@ -83,7 +85,7 @@ def test_however_many_are_gone_a_period_has_few_tries_and_each_has_its_turn() ->
     assert min(last.values()) >= made[-1][0] - turn * SWIM.reconnect_period_us
 
 
-def test_a_sign_of_life_begins_the_series_anew() -> None:
+def test_packet_from_a_dead_member_resets_the_backoff() -> None:
     one = gone("n3")
     tries(one, 40)
     one.hear(packet("n3", Gossip()))
@@ -93,7 +95,7 @@ def test_a_sign_of_life_begins_the_series_anew() -> None:
     assert len(soon) >= 2
 
 
-def test_an_accused_node_answers_whoever_repeats_the_accusation_but_not_too_often() -> None:
+def test_refutation_of_a_repeated_accusation_is_rate_limited() -> None:
     one = Lone("n2", "n3")
     accused = packet("n2", Gossip(), claim("n1", DEAD, accuser=NodeId("n2")))
 
@@ -107,7 +109,7 @@ def test_an_accused_node_answers_whoever_repeats_the_accusation_but_not_too_ofte
     assert answered() == [("n2", 1)]
 
 
-def test_a_restarted_node_greets_a_bounded_number_of_those_it_remembers() -> None:
+def test_restarted_node_contacts_a_bounded_number_of_known_members() -> None:
     def greeted(members: int) -> int:
         claims = tuple(claim(f"n{i}") for i in range(2, members + 2))
         blob = msgspec.msgpack.encode(SavedState(claims, (NodeId("n1"),), ()))
@@ -127,7 +129,7 @@ def test_a_restarted_node_greets_a_bounded_number_of_those_it_remembers() -> Non
 @pytest.mark.parametrize(
     "sides", [(("n1",), ("n2", "n3", "n4", "n5")), (("n1", "n2"), ("n3", "n4"), ("n5",))]
 )
-def test_a_partition_of_hours_heals_within_the_bound_of_the_config(
+def test_partition_of_several_hours_heals_within_the_configured_bound(
     seed: int, sides: tuple[tuple[str, ...], ...]
 ) -> None:
     config = tuned(LAN, suspicion_min_us=SECOND, suspicion_max_us=2 * SECOND)
@@ -144,7 +146,7 @@ def test_a_partition_of_hours_heals_within_the_bound_of_the_config(
     world.until(one_view, config.membership.heal_bound_us(5) / SECOND, f"one view, seed {seed}")
 
 
-def test_the_bound_of_a_heal_follows_from_the_longest_wait() -> None:
+def test_heal_bound_follows_from_the_maximum_backoff() -> None:
     assert DEMO.membership.heal_bound_us(5) == (2_800 + 700 + 2 * 2_000) * MS
     assert LAN.membership.heal_bound_us(5) == (4 + 2 + 2 * 30) * SECOND
     longer = tuned(reconnect_max_us=10 * SECOND).membership
@@ -155,7 +157,7 @@ def test_the_bound_of_a_heal_follows_from_the_longest_wait() -> None:
 # --- flaps -------------------------------------------------------------------------------------------
 
 
-def test_one_return_is_an_accident_and_the_second_a_flap() -> None:
+def test_second_return_from_dead_is_reported_as_a_flap() -> None:
     one = Lone("n2", "n3")
     told: list[MemberFlapped] = []
     for incarnation in range(3):
@@ -167,7 +169,7 @@ def test_one_return_is_an_accident_and_the_second_a_flap() -> None:
     assert told == [MemberFlapped(NodeId("n2"), 2, window), MemberFlapped(NodeId("n2"), 3, window)]
 
 
-def test_returns_that_lie_far_apart_are_no_flap() -> None:
+def test_widely_spaced_returns_are_not_a_flap() -> None:
     one = Lone("n2", "n3")
     for life in range(3):
         epoch = EPOCH + life
@@ -179,7 +181,7 @@ def test_returns_that_lie_far_apart_are_no_flap() -> None:
         one.now += 1
 
 
-def test_a_node_that_comes_back_after_a_farewell_does_not_flap() -> None:
+def test_return_after_a_graceful_leave_is_not_a_flap() -> None:
     one = Lone("n2", "n3")
     for life in range(3):
         epoch = EPOCH + life
@@ -188,10 +190,10 @@ def test_a_node_that_comes_back_after_a_farewell_does_not_flap() -> None:
         assert not [f for f in facts(effects) if isinstance(f, MemberFlapped)]
 
 
-# --- addresses that are not what others call a node, and names that change what they stand for ---------
+# --- address aliases and DNS changes -------------------------------------------------------------------
 
 
-def test_a_seed_at_which_a_member_answered_is_met_whatever_that_member_calls_itself() -> None:
+def test_seed_counts_as_reached_even_if_the_member_advertises_another_address() -> None:
     one = Lone("n2")
     service = Address("10.9.9.9:7000")
     told = one.node.handle(NamesChanged((service,), *own_addresses(one)), one.now)
@@ -203,7 +205,7 @@ def test_a_seed_at_which_a_member_answered_is_met_whatever_that_member_calls_its
     assert [s for s in one.fire("reconnect") if isinstance(s, Send)] == []
 
 
-def test_addresses_that_a_name_stood_for_before_are_not_tried_again() -> None:
+def test_former_addresses_of_a_hostname_are_not_retried() -> None:
     one = Lone("n2")
     old, new = Address("10.9.9.1:7000"), Address("10.9.9.2:7000")
     for seed in (old, new):
@@ -212,7 +214,7 @@ def test_addresses_that_a_name_stood_for_before_are_not_tried_again() -> None:
     assert {s.address for s in one.fire("reconnect") if isinstance(s, Send)} == {new}
 
 
-def test_a_node_that_is_found_elsewhere_tells_so_and_is_believed() -> None:
+def test_changed_address_is_gossiped_and_accepted() -> None:
     one, moved = Lone("n2"), Address("10.9.9.9:7000")
     one.node.handle(NamesChanged((), moved, one.belief("n1").window), one.now)
     told = [c for e in one.fire("gossip") if isinstance(e, Send) for c in e.packet.claims]

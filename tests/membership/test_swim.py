@@ -1,4 +1,4 @@
-"""Membership as its users know it: who is suspected, who is declared dead, who comes back."""
+"""Tests of SWIM: probes, suspicion, death and recovery."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_an_ack_ends_the_probe() -> None:
     assert one.belief("n2").state is ALIVE
 
 
-def test_an_unanswered_ping_is_retried_through_others_before_anyone_is_suspected() -> None:
+def test_unanswered_ping_is_retried_through_proxies_before_suspicion() -> None:
     one = Lone("n2", "n3", "n4")
     target = next(to for to, kind in sends(one.fire("probe")) if kind == "Ping")
     one.now += DEMO.membership.probe_timeout_us
@@ -67,7 +67,7 @@ def test_an_ack_through_a_proxy_counts() -> None:
     assert one.belief(target).state is ALIVE
 
 
-def test_a_proxy_pings_for_the_asker_and_passes_the_answer_back() -> None:
+def test_proxy_pings_the_target_and_relays_the_ack() -> None:
     one = Lone("n2", "n3")
     request = PingReq(77, NodeId("n3"), Address("10.0.0.3:7000"))
     effects = one.hear(packet("n2", request))
@@ -87,7 +87,7 @@ def test_a_period_without_any_answer_raises_a_suspicion_with_a_deadline() -> Non
     assert raised[0].deadline == one.now + DEMO.membership.suspicion_max_us
 
 
-def test_other_accusers_shorten_the_wait_from_max_to_min() -> None:
+def test_confirmations_shorten_the_suspicion_timeout_from_max_to_min() -> None:
     one = Lone("n2", "n3", "n4", "n5")
     suspect = claim("n5", SUSPECT, accuser=NodeId("n2"))
     one.hear(packet("n2", Gossip(), suspect))
@@ -99,7 +99,7 @@ def test_other_accusers_shorten_the_wait_from_max_to_min() -> None:
     assert confirmed[1].deadline == START + DEMO.membership.suspicion_min_us
 
 
-def test_a_suspect_that_answers_in_time_is_not_declared_dead() -> None:
+def test_suspect_that_refutes_in_time_is_not_declared_dead() -> None:
     one = Lone("n2", "n3")
     one.hear(packet("n3", Gossip(), claim("n2", SUSPECT, accuser=NodeId("n3"))))
     assert one.belief("n2").state is SUSPECT
@@ -109,14 +109,14 @@ def test_a_suspect_that_answers_in_time_is_not_declared_dead() -> None:
     assert one.belief("n2").state is ALIVE
 
 
-def test_a_suspect_whose_time_is_up_is_declared_dead() -> None:
+def test_suspect_is_declared_dead_after_the_timeout() -> None:
     one = Lone("n2", "n3")
     one.hear(packet("n3", Gossip(), claim("n2", SUSPECT, accuser=NodeId("n3"))))
     one.fire("suspect", "n2")
     assert one.belief("n2").state is DEAD
 
 
-def test_a_node_that_slept_itself_declares_nobody_dead_and_counts_no_overdue_probe() -> None:
+def test_stalled_node_ignores_overdue_probe_and_suspicion_timers() -> None:
     one = Lone("n2", "n3")
     one.fire("probe")
     one.hear(packet("n3", Gossip(), claim("n3"), claim("n2", SUSPECT, accuser=NodeId("n3"))))
@@ -129,7 +129,7 @@ def test_a_node_that_slept_itself_declares_nobody_dead_and_counts_no_overdue_pro
     assert StallNoticed(late) in facts(one.fire("probe", late_us=late))
 
 
-def test_a_node_that_slept_until_shortly_after_a_period_accuses_nobody() -> None:
+def test_node_that_stalled_during_a_probe_retries_before_suspecting() -> None:
     one = Lone("n2", "n3")
     target = next(to for to, kind in sends(one.fire("probe")) if kind == "Ping")
     late = DEMO.membership.stall_us + 1
@@ -157,7 +157,7 @@ def test_dead_learned_by_push_pull_is_only_suspect() -> None:
     assert one.belief("n3").state is SUSPECT
 
 
-def test_a_refused_connection_starts_a_probe_and_shortens_the_suspicion_but_kills_nobody() -> None:
+def test_refused_connection_starts_a_probe_and_shortens_the_suspicion() -> None:
     one = Lone("n2", "n3", "n4")
     effects = one.node.handle(LinkClosed(Address("10.0.0.2:7000"), "refused"), one.now)
     assert ("n2", "Ping") in sends(effects)
@@ -168,7 +168,7 @@ def test_a_refused_connection_starts_a_probe_and_shortens_the_suspicion_but_kill
     assert raised[0].deadline == one.now + DEMO.membership.crash_suspicion_us
 
 
-def test_another_accuser_shortens_the_wait_after_a_refused_connection() -> None:
+def test_confirmation_shortens_the_suspicion_after_a_refused_connection() -> None:
     one = Lone("n2", "n3", "n4")
     one.node.handle(LinkClosed(Address("10.0.0.2:7000"), "refused"), one.now)
     one.now += DEMO.membership.probe_period_us
@@ -181,27 +181,27 @@ def test_another_accuser_shortens_the_wait_after_a_refused_connection() -> None:
     assert one.belief("n2").state is SUSPECT
 
 
-def test_a_claim_from_an_earlier_life_changes_nothing() -> None:
+def test_claim_from_an_earlier_epoch_is_ignored() -> None:
     one = Lone("n2")
     one.hear(packet("n2", Gossip(), claim("n3", epoch=EPOCH + 5)))
     one.hear(packet("n2", Gossip(), claim("n3", DEAD, 9, epoch=EPOCH)))
     assert one.belief("n3").state is ALIVE
 
 
-def test_a_later_life_under_our_name_ends_this_one() -> None:
+def test_node_halts_on_a_later_epoch_of_its_own_name() -> None:
     one = Lone("n2")
     effects = one.hear(packet("n2", Gossip(), claim("n1", epoch=EPOCH + 1)))
     assert [e.failed for e in effects if isinstance(e, Halt)] == [True]
 
 
-def test_a_claim_from_the_far_future_is_nonsense_and_ends_nobody() -> None:
+def test_claim_from_the_far_future_is_ignored() -> None:
     one = Lone("n2")
     effects = one.hear(packet("n2", Gossip(), claim("n1", epoch=2**50), claim("n9", epoch=2**50)))
     assert not any(isinstance(e, Halt) for e in effects)
     assert NodeId("n9") not in one.node.members.claims
 
 
-def test_a_ping_to_a_suspect_tells_it_of_the_suspicion() -> None:
+def test_ping_to_a_suspect_carries_the_suspicion() -> None:
     one = Lone("n2")
     suspect = claim("n2", SUSPECT, accuser=NodeId("n3"))
     one.hear(packet("n3", Gossip(), suspect))
@@ -218,7 +218,7 @@ def test_five_nodes_that_join_through_one_seed_agree_within_a_second() -> None:
     assert len(world.node("n5").placement.ring.members) == 5
 
 
-def test_two_clusters_become_one_through_any_member() -> None:
+def test_two_clusters_merge_through_any_member() -> None:
     world = World(2)
     world.start("n3")
     world.start("n4", ("n3",))
@@ -229,7 +229,7 @@ def test_two_clusters_become_one_through_any_member() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
-def test_a_killed_node_is_suspected_in_half_a_second_and_dead_for_all_in_one_and_a_half(
+def test_killed_node_is_suspected_within_500_ms_and_dead_within_1500_ms(
     seed: int,
 ) -> None:
     world = World(5, seed=seed)
@@ -244,7 +244,7 @@ def test_a_killed_node_is_suspected_in_half_a_second_and_dead_for_all_in_one_and
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
-def test_a_two_second_pause_kills_nobody_and_a_hang_is_dead_for_all_in_five(seed: int) -> None:
+def test_two_second_pause_is_tolerated_and_a_hang_is_dead_within_five_seconds(seed: int) -> None:
     world = World(5, seed=seed)
     world.until(world.agreed, 5)
     world.pause("n2")
@@ -258,7 +258,7 @@ def test_a_two_second_pause_kills_nobody_and_a_hang_is_dead_for_all_in_five(seed
     assert world.until(lambda: world.all_see("n2", ALIVE), 6, "back") <= 1.0
 
 
-def test_a_restart_is_never_confused_with_its_past() -> None:
+def test_restarted_node_gets_a_later_epoch() -> None:
     world = World(5)
     world.until(world.agreed, 5)
     first = world.node("n1").members.claims[NodeId("n3")].epoch
@@ -282,7 +282,7 @@ def test_a_graceful_leave_is_seen_as_left_and_never_as_failed() -> None:
 
 
 @pytest.mark.slow
-def test_the_majority_goes_on_without_the_dead_and_the_minority_never_reshuffles() -> None:
+def test_only_the_majority_side_removes_dead_members_from_the_ring() -> None:
     world = World(5)
     world.until(world.agreed, 5)
     ring = world.node("n1").placement.ring.digest
@@ -304,7 +304,7 @@ def test_a_partition_of_any_length_heals() -> None:
     world.until(lambda: world.agreed() and len(world.node("n1").members.others(ALIVE)) == 2, 10)
 
 
-def test_a_leaving_node_answers_each_of_its_operators_once() -> None:
+def test_leaving_node_answers_each_leave_request_once() -> None:
     one = Lone("n2")
     one.node.handle(Requested(RequestId(9), LeaveCommand()), one.now)
     one.node.handle(Requested(RequestId(10), LeaveCommand()), one.now)
@@ -313,7 +313,7 @@ def test_a_leaving_node_answers_each_of_its_operators_once() -> None:
     assert [e.failed for e in effects if isinstance(e, Halt)] == [False]
 
 
-def test_a_pulse_tells_once_how_long_a_probed_member_took_to_answer_itself() -> None:
+def test_pulse_reports_each_probe_round_trip_once() -> None:
     one = Lone("n2", "n3")
     target = next(to for to, kind in sends(one.fire("probe")) if kind == "Ping")
     one.now += 3_000
@@ -324,7 +324,7 @@ def test_a_pulse_tells_once_how_long_a_probed_member_took_to_answer_itself() -> 
     assert [pulse.round_trips for pulse in pulses] == [{target: 3_000}, {}]
 
 
-def test_an_answer_brought_by_a_helper_is_no_round_trip_of_ours() -> None:
+def test_indirect_ack_is_not_reported_as_a_round_trip() -> None:
     one = Lone("n2", "n3")
     target = next(to for to, kind in sends(one.fire("probe")) if kind == "Ping")
     helper = "n3" if target == "n2" else "n2"

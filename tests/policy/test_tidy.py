@@ -1,4 +1,4 @@
-"""House rules no linter knows."""
+"""Repository conventions that the linters don't check."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ TOP_LEVEL = {
     "tui",
 }
 
-# Written in pieces, so that this file does not find itself.
+# The pattern is split so that it doesn't match this file.
 MACHINE = re.compile(
     "|".join(
         [
@@ -47,7 +47,7 @@ MACHINE = re.compile(
 
 @cache
 def files() -> list[Path]:
-    """All files that git knows or would add."""
+    """Return all tracked files and the untracked files that are not ignored."""
     if not (ROOT / ".git").exists():
         pytest.skip("not a git checkout")
     listed = subprocess.run(
@@ -77,12 +77,12 @@ def test_no_file_names_a_machine_or_a_registry() -> None:
     assert found == []
 
 
-def test_the_top_level_holds_only_what_it_must() -> None:
+def test_top_level_contains_only_the_allowed_entries() -> None:
     top = {path.relative_to(ROOT).parts[0] for path in files()}
     assert top - TOP_LEVEL == set()
 
 
-def test_every_link_of_a_page_leads_to_a_file() -> None:
+def test_markdown_links_point_to_existing_files() -> None:
     pages = [path for path in files() if path.suffix == ".md"]
     links = [
         (page, link)
@@ -96,7 +96,7 @@ def test_every_link_of_a_page_leads_to_a_file() -> None:
     ] == []
 
 
-def test_every_link_into_a_page_leads_to_a_heading() -> None:
+def test_markdown_anchors_point_to_existing_headings() -> None:
     def headings(page: Path) -> set[str]:
         text = re.sub(r"^```.*?^```", "", page.read_text(), flags=re.DOTALL | re.MULTILINE)
         found = re.findall(r"^#+ (.+)$", text, re.MULTILINE)
@@ -116,7 +116,7 @@ def test_every_link_into_a_page_leads_to_a_heading() -> None:
     ] == []
 
 
-def test_every_module_says_what_it_is_for() -> None:
+def test_every_module_has_a_docstring() -> None:
     mute = [
         str(path.relative_to(ROOT))
         for path in files()
@@ -126,7 +126,7 @@ def test_every_module_says_what_it_is_for() -> None:
     assert mute == []
 
 
-def test_each_requirement_of_the_project_is_locked() -> None:
+def test_every_requirement_is_in_the_lock_file() -> None:
     locked = {
         line.partition("==")[0].lower()
         for line in lines(ROOT / "requirements.lock")

@@ -12,7 +12,7 @@ from cluster.rooms.quiz import BEHAVIOURS
 
 @pytest.fixture
 def restore_behaviours() -> Iterator[None]:
-    """Kinds of rooms, modules and folders belong to the process."""
+    """Restore the process-wide room kinds, modules and import paths after a test."""
     known, modules, path = dict(BEHAVIOURS), set(sys.modules), list(sys.path)
     yield
     BEHAVIOURS.clear()

@@ -1,4 +1,4 @@
-"""A world with rooms in it: opening, answering, asking for the scores, and who runs what."""
+"""Helpers that open, call and locate quiz rooms in a simulated cluster."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ QUESTION = {"number": 1, "question": "?", "choices": ["a", "b"], "right": 0, "po
 
 
 class Show:
-    """Quiz rooms in a world."""
+    """Quiz rooms in a simulated cluster."""
 
     def __init__(self, world: World) -> None:
         self.world = world
 
     def say(self, at: str, room: str, message: dict[str, Any], **extra: Any) -> dict[str, Any]:
-        """A call that must be answered; its reply."""
+        """Make a call that must succeed, and return its reply."""
         response = self.world.call(at, request(room, message, **extra), 8)
         assert isinstance(response, RoomResponse), response
         return json.loads(response.reply)
 
     def refused(self, at: str, room: str, message: dict[str, Any], **extra: Any) -> Refusal:
-        """A call that must be refused."""
+        """Make a call that must be rejected, and return the rejection."""
         response = self.world.call(at, request(room, message, **extra), 8)
         assert isinstance(response, Refusal), response
         return response
@@ -41,21 +41,21 @@ class Show:
         return response
 
     def answer(self, at: str, room: str, player: str) -> int:
-        """A right answer; the player's score."""
+        """Submit a correct answer, and return the player's score."""
         said = self.say(at, room, {"answer": {"player": player, "question": 1, "choice": 0}})
         return said["score"]
 
     def answering(self, at: str, room: str, player: str) -> RequestId:
-        """The same, without waiting."""
+        """Submit a correct answer without waiting for the response."""
         body = {"answer": {"player": player, "question": 1, "choice": 0}}
         return self.world.ask(at, request(room, body))
 
     def scores(self, at: str, room: str) -> dict[str, int]:
-        """What the room says everybody has."""
+        """Return the score of each player."""
         return self.say(at, room, {"scores": {}})["scores"]
 
     def processes(self, room: str) -> list[tuple[NodeId, RoomProcess]]:
-        """Every process of a name, on live nodes."""
+        """Return every process of a room on the live nodes."""
         return [
             (node.name, node.rooms.running[room])
             for node in self.world.live()
@@ -63,22 +63,22 @@ class Show:
         ]
 
     def runner(self, room: str) -> NodeId:
-        """The one node that runs it."""
+        """Return the only node that runs the room."""
         found = self.processes(room)
         assert len(found) == 1, found
         return found[0][0]
 
     def token(self, room: str) -> Token:
-        """Of its one process."""
+        """Return the fencing token of the room's only process."""
         return self.processes(room)[0][1].token
 
     def home(self, room: str, at: str = "") -> NodeId | None:
-        """Where a node believes that it belongs."""
+        """Return the room's home according to one node."""
         node = self.world.node(at) if at else self.world.live()[0]
         return node.rooms.homes.home(room)
 
     def settled(self, *rooms: str) -> bool:
-        """Every room has one process, at its home, and serves."""
+        """Return whether every room has exactly one process, which serves at its home."""
         for room in rooms:
             found = self.processes(room)
             if len(found) != 1 or found[0][1].status != "serving":

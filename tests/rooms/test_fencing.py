@@ -42,7 +42,7 @@ class OldReplicaWritten(Struct, array_like=True, tag=7):
     refused: str = ""
 
 
-def test_release_0_1_reads_the_token_from_our_messages() -> None:
+def test_release_0_1_reads_the_token_from_current_messages() -> None:
     text = fence_text(HIGHER, "n2")
     refusal = msgspec.msgpack.encode(Refusal(409, FENCED, text, 41))
     written = msgspec.msgpack.encode(ReplicaWritten(5, text, 41))
@@ -51,7 +51,7 @@ def test_release_0_1_reads_the_token_from_our_messages() -> None:
     assert re.match(r"fenced by token 41 ", text), "the pattern that release 0.1 uses"
 
 
-def test_we_read_the_token_from_messages_of_release_0_1() -> None:
+def test_token_is_read_from_messages_of_release_0_1() -> None:
     encoded = msgspec.msgpack.encode(OldRefusal(409, "fenced", OLD_SENTENCE))
     refusal = msgspec.msgpack.decode(encoded, type=Refusal)
     assert (refusal.fence, read_fence(refusal.fence, refusal.detail)) == (0, 41)
@@ -96,7 +96,7 @@ def test_a_fenced_write_reports_the_token_in_a_field(*, known_locally: bool) -> 
 
 
 @pytest.mark.parametrize("change", [{"fence": 0}, {"refused": "?"}], ids=["sentence", "field"])
-def test_either_the_field_or_the_sentence_fences_a_room(
+def test_either_the_field_or_the_message_text_fences_a_room(
     change: dict[str, object], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     send_unchanged = CodedWorld._send

@@ -1,4 +1,4 @@
-"""Bugs of rooms that the simulator's seeds found, told again by hand: one short story for each."""
+"""Regression tests for room bugs that the simulator found."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ def shown(world: World) -> Show:
     return Show(world)
 
 
-def test_a_room_whose_opener_has_given_up_meanwhile_still_begins() -> None:
-    # `sim --faults partitions --seed 12 --rooms 20`: whoever opened it was no longer in its mailbox.
+def test_room_starts_even_if_its_open_request_has_timed_out() -> None:
+    # From `sim --faults partitions --seed 12 --rooms 20`: the opener is no longer in the mailbox.
     show = shown(World(5))
     home = show.home("room-7")
     assert home is not None
@@ -39,9 +39,9 @@ def test_a_room_whose_opener_has_given_up_meanwhile_still_begins() -> None:
     show.world.until(lambda: show.settled("room-7"), 20, "it serves")
 
 
-def test_a_room_that_could_not_be_closed_serves_on() -> None:
-    # `sim --faults partitions --seed 8 --rooms 12`: closed while a checkpoint found no quorum, it
-    # neither ended nor served.
+def test_room_keeps_serving_after_a_failed_close() -> None:
+    # From `sim --faults partitions --seed 8 --rooms 12`: a checkpoint has no quorum during the
+    # close.
     show = shown(World(5))
     show.open("n1", "room-7")
     home = show.runner("room-7")
@@ -56,8 +56,9 @@ def test_a_room_that_could_not_be_closed_serves_on() -> None:
     assert [process.status for _, process in found] in ([], ["serving"])
 
 
-def test_a_room_moves_although_its_last_checkpoint_found_no_quorum() -> None:
-    # `sim --faults partitions --seed 9 --rooms 12`: it waited for a checkpoint that had failed.
+def test_room_moves_even_if_its_last_checkpoint_had_no_quorum() -> None:
+    # From `sim --faults partitions --seed 9 --rooms 12`: a move must not wait for a failed
+    # checkpoint.
     show = shown(World(5, config=WRITE_ALL))
     show.open("n1", "room-7")
     giver = show.runner("room-7")
@@ -76,8 +77,9 @@ def test_a_room_moves_although_its_last_checkpoint_found_no_quorum() -> None:
 
 
 @pytest.mark.slow
-def test_what_is_given_while_the_name_is_being_claimed_is_not_forgotten() -> None:
-    # `sim --faults kills --seed 8 --rooms 12`: the giver was told that its process had arrived.
+def test_state_handed_over_during_a_name_claim_is_kept() -> None:
+    # From `sim --faults kills --seed 8 --rooms 12`: the sender has an acknowledgement of the
+    # handoff.
     lost: list[str] = []
     for seed in range(1, 13):
         show = shown(World(5, seed, WRITE_ALL))
@@ -91,7 +93,7 @@ def test_what_is_given_while_the_name_is_being_claimed_is_not_forgotten() -> Non
         assert show.answer(other, "room-7", "ada") == 10
         owners = show.world.node(other).placement.ring.owners[partition]
         slow = next(n for n in owners if n not in (home, show.runner("room-7")))
-        show.world.pause(slow)  # so that to claim the name takes a while
+        show.world.pause(slow)  # slows down the name claim
         show.world.start(home, (other,))
         back = show.world.node(home)
         show.world.until(lambda node=back: "room-7" in node.rooms.running, 5, "it is home again")
@@ -102,15 +104,15 @@ def test_what_is_given_while_the_name_is_being_claimed_is_not_forgotten() -> Non
 
 
 @pytest.mark.slow
-def test_what_another_process_wrote_is_not_replaced_unseen() -> None:
-    # `sim --faults partitions`: the answer to one checkpoint covered what the record held beside
-    # it, and the next one took that for its own and wiped it out.
+def test_checkpoint_does_not_overwrite_unread_state_of_another_process() -> None:
+    # The context that one checkpoint returns covers the record's siblings, so the next checkpoint
+    # could overwrite them.
     show = shown(World(5))
     show.open("n1", "room-7")
     asked = [show.answering("n1", "room-7", f"p{i}") for i in range(3)]
     show.world.until(lambda: set(asked) <= set(show.world.replies), 5, "they are answered")
     bring(show, "room-7", Token(1, NodeId("a9"), 1), "eve")
-    # So many that a checkpoint is written, and another begun, while the record is read again.
+    # Enough calls to finish one checkpoint and start another while the record is reread.
     for number in range(3, 60):
         show.answering("n1", "room-7", f"p{number}")
         show.world.run(0.0005)
@@ -120,8 +122,7 @@ def test_what_another_process_wrote_is_not_replaced_unseen() -> None:
     assert len(scores) == 60
 
 
-def test_what_an_older_process_wrote_is_merged_when_it_shows() -> None:
-    # `sim --faults partitions`: only the records of newer processes were looked at.
+def test_state_of_an_older_process_is_merged_when_it_appears() -> None:
     show = shown(World(5))
     show.open("n1", "room-7")
     assert show.answer("n1", "room-7", "ada") == 10
@@ -130,9 +131,9 @@ def test_what_an_older_process_wrote_is_merged_when_it_shows() -> None:
     assert show.scores("n1", "room-7") == {"ada": 10, "eve": 10}
 
 
-def test_a_claim_is_above_the_token_that_its_asker_has_seen() -> None:
-    # `sim --faults partitions --seed 111 --rooms 16`: where the record of the newer process was out
-    # of reach, whoever had spoken to that was answered by a process under a lower token.
+def test_new_token_exceeds_the_token_that_the_caller_has_seen() -> None:
+    # From `sim --faults partitions --seed 111 --rooms 16`: the record of the newer process is
+    # unreachable.
     show = shown(World(5))
     home = show.home("room-7")
     asker = next(name for name in show.world.hosts if name != home)
@@ -144,9 +145,9 @@ def test_a_claim_is_above_the_token_that_its_asker_has_seen() -> None:
     assert show.token("room-7") > seen
 
 
-def test_a_call_sent_twice_is_not_called_undone_because_one_copy_was() -> None:
-    # `sim --faults hell --seed 19 --rooms 20 --for 20s`: a paused home did the first copy when it
-    # woke, and had no room for the second; the caller was told "not done".
+def test_resent_call_is_indeterminate_if_only_one_attempt_was_rejected() -> None:
+    # From `sim --faults hell --seed 19 --rooms 20 --for 20s`: a paused home executes the first
+    # attempt when it resumes, and rejects the second because its mailbox is full.
     show = shown(World(5))
     show.open("n1", "room-7")
     home = show.runner("room-7")
@@ -166,7 +167,7 @@ def test_a_call_sent_twice_is_not_called_undone_because_one_copy_was() -> None:
 
 
 def bring(show: Show, room: str, token: Token, player: str) -> None:
-    """A copy of what another process of the name wrote comes to the room's home, as by a hint."""
+    """Deliver the state of another process to the room's home, as a hint would."""
     node = show.world.node(show.runner(room))
     state = encode_quiz(
         with_answer(

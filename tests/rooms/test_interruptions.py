@@ -1,4 +1,4 @@
-"""Rooms after an interruption: a pause, a crash, a move."""
+"""Tests of rooms that are interrupted by a pause, a crash or a move."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_a_question_still_closes_after_its_node_was_paused(show: Show) -> None:
     assert show.say("n1", "room-7", {"scores": {}})["question"]["open"] is False
 
 
-def test_an_heir_keeps_what_a_process_left_that_crashed_while_its_record_was_read(
+def test_heir_keeps_the_state_of_a_process_that_crashes_during_a_record_read(
     show: Show,
 ) -> None:
     show.open("n1", "room-7", "heir")
@@ -45,7 +45,7 @@ def test_an_heir_keeps_what_a_process_left_that_crashed_while_its_record_was_rea
     assert show.scores("n1", "room-7") == {"ada": 10}
 
 
-def test_who_cheers_while_the_room_moves_is_answered(show: Show) -> None:
+def test_casts_during_a_move_are_acknowledged(show: Show) -> None:
     show.open("n1", "room-7")
     home = show.runner("room-7")
     others = [n for n in show.world.hosts if n != home]
@@ -62,7 +62,7 @@ def test_who_cheers_while_the_room_moves_is_answered(show: Show) -> None:
     assert show.say("n1", "room-7", {"scores": {}})["cheers"] == len(asked)
 
 
-def test_a_closed_room_does_not_come_back_with_a_handover_that_is_sent_again(show: Show) -> None:
+def test_resent_handoff_does_not_revive_a_closed_room(show: Show) -> None:
     show.open("n1", "room-7")
     home = show.runner("room-7")
     show.world.ask(home, DrainCommand(on=True))
@@ -79,7 +79,7 @@ def test_a_closed_room_does_not_come_back_with_a_handover_that_is_sent_again(sho
     assert show.refused(asker, "room-7", {"scores": {}}).status == 404
 
 
-def test_a_room_opened_again_after_a_close_in_doubt_outlives_its_node() -> None:
+def test_room_reopened_after_an_indeterminate_close_survives_its_node() -> None:
     world = World(5, config=WRITE_ALL)
     world.until(world.agreed, 5, "a ring")
     show = Show(world)
@@ -102,7 +102,7 @@ def test_a_room_opened_again_after_a_close_in_doubt_outlives_its_node() -> None:
     assert show.say(near, "room-7", {"scores": {}}, again=True)["scores"] == {}
 
 
-def test_a_room_given_up_while_it_was_writing_stays_closed(show: Show) -> None:
+def test_room_abandoned_by_its_supervisor_during_a_write_stays_closed(show: Show) -> None:
     show.open("n1", "room-7")
     home = show.runner("room-7")
     crash = RoomRequest("room-7", "call", b'{"crash": {}}')

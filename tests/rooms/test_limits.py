@@ -1,5 +1,4 @@
-"""What strangers broke: thousands of names at a node that was cut off, a name whose owners are all
-gone, a cluster too small for its quorum, names opened and closed by everybody at once."""
+"""Tests of rooms under extreme conditions: many claims, missing quorums and concurrent closes."""
 
 from __future__ import annotations
 
@@ -17,8 +16,8 @@ from tests.world import World
 
 
 @pytest.mark.slow
-def test_a_node_cut_off_with_thousands_of_names_to_claim_goes_on() -> None:
-    # One at a time, so that each refusal makes room for the next.
+def test_isolated_node_survives_thousands_of_pending_claims() -> None:
+    # Claims run one at a time, so that each rejection starts the next claim.
     world = World(5, config=replace(DEMO, rooms=replace(DEMO.rooms, claims_parallel=1)))
     world.until(world.agreed, 5, "a ring")
     node = world.node("n1")
@@ -36,7 +35,7 @@ def test_a_node_cut_off_with_thousands_of_names_to_claim_goes_on() -> None:
     assert {r.status for r in refused} <= {503, 504}
 
 
-def test_a_room_whose_owners_are_all_gone_is_not_said_to_be_none() -> None:
+def test_room_whose_owners_are_all_down_is_not_reported_as_missing() -> None:
     world = World(5)
     world.until(world.agreed, 5, "a ring")
     show = Show(world)
@@ -52,7 +51,7 @@ def test_a_room_whose_owners_are_all_gone_is_not_said_to_be_none() -> None:
     assert (answer.status, answer.error) == (503, "not known")
 
 
-def test_a_node_without_a_quorum_says_so_instead_of_nobody_knows() -> None:
+def test_open_without_a_quorum_fails_with_a_definite_error() -> None:
     world = World(1)
     world.run(1)
     answer = world.call("n1", RoomRequest("room-7", "open", b"{}"), 6)
@@ -63,7 +62,7 @@ def test_a_node_without_a_quorum_says_so_instead_of_nobody_knows() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
-def test_whoever_opens_a_room_while_it_is_closed_gets_a_room(seed: int) -> None:
+def test_open_succeeds_during_a_concurrent_close(seed: int) -> None:
     world = World(5, seed)
     world.until(world.agreed, 5, "a ring")
     asked: list[RequestId] = []
@@ -80,8 +79,8 @@ def test_whoever_opens_a_room_while_it_is_closed_gets_a_room(seed: int) -> None:
 
 
 @pytest.mark.slow
-def test_two_sides_that_are_too_large_together_are_merged_all_the_same() -> None:
-    # Each side may grow to what seven players take; together they are more.
+def test_states_are_merged_even_if_the_result_exceeds_the_size_limit() -> None:
+    # The limit fits seven players, and the two sides together have more.
     small = replace(DEMO, rooms=replace(DEMO.rooms, state_bytes_max=420))
     world = World(5, config=small)
     world.until(world.agreed, 5, "a ring")

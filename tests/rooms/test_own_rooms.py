@@ -1,4 +1,4 @@
-"""Rooms that users write: the page's own example, moved, split and crashed; and files that are none."""
+"""Tests of user-defined rooms: the manual's example under faults, and invalid room files."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ json_values = st.recursive(
 
 
 def party(tmp_path: Path) -> Show:
-    """Five nodes that know the page's example, and a room of it."""
+    """Start five nodes with the manual's example, and open a room of that kind."""
     code = re.search(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
     assert code is not None
     file = tmp_path / "shopping.py"
@@ -56,7 +56,7 @@ def party(tmp_path: Path) -> Show:
     return Show(world)
 
 
-def test_the_example_of_the_page_outlives_its_node(tmp_path: Path) -> None:
+def test_documented_example_survives_the_death_of_its_node(tmp_path: Path) -> None:
     show = party(tmp_path)
     assert show.say("n2", "party", {"want": "milk"}) == "noted"
     show.say("n3", "party", {"want": "bread"})
@@ -69,7 +69,7 @@ def test_the_example_of_the_page_outlives_its_node(tmp_path: Path) -> None:
     assert (refused.status, '{"want": "milk"}' in refused.detail) == (400, True)
 
 
-def test_both_sides_of_a_split_are_in_the_one_list_that_is_left(tmp_path: Path) -> None:
+def test_lists_from_both_sides_of_a_partition_are_merged(tmp_path: Path) -> None:
     show = party(tmp_path)
     show.say("n1", "party", {"want": "milk"})
     show.world.partition(("n1", "n2"), ("n3", "n4", "n5"))
@@ -83,7 +83,7 @@ def test_both_sides_of_a_split_are_in_the_one_list_that_is_left(tmp_path: Path) 
     assert sorted(show.say("n2", "party", {"list": {}})) == ["salt", "tea"]
 
 
-def test_a_node_without_the_file_says_what_it_needs(tmp_path: Path) -> None:
+def test_node_without_the_room_file_reports_the_missing_kind(tmp_path: Path) -> None:
     show = party(tmp_path)
     home = show.runner("party")
     del BEHAVIOURS["shopping"]
@@ -103,7 +103,7 @@ class Notes(JsonRoom):
         room.publish(message)
 
 
-def test_listeners_are_told_of_nothing_that_was_not_done() -> None:
+def test_subscribers_receive_only_committed_changes() -> None:
     BEHAVIOURS["notes"] = JsonBehaviour(Notes())
     world = World(3)
     world.until(world.agreed, 5, "a ring")
@@ -125,7 +125,7 @@ def test_listeners_are_told_of_nothing_that_was_not_done() -> None:
     world.partition((runner,), tuple(n for n in ("n1", "n2", "n3") if n != runner))
     alone = world.ask(runner, RoomRequest("r", "call", b"3"))
     world.run(1)
-    assert told() == [b"1", b"2"]  # no second disk has it
+    assert told() == [b"1", b"2"]  # not yet on a second disk
     world.heal()
     world.until(lambda: alone in world.replies, 10, "an answer")
     assert isinstance(world.replies[alone], RoomResponse)
@@ -133,7 +133,7 @@ def test_listeners_are_told_of_nothing_that_was_not_done() -> None:
 
 
 @given(json_values, json_values, json_values)
-def test_merging_knows_no_order_and_no_repetition(a: Any, b: Any, c: Any) -> None:
+def test_merge_is_commutative_associative_and_idempotent(a: Any, b: Any, c: Any) -> None:
     def text(value: Any) -> bytes:
         return msgspec.json.encode(value, order="sorted")
 
@@ -149,7 +149,7 @@ class Titled(JsonRoom):
         state["title"] = argument["title"]
 
 
-def test_a_room_that_cannot_begin_is_not_opened_and_its_opener_is_told_the_line() -> None:
+def test_failing_init_rejects_the_open_and_reports_the_source_line() -> None:
     BEHAVIOURS["titled"] = JsonBehaviour(Titled())
     world = World(3)
     world.until(world.agreed, 5, "a ring")
@@ -180,7 +180,7 @@ class Clumsy(JsonRoom):
         raise ZeroDivisionError
 
 
-def test_a_method_that_raises_has_changed_nothing_and_is_told_by_its_line() -> None:
+def test_failing_callback_changes_nothing_and_reports_the_source_line() -> None:
     rooms = JsonBehaviour(Clumsy())
     after = rooms.handle_call(b"{}", b"1", MOMENT)
     assert (after.state, after.reply, after.publish) == (b'{"calls":1}', b"1", (b'{"calls":1}',))
@@ -214,19 +214,17 @@ class Keeps(JsonRoom):
         ("reply", "reply .* 7"),
     ],
 )
-def test_what_json_cannot_hold_is_refused_before_the_next_message_finds_it_changed(
-    message: str, said: str
-) -> None:
+def test_state_that_json_cannot_represent_is_rejected_immediately(message: str, said: str) -> None:
     with pytest.raises(CrashError, match=f"^TypeError: .*{said}"):
         JsonBehaviour(Keeps()).handle_call(b"{}", msgspec.json.encode(message), MOMENT)
 
 
-def test_a_tuple_may_be_kept() -> None:
+def test_tuple_in_the_state_is_accepted() -> None:
     after = JsonBehaviour(Keeps()).handle_call(b"{}", b'"tuple"', MOMENT)
     assert after.state == b'{"best":[[1,2]]}'
 
 
-def test_a_misspelt_method_is_told_and_is_no_crash() -> None:
+def test_misspelt_callback_is_reported_without_a_crash() -> None:
     class Misspelt(JsonRoom):
         name = "misspelt"
 
@@ -239,7 +237,7 @@ def test_a_merge_that_raises_loses_neither_side() -> None:
 
 
 @pytest.mark.parametrize(("code", "kind", "datum"), INVALID_ROOM_FILES)
-def test_a_file_that_will_not_do_is_told_in_one_sentence(
+def test_invalid_room_file_is_reported_in_one_line(
     tmp_path: Path, code: bytes | None, kind: str, datum: str
 ) -> None:
     file = tmp_path / "rooms.py"
@@ -252,7 +250,7 @@ def test_a_file_that_will_not_do_is_told_in_one_sentence(
     assert list(BEHAVIOURS) == ["quiz"]
 
 
-def test_a_file_saved_by_windows_is_read(tmp_path: Path) -> None:
+def test_room_file_with_bom_and_crlf_is_loaded(tmp_path: Path) -> None:
     file = tmp_path / "rooms.py"
     code = "import cluster.rooms.json_room as j\r\nclass A(j.JsonRoom):\r\n    name = 'a'\r\n"
     file.write_bytes(code.encode("utf-8-sig"))
@@ -260,15 +258,13 @@ def test_a_file_saved_by_windows_is_read(tmp_path: Path) -> None:
     assert list(BEHAVIOURS) == ["quiz", "a"]
 
 
-def test_what_rooms_print_is_logged_line_by_line(caplog: pytest.LogCaptureFixture) -> None:
+def test_room_output_is_logged_line_by_line(caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level("INFO", "masterless"):
         print("one", 2, "\nand", end=" three\nfou", file=LoggedOutput())
     assert [line.partition(": ")[2] for line in caplog.messages] == ["one 2 ", "and three"]
 
 
-def test_a_crash_that_no_caller_hears_of_is_logged(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_crash_without_a_caller_is_logged(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     file = tmp_path / "late.py"
     file.write_text("""from cluster.rooms.json_room import JsonRoom
 class Late(JsonRoom):
@@ -287,7 +283,7 @@ class Late(JsonRoom):
     assert re.search(r"late .* KeyError: 'x' .* 6 .*late\.py", merge)
 
 
-def test_a_message_that_is_no_json_is_refused(tmp_path: Path) -> None:
+def test_message_that_is_not_json_is_rejected(tmp_path: Path) -> None:
     show = party(tmp_path)
     sent = request("party", {})
     answer = show.world.call("n1", RoomRequest("party", "call", b"{", again=sent.again), 8)

@@ -1,5 +1,7 @@
-"""What must be seen of the five architectures: on a few seeds here, a hundred where there is time, and
-a thousand by `python -m tests.bench.architectures`."""
+"""Tests of the expected behaviour of the five architectures on a sample of seeds.
+
+`python -m tests.bench.architectures` runs a thousand seeds.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ from cluster.experiments.compare_record import ArchitectureResult
 
 
 def held(bar: Expectation, seeds: range) -> None:
-    """The bar is met by these seeds; what each falls short of is printed."""
+    """Assert that the seeds meet the expectation, and print each shortfall."""
     short: dict[int, list[str]] = {}
     for seed in seeds:
         row = play(expectation_order(bar, seed))
@@ -44,17 +46,17 @@ def test_an_expectation_is_met_on_many_seeds(bar: Expectation) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bar", KEPT_PROMISES, ids=lambda bar: bar.name)
-def test_what_is_promised_is_kept_whatever_is_done(bar: Expectation) -> None:
+def test_guarantees_hold_under_any_fault_schedule(bar: Expectation) -> None:
     held(bar, range(1, 2))
 
 
-def test_the_worlds_of_an_expectation_differ() -> None:
+def test_seeds_of_an_expectation_vary_the_load_and_duration() -> None:
     orders = [expectation_order(EXPECTATIONS[1], seed) for seed in range(1, 13)]
     assert len({each.load for each in orders}) == len(orders)
     assert len({each.lasting_us for each in orders}) == len(orders)
 
 
-# --- one register or not -------------------------------------------------------------------------
+# --- linearizability -----------------------------------------------------------------------------
 
 
 @cache
@@ -67,20 +69,17 @@ def split(architecture: str, seed: int) -> ArchitectureResult:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
-def test_majority_is_one_register_although_its_clients_write_at_once(seed: int) -> None:
+def test_majority_is_linearizable_with_concurrent_writers(seed: int) -> None:
     found = split("majority", seed)
     assert found.single.answer == "yes"
     assert found.single.operations > 50
-    assert found.commit_terms >= 2  # the split took its master away
+    assert found.commit_terms >= 2  # the partition deposed the master
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("seed", "name"), [(1, "two values at once"), (10, "stale read")])
-def test_masterless_is_no_register_under_a_split_and_the_anomaly_has_a_name(
-    seed: int, name: str
-) -> None:
-    """Sloppy quorums on both sides: what one side acknowledged the other does not show, and after
-    the heal both are there."""
+def test_masterless_is_not_linearizable_during_a_partition(seed: int, name: str) -> None:
+    """With sloppy quorums, each side misses the other's writes until the partition heals."""
     found = split("masterless", seed)
     assert found.single.answer == "no"
     assert found.single.anomaly == name
@@ -90,14 +89,14 @@ def test_masterless_is_no_register_under_a_split_and_the_anomaly_has_a_name(
 
 
 @pytest.mark.slow
-def test_masterless_is_one_register_while_nothing_is_cut() -> None:
-    """So the anomaly above is the split's, not the clients': their writers take turns."""
+def test_masterless_is_linearizable_without_a_partition() -> None:
+    """This control shows that the partition causes the anomaly, because writers take turns."""
     row = play(ComparisonOrder("kill-one", 1, "masterless"))
     assert row.single.answer == "yes"
     assert row.single.operations > 100
 
 
-def test_failover_tells_that_it_threw_away_what_it_had_acknowledged() -> None:
+def test_failover_reports_the_acknowledged_writes_that_it_discarded() -> None:
     found = split("failover", 2)
     assert found.measures.lost_count > 0
     assert found.measures.dual_master_us > 0

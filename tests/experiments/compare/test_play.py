@@ -1,4 +1,4 @@
-"""The lesson of each architecture and schedule, on one seed, with its figures."""
+"""Tests of the result of each architecture under each fault schedule, on one seed."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def row(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["single", "primary"])
-def test_after_its_master_died_nothing_is_answered_although_four_nodes_live(
+def test_cluster_is_unavailable_while_its_only_master_is_dead(
     architecture: ArchitectureName,
 ) -> None:
     found = row("kill-master", architecture)
@@ -33,13 +33,13 @@ def test_after_its_master_died_nothing_is_answered_although_four_nodes_live(
     alive = {each.node for each in found.asked if each.tried > 10}
     assert alive == {"n2", "n3", "n4", "n5"}
     assert found.measures.longest_outage.us > 8_000_000
-    assert found.strip[-1].share == 1.0  # somebody started it again
+    assert found.strip[-1].share == 1.0  # the master was restarted
     assert [reign.node for reign in found.reigns] == ["n1", "n1"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("schedule", ["kill-one", "kill-master"])
-def test_masterless_answers_everything_while_one_node_is_dead(schedule: ScheduleName) -> None:
+def test_masterless_stays_available_while_one_node_is_dead(schedule: ScheduleName) -> None:
     found = row(schedule, "masterless")
     assert found.during.share is not None
     assert found.during.share > 0.97
@@ -47,7 +47,7 @@ def test_masterless_answers_everything_while_one_node_is_dead(schedule: Schedule
     assert found.settled_us is not None
 
 
-def test_masterless_takes_writes_on_both_sides_of_a_split_and_keeps_them_all() -> None:
+def test_masterless_accepts_and_keeps_writes_on_both_sides_of_a_partition() -> None:
     found = row("split-2-3", "masterless")
     written = {each.node for each in found.asked if each.written > 5}
     assert written == {"n1", "n2", "n3", "n4", "n5"}
@@ -57,22 +57,22 @@ def test_masterless_takes_writes_on_both_sides_of_a_split_and_keeps_them_all() -
 
 
 @pytest.mark.slow
-def test_a_newcomer_moves_most_places_under_modulo_and_few_on_the_ring() -> None:
+def test_join_moves_most_replicas_under_modulo_hashing_and_few_on_the_ring() -> None:
     modulo, ring = row("grow-5-to-6", "primary"), row("grow-5-to-6", "masterless")
-    assert 0.7 < modulo.moved_share < 0.9  # four workers become five: four in five
+    assert 0.7 < modulo.moved_share < 0.9  # going from four to five workers moves 80%
     assert 1 / 6 <= ring.moved_share < 0.25
     assert row("grow-5-to-6", "single").moved.places_moved == 0
     assert modulo.measures.lost_count == ring.measures.lost_count == 0
 
 
 @pytest.mark.slow
-def test_a_worker_that_dies_and_returns_moves_everything_twice_under_modulo() -> None:
+def test_worker_restart_moves_keys_twice_under_modulo_hashing() -> None:
     assert row("kill-one", "primary").moved_share > 1
     assert row("kill-one", "masterless").moved_share == 0
 
 
 @pytest.mark.slow
-def test_equal_arguments_give_equal_rows_wherever_they_are_played() -> None:
+def test_results_are_equal_in_process_and_in_workers() -> None:
     names: tuple[ArchitectureName, ...] = ("single", "masterless")
     here = compare("pause-master", SEED, names)
     heard: list[tuple[int, int]] = []
@@ -88,7 +88,7 @@ def test_equal_arguments_give_equal_rows_wherever_they_are_played() -> None:
 
 
 @pytest.mark.slow
-def test_all_architectures_are_asked_the_same_until_they_answer_otherwise() -> None:
+def test_all_architectures_get_the_same_requests_before_the_fault() -> None:
     first, second = compare("kill-master", SEED, ("single", "masterless")).rows
     calm = slice(0, 10)
     assert [b.tried for b in first.strip[calm]] == [b.tried for b in second.strip[calm]]

@@ -1,4 +1,4 @@
-"""The named schedules: the same for every architecture, and different for different seeds."""
+"""Tests of the named fault schedules, which depend on the seed but not on the architecture."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from cluster.sim.world import RandomStreams
 
 @pytest.mark.parametrize("name", SCHEDULES)
 @pytest.mark.parametrize("seed", range(20))
-def test_a_schedule_begins_and_ends_calm_and_has_a_mark_for_everything(
+def test_schedule_starts_and_ends_without_faults_and_marks_every_episode(
     name: str, seed: int
 ) -> None:
     found = plan(name, seed)
@@ -41,7 +41,7 @@ def test_a_schedule_begins_and_ends_calm_and_has_a_mark_for_everything(
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_in_a_churn_one_thing_happens_at_a_time_and_the_witness_is_left_alone(seed: int) -> None:
+def test_churn_episodes_do_not_overlap_or_affect_the_witness(seed: int) -> None:
     found = plan("churn", seed)
     passing = [e for e in found.episodes if e.kind != "join"]
     for earlier, later in pairwise(passing):
@@ -51,13 +51,13 @@ def test_in_a_churn_one_thing_happens_at_a_time_and_the_witness_is_left_alone(se
     assert len(found.episodes) == 6
 
 
-def test_seeds_move_the_moments_and_choose_who_is_hurt() -> None:
+def test_seed_determines_the_fault_time_and_the_target() -> None:
     kills = [plan("kill-one", seed).episodes[0] for seed in range(20)]
     assert {kill.subject for kill in kills} == set(FOUNDERS[1:])
     assert len({kill.at for kill in kills}) > 15
 
 
-def test_another_master_takes_the_part_of_n1_and_n1_takes_its() -> None:
+def test_schedule_swaps_n1_with_the_actual_master() -> None:
     cut = plan("split-2-3", 1)
     assert with_master(cut, NodeId("n1")) == with_master(cut, NOBODY) == cut
     other = with_master(cut, NodeId("n5"))
@@ -68,12 +68,12 @@ def test_another_master_takes_the_part_of_n1_and_n1_takes_its() -> None:
     assert second.marks[0].text == "n2 n1 | n3 n4 n5"
 
 
-def test_a_schedule_too_short_to_show_anything_is_refused() -> None:
+def test_too_short_schedule_is_rejected() -> None:
     with pytest.raises(ValueError, match=r"\b14\b"):
         plan("kill-one", 1, 5 * SECOND)
 
 
-def test_wishes_come_at_their_rate_half_of_them_for_few_keys_read_only() -> None:
+def test_planned_requests_match_the_rate_and_the_hot_key_share() -> None:
     load = Load()
     found = planned_requests(RandomStreams(7).stream("wishes"), load, 100 * SECOND)
     assert abs(len(found) / 100 - load.requests_per_s) < 2

@@ -1,4 +1,4 @@
-"""Causal order is kept whatever order broadcasts arrive in, and nothing waits without a bound."""
+"""Tests of causal delivery under any arrival order, with bounded buffers."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ READER = PeerId("reader")
 def history(
     turns: list[tuple[int, int]],
 ) -> tuple[list[BroadcastMessage], dict[Dot, frozenset[Dot]]]:
-    """Letters, and for each *all* broadcasts before it, kept by the test's own brute bookkeeping.
+    """Return broadcasts and, for each, the full set of its causal predecessors.
 
-    A deed (a, k): author a first takes the k-th broadcast written so far (or nothing), then writes.
+    In a step (a, k), author a first receives the k-th broadcast so far, if any, and then writes.
     """
     orders = {name: CausalOrder(name, CausalConfig()) for name in AUTHORS}
     seen: dict[PeerId, set[Dot]] = {name: set() for name in AUTHORS}
@@ -27,7 +27,7 @@ def history(
         name = AUTHORS[who % len(AUTHORS)]
         if broadcasts:
             wanted = broadcasts[which % len(broadcasts)]
-            for broadcast in broadcasts:  # with all it depends on, as causal order brings them
+            for broadcast in broadcasts:  # with its dependencies, as in causal delivery
                 if broadcast.dot == wanted.dot or broadcast.dot in before[wanted.dot]:
                     orders[name].take(broadcast)
                     seen[name].add(broadcast.dot)
@@ -44,7 +44,7 @@ turns = st.lists(st.tuples(st.integers(0, 3), st.integers(0, 99)), min_size=1, m
 
 
 @given(turns, st.data())
-def test_no_reordering_and_no_repetition_breaks_causal_order(
+def test_causal_order_survives_reordering_and_duplication(
     deeds_: list[tuple[int, int]], data: st.DataObject
 ) -> None:
     broadcasts, before = history(deeds_)
@@ -62,7 +62,7 @@ def test_no_reordering_and_no_repetition_breaks_causal_order(
 
 
 @given(turns)
-def test_a_letter_names_only_what_no_other_it_names_depends_on(
+def test_broadcast_lists_only_its_direct_dependencies(
     deeds_: list[tuple[int, int]],
 ) -> None:
     broadcasts, before = history(deeds_)
@@ -73,7 +73,7 @@ def test_a_letter_names_only_what_no_other_it_names_depends_on(
         assert reached == before[broadcast.dot]
 
 
-def test_an_answer_waits_for_its_question() -> None:
+def test_reply_is_held_until_its_question_is_delivered() -> None:
     asker, answerer = (CausalOrder(name, CausalConfig()) for name in AUTHORS[:2])
     question = asker.write(Dot(AUTHORS[0], 1), b"why?")
     assert question is not None
@@ -87,7 +87,7 @@ def test_an_answer_waits_for_its_question() -> None:
     assert reader.take(answer) == "known"
 
 
-def test_letters_that_do_not_depend_on_each_other_do_not_wait() -> None:
+def test_independent_broadcasts_are_delivered_immediately() -> None:
     reader = CausalOrder(READER, CausalConfig())
     broadcasts = [BroadcastMessage(Dot(name, 1)) for name in AUTHORS]
     assert [reader.take(broadcast) for broadcast in broadcasts] == [
@@ -95,7 +95,7 @@ def test_letters_that_do_not_depend_on_each_other_do_not_wait() -> None:
     ]
 
 
-def test_what_waits_is_bounded_and_what_was_refused_can_come_again() -> None:
+def test_buffer_is_bounded_and_a_rejected_broadcast_can_be_resent() -> None:
     reader = CausalOrder(READER, CausalConfig(waiting_max=2))
     broadcasts = [BroadcastMessage(Dot(AUTHORS[0], number)) for number in range(1, 5)]
     assert [reader.take(broadcast) for broadcast in reversed(broadcasts[1:])] == [[], [], "full"]
@@ -104,7 +104,7 @@ def test_what_waits_is_bounded_and_what_was_refused_can_come_again() -> None:
     assert reader.take(broadcasts[1]) == broadcasts[1:]
 
 
-def test_authors_and_what_one_letter_names_are_bounded() -> None:
+def test_numbers_of_authors_and_dependencies_are_bounded() -> None:
     reader = CausalOrder(READER, CausalConfig(authors_max=1, after_max=1))
     reader.take(BroadcastMessage(Dot(AUTHORS[0], 1)))
     assert reader.take(BroadcastMessage(Dot(AUTHORS[1], 1))) == "stranger"
@@ -116,7 +116,7 @@ def test_authors_and_what_one_letter_names_are_bounded() -> None:
     assert writer.write(Dot(AUTHORS[3], 1), b"") is None
 
 
-def test_who_comes_later_is_told_what_was_before() -> None:
+def test_late_joiner_starts_from_the_given_version_vector() -> None:
     reader = CausalOrder(READER, CausalConfig(), {AUTHORS[0]: 6})
     broadcast = BroadcastMessage(Dot(AUTHORS[0], 7))
     assert reader.take(broadcast) == [broadcast]

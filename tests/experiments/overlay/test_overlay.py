@@ -1,4 +1,4 @@
-"""A world of peers: symmetric and in one piece, whatever is killed; every seed the same again."""
+"""Tests of the simulated overlay: symmetry, connectivity after failures and determinism."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def wave(world: OverlayWorld, author: PeerId, us: int = 4 * SECOND) -> Broadcast
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_views_are_symmetric_and_in_one_piece_also_after_three_in_ten_have_died(seed: int) -> None:
+def test_overlay_stays_symmetric_and_connected_after_30_percent_of_peers_die(seed: int) -> None:
     print("seed", seed)
     world = grown(seed)
     assert (world.count_one_sided_links(), world.count_components()) == (0, 1)
@@ -56,7 +56,7 @@ def test_views_are_symmetric_and_in_one_piece_also_after_three_in_ten_have_died(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
-def test_a_letter_sent_as_they_die_reaches_all_who_live(seed: int) -> None:
+def test_broadcast_during_a_mass_failure_reaches_all_survivors(seed: int) -> None:
     print("seed", seed)
     world = grown(seed)
     author = PeerId("p0000")
@@ -75,7 +75,7 @@ def test_a_letter_sent_as_they_die_reaches_all_who_live(seed: int) -> None:
 
 
 @pytest.mark.slow
-def test_dead_names_are_crowded_out_of_the_reserves() -> None:
+def test_dead_peers_are_gradually_evicted_from_passive_views() -> None:
     world = grown(3)
     world.kill(list(world.peers)[10:46])
 
@@ -89,7 +89,7 @@ def test_dead_names_are_crowded_out_of_the_reserves() -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_tree_forms_at_the_first_letter_and_serves_every_author(seed: int) -> None:
+def test_first_broadcast_builds_a_tree_that_serves_every_author(seed: int) -> None:
     world = grown(seed)
     first = wave(world, PeerId("p0000"))
     assert len(first.again) > first.deliveries
@@ -102,7 +102,7 @@ def test_a_tree_forms_at_the_first_letter_and_serves_every_author(seed: int) -> 
 
 
 @pytest.mark.slow
-def test_order_is_broken_only_where_letters_may_overtake_and_nothing_restores_it() -> None:
+def test_order_is_violated_only_with_jitter_and_without_causal_delivery() -> None:
     early: dict[tuple[bool, bool], int] = {}
     for jitter in (False, True):
         for ordered in (False, True):
@@ -115,20 +115,20 @@ def test_order_is_broken_only_where_letters_may_overtake_and_nothing_restores_it
             assert readings.waiting_most <= CausalConfig().waiting_max
             assert (readings.unread, readings.refused) == (0, 0)
             early[jitter, ordered] = readings.too_early
-    # One connection a link and a tree that does not change: order comes for nothing.
+    # FIFO links and a stable tree preserve the order without causal delivery.
     assert early.pop((True, False)) > 0
     assert set(early.values()) == {0}
 
 
 @pytest.mark.slow
-def test_equal_seeds_film_equal_waves_and_others_do_not() -> None:
+def test_broadcast_traces_are_determined_by_the_seed() -> None:
     first, again, other = (broadcast_traces(seed, 60) for seed in (1, 1, 2))
     assert first == again
     assert first != other
     assert [wave.title for wave in first] == [wave.title for wave in other]
 
 
-def test_a_wave_counts_what_it_shows() -> None:
+def test_broadcast_trace_has_consistent_counts() -> None:
     flood, calm, disaster, after = broadcast_traces(4, 60)
     assert calm.reached_by(NEVER) == 0
     assert calm.reached_by(0) == 1
@@ -141,11 +141,11 @@ def test_a_wave_counts_what_it_shows() -> None:
     assert all(hops[peer] == hops[calm.parent[peer]] + 1 for peer in range(60) if hops[peer])
 
 
-def test_depths_end_where_parents_go_round() -> None:
+def test_depth_calculation_terminates_on_a_parent_cycle() -> None:
     assert depths((NOBODY, 0, 1, 4, 3), 0) == (0, 1, 2, NEVER, NEVER)
 
 
-def test_nobody_learns_of_a_death_before_a_broken_connection_can_say_so() -> None:
+def test_death_is_not_detected_before_the_connection_breaks() -> None:
     world = grown(2)
     victim = PeerId("p0050")
     neighbours = list(world.peers[victim].view.active)

@@ -1,4 +1,4 @@
-"""Plumtree's laws: duplicates prune, gaps graft, and everything kept has a bound."""
+"""Tests of Plumtree: duplicates prune links, gaps graft them, and all state is bounded."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def tree(*neighbours: PeerId, config: TreeConfig = CONFIG) -> Plumtree:
     return made
 
 
-def test_a_letter_is_handed_over_pushed_on_and_announced_later() -> None:
+def test_broadcast_is_delivered_pushed_eagerly_and_announced_lazily() -> None:
     mine = tree(A, B, C)
     effects = mine.hear(EagerPush(FIRST, 3), A, 5)
     assert effects == [
@@ -71,7 +71,7 @@ def test_a_duplicate_prunes_its_link_at_both_ends() -> None:
     assert (list(other.eager), list(other.lazy)) == ([A], [B])
 
 
-def test_lazy_links_are_told_what_was_had_but_not_by_whom_they_gave_it() -> None:
+def test_broadcast_is_announced_on_lazy_links_except_to_its_senders() -> None:
     mine = tree(A, B)
     mine.hear(Prune(), B, 0)
     mine.hear(EagerPush(FIRST, 1), A, 0)
@@ -82,8 +82,8 @@ def test_lazy_links_are_told_what_was_had_but_not_by_whom_they_gave_it() -> None
     assert given.wake(LAZY, CONFIG.lazy_period_us) == []
 
 
-def test_a_link_that_becomes_eager_before_the_announcement_is_told_what_it_was_not_pushed() -> None:
-    """Seed 2 of pair 15: told to whoever was lazy in the end, one broadcast was lost in 25,200."""
+def test_link_grafted_before_the_announcement_still_receives_it() -> None:
+    """The peer missed the eager push, so it would lose the broadcast without the announcement."""
     mine = tree(A, B)
     mine.hear(Prune(), B, 0)
     mine.hear(EagerPush(FIRST, 1), A, 1)
@@ -92,7 +92,7 @@ def test_a_link_that_becomes_eager_before_the_announcement_is_told_what_it_was_n
     assert mine.wake(LAZY, 1 + CONFIG.lazy_period_us) == [SendToPeer(B, IHave((FIRST.dot,)))]
 
 
-def test_what_was_announced_and_does_not_come_is_asked_of_one_announcer_after_another() -> None:
+def test_missing_broadcast_is_requested_from_each_announcer_in_turn() -> None:
     mine = tree(A, B, C)
     mine.hear(Prune(), B, 0)
     dot = FIRST.dot
@@ -104,11 +104,11 @@ def test_what_was_announced_and_does_not_come_is_asked_of_one_announcer_after_an
     assert B in mine.eager
     assert mine.wake((MISSING, dot), again.at)[0] == SendToPeer(C, Graft(dot))
     assert mine.wake((MISSING, dot), again.at * 2) == []
-    # Once nobody is left to ask, a new announcement begins a new wait.
+    # After all announcers were tried, a new announcement restarts the timer.
     assert mine.hear(IHave((dot,)), C, again.at * 3) != []
 
 
-def test_what_came_in_time_is_not_asked_for() -> None:
+def test_broadcast_that_arrives_in_time_is_not_requested() -> None:
     mine = tree(A, B)
     mine.hear(IHave((FIRST.dot,)), B, 0)
     mine.hear(EagerPush(FIRST, 1), A, 1)
@@ -116,7 +116,7 @@ def test_what_came_in_time_is_not_asked_for() -> None:
     assert mine.hear(IHave((FIRST.dot,)), B, CONFIG.graft_after_us) == []
 
 
-def test_a_graft_makes_the_link_eager_and_brings_the_letter() -> None:
+def test_graft_makes_the_link_eager_and_resends_the_broadcast() -> None:
     mine = tree(A, B)
     mine.hear(Prune(), B, 0)
     mine.hear(EagerPush(FIRST, 2), A, 0)
@@ -124,13 +124,13 @@ def test_a_graft_makes_the_link_eager_and_brings_the_letter() -> None:
     assert B in mine.eager
 
 
-def test_a_new_neighbour_is_told_what_was_had_lately() -> None:
+def test_recent_broadcasts_are_announced_to_a_new_neighbour() -> None:
     mine = tree(A)
     mine.hear(EagerPush(FIRST, 1), A, 0)
     assert mine.linked(B, 1) == [SendToPeer(B, IHave((FIRST.dot,)))]
 
 
-def test_nobody_is_expected_of_who_is_no_neighbour_any_more() -> None:
+def test_missing_broadcast_is_not_requested_from_a_former_neighbour() -> None:
     mine = tree(A, B)
     mine.hear(IHave((FIRST.dot,)), B, 0)
     mine.unlinked(B)
@@ -138,7 +138,7 @@ def test_nobody_is_expected_of_who_is_no_neighbour_any_more() -> None:
     assert list(mine.eager) == [A]
 
 
-def test_everything_kept_is_bounded() -> None:
+def test_all_retained_state_is_bounded() -> None:
     config = TreeConfig(kept_max=3, seen_max=5, missing_max=2, announced_max=4)
     mine = tree(A, B, config=config)
     for number in range(1, 30):
@@ -150,7 +150,7 @@ def test_everything_kept_is_bounded() -> None:
     assert len(waits) == 2
 
 
-def test_flooding_sends_on_once_and_only_what_is_new() -> None:
+def test_flooding_forwards_each_broadcast_once() -> None:
     flood = Flooding(ME, CONFIG)
     effects = flood.hear(FloodCopy(FIRST, 1), A, [A, B, C])
     assert effects == [
@@ -175,5 +175,5 @@ def test_flooding_sends_on_once_and_only_what_is_new() -> None:
         AcceptLink(4),
     ],
 )
-def test_what_peers_say_survives_the_wire(message: OverlayMessage) -> None:
+def test_overlay_messages_round_trip_through_the_codec(message: OverlayMessage) -> None:
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(message), type=OverlayMessage) == message

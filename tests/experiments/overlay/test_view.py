@@ -1,4 +1,4 @@
-"""HyParView's laws: links known at both ends, bounds kept, the dead replaced from the reserve."""
+"""Tests of HyParView: symmetric links, bounded views and replacement of dead peers."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def told(effects: list[object]) -> list[tuple[PeerId, object]]:
         st.tuples(st.integers(0, 11), st.sampled_from(["talk", "shuffle", "promote", "kill"]))
     ),
 )
-def test_when_nothing_is_on_its_way_every_link_is_known_at_both_ends(
+def test_links_are_symmetric_when_no_messages_are_in_flight(
     seed: int, count: int, acts: list[tuple[int, str]]
 ) -> None:
     table = Table(count, SMALL, Random(seed))
@@ -87,7 +87,7 @@ def test_a_join_is_always_accepted_and_announced_to_the_others() -> None:
     assert D in view.active
 
 
-def test_a_full_view_lets_one_go_for_who_insists_and_refuses_who_does_not() -> None:
+def test_full_view_accepts_only_high_priority_requests_and_evicts_a_peer() -> None:
     view = linked(alone(), B, C, D)
     assert told([*view.hear(RequestLink(4, must=False), E, 0)]) == [(E, RefuseLink(4))]
     effects = view.hear(RequestLink(5, must=True), E, 0)
@@ -97,7 +97,7 @@ def test_a_full_view_lets_one_go_for_who_insists_and_refuses_who_does_not() -> N
     assert gone in view.passive
 
 
-def test_a_dead_neighbour_is_replaced_from_the_reserve_at_once() -> None:
+def test_dead_neighbour_is_replaced_from_the_passive_view_immediately() -> None:
     view = linked(alone(), B, C)
     view.hear(Shuffle(D, 0, (D, E)), B, 0)
     assert sorted(view.passive) == [D, E]
@@ -109,13 +109,13 @@ def test_a_dead_neighbour_is_replaced_from_the_reserve_at_once() -> None:
     ]
 
 
-def test_only_who_has_nobody_insists() -> None:
+def test_only_a_peer_without_neighbours_sends_a_high_priority_request() -> None:
     view = linked(alone(), B)
     view.hear(Shuffle(D, 0, (D,)), B, 0)
     assert told([*view.lost(B, 1)]) == [(D, RequestLink(1, must=True))]
 
 
-def test_who_lost_everybody_joins_again_through_its_contacts_and_not_without_end() -> None:
+def test_isolated_peer_rejoins_through_its_contacts_at_a_limited_rate() -> None:
     view = PartialView(A, SMALL, Random(1))
     view.start((B, C), 0)
     assert told([*view.lost(B, 1)]) == []
@@ -124,14 +124,14 @@ def test_who_lost_everybody_joins_again_through_its_contacts_and_not_without_end
     assert isinstance(message, JoinOverlay)
 
 
-def test_an_acceptance_of_a_request_given_up_is_taken_back() -> None:
+def test_acceptance_of_an_abandoned_request_drops_the_link() -> None:
     view = alone()
     assert told([*view.hear(AcceptLink(9), B, 0)]) == [(B, DropLink())]
     assert B not in view.active
 
 
-def test_an_old_acceptance_does_not_end_the_link_that_a_newer_request_makes() -> None:
-    """A asks B, is linked by B's own request, lets it go, asks again; only then the first answer."""
+def test_stale_acceptance_does_not_drop_the_link_of_a_newer_request() -> None:
+    """A requests B, accepts B's request, drops B and requests again before the first reply arrives."""
     view = alone(ViewConfig(active_max=1, active_min=1))
     linked(view, C)
     view.hear(Shuffle(B, 0, (B,)), C, 0)
@@ -145,7 +145,7 @@ def test_an_old_acceptance_does_not_end_the_link_that_a_newer_request_makes() ->
     assert list(view.active) == [B]
 
 
-def test_a_walk_of_shuffled_names_ends_with_an_exchange_and_bounded_reserves() -> None:
+def test_shuffle_ends_with_a_reply_and_keeps_the_passive_view_bounded() -> None:
     view = linked(alone(), B)
     names = tuple(PeerId(f"x{number}") for number in range(50))
     ((to, reply),) = told([*view.hear(Shuffle(C, 0, names), B, 0)])

@@ -1,6 +1,6 @@
-"""A few views on one table: links in order, nothing else promised. What comes next is drawn by a test.
+"""A test network of partial views with FIFO links, in which the test chooses the next delivery.
 
-A peer that ends says nothing more; what it had said still arrives, and then its connections break.
+A stopped peer sends nothing more. Its queued messages still arrive, and then its connections break.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class Table:
         self.names = [PeerId(f"p{number}") for number in range(count)]
         self.views = {name: PartialView(name, config, rng) for name in self.names}
         self.lines: dict[tuple[PeerId, PeerId], list[ViewMessage | None]] = {}
-        """By sender and receiver. None: the connection breaks."""
+        """Queues by sender and receiver. None marks a broken connection."""
         for number, name in enumerate(self.names):
             self.do(name, self.views[name].start(tuple(self.names[:number][-2:]), self.now))
 
@@ -39,7 +39,7 @@ class Table:
                 self._line(name, other).append(None)
 
     def deliver_one(self) -> bool:
-        """The first message of any line."""
+        """Deliver the first message of a randomly chosen queue."""
         busy = [line for line, queue in self.lines.items() if queue]
         if not busy:
             return False
