@@ -1,15 +1,17 @@
-"""The supervision trees of a node's applications.
+"""Reads the supervision trees of an Erlang node's applications.
 
-A supervisor is linked with its children, and the node itself tells links. So a tree is read from its top, a level at a
-time: how many links there are, and who the first are (`erlang_programs.LINKED`). `supervisor:which_children` was
-rejected: it copies all children, and whoever asks waits while the supervisor starts one.
+A supervisor is linked to its children, and the runtime reports links without involving the
+supervisor. A tree is therefore read from the root, one level at a time, by requesting each
+supervisor's link count and its first links (`programs.LINKED`). `supervisor:which_children` is not
+used, because it copies all children and blocks while the supervisor starts a child.
 
-To tell the links of 100,000 children stops their supervisor for 50 ms, so a supervisor with a large heap is asked how
-many it has (`count_children`, 6 ms), and left alone for a while if it does not answer. Its first children are then
-those that are found among some of the node's processes, by who began them.
+Listing the links of 100,000 children pauses their supervisor for 50 ms. A supervisor with a large
+heap is therefore sent `count_children` first (6 ms), and is skipped for a while if it doesn't
+respond. If it has too many children, some of them are found by sampling the node's processes and
+checking their parents.
 
-OTP does not tell how often a process was restarted. Registered names are followed instead: whoever has another process
-than the last time was restarted, once at least.
+OTP doesn't report restart counts, so this module tracks registered names. If a name belongs to a
+different process than in the previous read, the process was restarted at least once.
 """
 
 from __future__ import annotations
@@ -35,23 +37,29 @@ from tui.engines.erlang.programs import CHILDREN_MAX, LINKED, MASTERS, MET, SAMP
 APPLICATIONS_MAX: Final = 100
 DEPTH_MAX: Final = 12
 PROCESSES_MAX: Final = 200
-"""Told of one application: the upper levels first."""
+"""Maximum number of processes reported per application. Upper levels take priority."""
 ALL_MAX: Final = 500
-"""Told of a node: applications that started last, which are the user's, first."""
+"""Maximum number of processes reported per node. The applications that started last take priority,
+because they are usually the user's.
+"""
 SUPERVISORS: Final = ("supervisor", "supervisor_bridge")
-"""Behaviours; Ranch has supervisors of its own kind, in modules whose names end with _sup."""
+"""OTP's supervisor behaviours. Ranch has custom supervisors, which are recognized by module names
+that end in `_sup`.
+"""
 MASTER: Final = "application_master"
 TREE_AT: Final = 1
-"""The level of the tree's top: above it are two processes of OTP for each application."""
+"""Level of an application's root supervisor. OTP runs two processes of its own above it."""
 NAMES_MAX: Final = 2_000
-"""Names whose processes are remembered."""
+"""Maximum number of registered names that are tracked to detect restarts."""
 LARGE_HEAP: Final = 500_000
-"""Words. A supervisor with 10,000 children has about so many; to tell their links takes 0.3 ms."""
+"""Heap size, in words, above which a supervisor's children are counted before its links are read. A
+supervisor with 10,000 children has about this size, and listing its links takes 0.3 ms.
+"""
 WIDE: Final = 10_000
-"""Children whose links are not asked for."""
+"""Number of children above which a supervisor's links are not requested."""
 
 Serve: TypeAlias = "Callable[[RemoteCall], Awaitable[CallAnswer | None]]"
-"""What one server answers; None: it does not."""
+"""A function that calls one server process. It returns None if the server doesn't respond."""
 
 
 class _Process(Struct, frozen=True):
@@ -60,14 +68,14 @@ class _Process(Struct, frozen=True):
     supervises: bool
     queue: int
     heap: int
-    """Words."""
+    """Total heap size, in words."""
 
 
 class _Links(Struct, frozen=True):
     """The children of a supervisor."""
 
     count: int
-    """Below 0: it did not say."""
+    """Number of children. Negative if the supervisor didn't respond."""
     first: list[Pid]
 
 
@@ -79,161 +87,178 @@ class _Tree(Struct):
 
 
 class TreeReader:
-    """Reads the applications of one node, as long as it is connected."""
+    """Reads the applications of one node for the lifetime of one connection."""
 
     def __init__(self, node: str, run: Run, serve: Serve) -> None:
         self._node = node
         self._run = run
         self._serve = serve
-        self._named: dict[str, Pid] = {}
-        """Who had a name when it was last seen."""
+        self._pid_by_name: dict[str, Pid] = {}
+        """The process that each registered name belonged to when it was last seen."""
         self._restarts: dict[str, int] = {}
 
     async def read(self, versions: Mapping[str, str], count: int) -> tuple[RunningApplication, ...]:
-        """All applications that run, with their versions as given; `count` is how many processes there are.
+        """Return the running applications with their supervision trees, or an empty tuple if the
+        node can't report them.
 
-        Empty: the node could not tell.
+        `versions` maps each application to its version, and `count` is the node's process count.
         """
         names = list(versions)[:APPLICATIONS_MAX]
-        (masters,) = await self._told(MASTERS, [*map(Atom, names)], 1)
+        (masters,) = await self._evaluate(MASTERS, [*map(Atom, names)], 1)
         if len(masters) != len(names):
             return ()
-        begun = [each if isinstance(each, Pid) else None for each in masters]
-        tree = await self._levels([each for each in begun if each is not None], count)
-        self._follow(tree.processes)
+        master_pids = [pid if isinstance(pid, Pid) else None for pid in masters]
+        tree = await self._read_levels([pid for pid in master_pids if pid is not None], count)
+        self._track_restarts(tree.processes)
         return tuple(
-            RunningApplication(name, versions[name], tuple(self._rows(tree, master)))
-            for name, master in zip(names, begun, strict=True)
+            RunningApplication(name, versions[name], tuple(self._walk_tree(tree, master)))
+            for name, master in zip(names, master_pids, strict=True)
         )
 
-    async def _told(self, program: Term, given: Term, parts: int) -> list[list[Term]]:
-        """The lists that a program gives; empty ones when it could not be evaluated."""
-        name = "From" if isinstance(given, int) else "Some"
-        match await self._run(program, [(Atom(name), given)]):
-            case ("value", tuple() as answer, _) if len(answer) == parts:
-                return [each if isinstance(each, list) else [] for each in answer]
+    async def _evaluate(self, program: Term, argument: Term, parts: int) -> list[list[Term]]:
+        """Evaluate a program on the node and return its `parts` result lists, which are empty if
+        the evaluation fails.
+        """
+        name = "From" if isinstance(argument, int) else "Some"
+        match await self._run(program, [(Atom(name), argument)]):
+            case ("value", tuple() as response, _) if len(response) == parts:
+                return [part if isinstance(part, list) else [] for part in response]
             case _:
                 return [[] for _ in range(parts)]
 
-    async def _levels(self, masters: list[Pid], count: int) -> _Tree:
-        """Reads the trees below the first processes of applications, level by level."""
+    async def _read_levels(self, masters: list[Pid], count: int) -> _Tree:
+        """Read the supervision trees below the application masters, one level at a time."""
         tree = _Tree()
         level: dict[Pid, Pid | None] = dict.fromkeys(masters)
-        """Supervisors, each with its own."""
-        top = {master: master for master in masters}
-        told = dict.fromkeys(masters, 0)
+        """The supervisors on the current level, each mapped to its parent."""
+        master_of = {master: master for master in masters}
+        reported = dict.fromkeys(masters, 0)
         for depth in range(DEPTH_MAX):
-            links = await self._linked(level, tree.processes, count)
-            below: dict[Pid, Pid | None] = {}
-            for process, found in links.items():
-                kept = [each for each in found.first if each not in top]
-                kept.sort(key=lambda each: (each.serial, each.id))  # as they were started
+            links = await self._read_children(level, tree.processes, count)
+            next_level: dict[Pid, Pid | None] = {}
+            for process, children in links.items():
+                kept = [pid for pid in children.first if pid not in master_of]
+                # Sort the children in the order in which they started.
+                kept.sort(key=lambda pid: (pid.serial, pid.id))
                 if depth >= TREE_AT:
-                    left = min(PROCESSES_MAX - told[top[process]], ALL_MAX - sum(told.values()))
-                    kept = kept[: max(0, left)]
-                    told[top[process]] += len(kept)
-                top.update(dict.fromkeys(kept, top[process]))
-                below.update(dict.fromkeys(kept, process))
-                tree.links[process] = _Links(found.count, kept)
-            if not below:
+                    remaining = min(
+                        PROCESSES_MAX - reported[master_of[process]],
+                        ALL_MAX - sum(reported.values()),
+                    )
+                    kept = kept[: max(0, remaining)]
+                    reported[master_of[process]] += len(kept)
+                master_of.update(dict.fromkeys(kept, master_of[process]))
+                next_level.update(dict.fromkeys(kept, process))
+                tree.links[process] = _Links(children.count, kept)
+            if not next_level:
                 break
-            new = await self._described([*below])
-            tree.processes |= new
-            level = {each: below[each] for each, process in new.items() if process.supervises}
+            described = await self._describe_processes([*next_level])
+            tree.processes |= described
+            level = {
+                pid: next_level[pid] for pid, process in described.items() if process.supervises
+            }
         return tree
 
-    async def _linked(
+    async def _read_children(
         self, level: Mapping[Pid, Pid | None], known: Mapping[Pid, _Process], count: int
     ) -> dict[Pid, _Links]:
-        """The processes that each of these supervises; beside each its own supervisor, linked with it too."""
+        """Return the children of each supervisor in `level`, which maps each supervisor to its
+        parent.
+        """
         wide: dict[Pid, _Links] = {}
         for process in level:
             if process in known and known[process].heap > LARGE_HEAP:
-                active = _active(await self._serve(count_children_of(process)))
+                active = _active_count(await self._serve(count_children_of(process)))
                 if not 0 <= active <= WIDE:
                     wide[process] = _Links(active, [])
         if wide:
-            some, parents = await self._told(SAMPLED, max(1, count // 2), 2)
-            for process, parent in zip(some, parents, strict=False):
+            sampled, parents = await self._evaluate(SAMPLED, max(1, count // 2), 2)
+            for process, parent in zip(sampled, parents, strict=False):
                 match process, parent:
-                    case Pid(), (_, Pid() as above) if above in wide:
-                        if len(wide[above].first) < CHILDREN_MAX:
-                            wide[above].first.append(process)
+                    case Pid(), (_, Pid() as supervisor) if supervisor in wide:
+                        if len(wide[supervisor].first) < CHILDREN_MAX:
+                            wide[supervisor].first.append(process)
                     case _:
                         pass
-        near = [process for process in level if process not in wide]
-        counts, firsts = await self._told(LINKED, [*near], 2) if near else ([], [])
-        found = {
-            process: self._children(total, first, level[process])
-            for process, total, first in zip(near, counts, firsts, strict=False)
+        narrow = [process for process in level if process not in wide]
+        counts, first_links = await self._evaluate(LINKED, [*narrow], 2) if narrow else ([], [])
+        narrow_links = {
+            process: self._children_from_links(total, first, level[process])
+            for process, total, first in zip(narrow, counts, first_links, strict=False)
         }
-        return {process: links for process in level if (links := (wide | found).get(process))}
-
-    def _children(self, total: Term, first: Term, above: Pid | None) -> _Links:
-        """Of the processes linked with one, those that are neither ports, nor elsewhere, nor above it."""
-        linked = first if isinstance(first, list) else []
-        near = [
-            each
-            for each in linked
-            if isinstance(each, Pid) and each.node == self._node and each != above
-        ]
-        others = max(len(linked) - len(near), above is not None)
-        return _Links(total - others if isinstance(total, int) else len(near), near)
-
-    async def _described(self, some: list[Pid]) -> dict[Pid, _Process]:
-        """Describes those of them that still run."""
-        infos, begun = await self._told(MET, [*some], 2)
         return {
-            process: _process(details(info), first)
-            for process, info, first in zip(some, infos, begun, strict=False)
+            process: links for process in level if (links := (wide | narrow_links).get(process))
+        }
+
+    def _children_from_links(self, total: Term, first: Term, parent: Pid | None) -> _Links:
+        """Return a supervisor's children, which are its links other than ports, remote processes
+        and its parent.
+        """
+        linked = first if isinstance(first, list) else []
+        local_pids = [
+            link
+            for link in linked
+            if isinstance(link, Pid) and link.node == self._node and link != parent
+        ]
+        excluded = max(len(linked) - len(local_pids), parent is not None)
+        return _Links(total - excluded if isinstance(total, int) else len(local_pids), local_pids)
+
+    async def _describe_processes(self, pids: list[Pid]) -> dict[Pid, _Process]:
+        """Return the details of the given processes, omitting those that have exited."""
+        infos, initial_calls = await self._evaluate(MET, [*pids], 2)
+        return {
+            process: _parse_process(details(info), initial_call)
+            for process, info, initial_call in zip(pids, infos, initial_calls, strict=False)
             if isinstance(info, list)
         }
 
-    def _follow(self, processes: Mapping[Pid, _Process]) -> None:
-        """Count whose name another process has by now."""
+    def _track_restarts(self, processes: Mapping[Pid, _Process]) -> None:
+        """Count a restart for each registered name that now belongs to a different process."""
         named = {process.name: pid for pid, process in processes.items() if process.name}
         for name, process in named.items():
-            if self._named.get(name, process) != process:
+            if self._pid_by_name.get(name, process) != process:
                 self._restarts[name] = self._restarts.get(name, 0) + 1
-        before = {name: process for name, process in self._named.items() if name not in named}
-        self._named = dict([*before.items(), *named.items()][-NAMES_MAX:])
-        self._restarts = {n: count for n, count in self._restarts.items() if n in self._named}
+        unseen = {name: process for name, process in self._pid_by_name.items() if name not in named}
+        self._pid_by_name = dict([*unseen.items(), *named.items()][-NAMES_MAX:])
+        self._restarts = {n: count for n, count in self._restarts.items() if n in self._pid_by_name}
 
-    def _rows(self, tree: _Tree, above: Pid | None, depth: int = -1) -> Iterator[SupervisedProcess]:
-        """The processes under one, each followed by its own."""
-        for each in tree.links[above].first if above in tree.links else ():
-            process = tree.processes.get(each)
+    def _walk_tree(
+        self, tree: _Tree, parent: Pid | None, depth: int = -1
+    ) -> Iterator[SupervisedProcess]:
+        """Yield the descendants of `parent` in depth-first order."""
+        for pid in tree.links[parent].first if parent in tree.links else ():
+            process = tree.processes.get(pid)
             if process is None or (depth < 0 and not process.supervises):
                 continue
             if depth >= 0:
                 yield SupervisedProcess(
                     depth=depth,
-                    process=f"<0.{each.id}.{each.serial}>",
+                    process=f"<0.{pid.id}.{pid.serial}>",
                     name=process.name,
                     module=process.module,
                     supervises=process.supervises,
-                    children=tree.links[each].count if each in tree.links else -1,
+                    children=tree.links[pid].count if pid in tree.links else -1,
                     queue=process.queue,
                     restarts=self._restarts.get(process.name, 0),
                 )
-            yield from self._rows(tree, each, depth + 1)
+            yield from self._walk_tree(tree, pid, depth + 1)
 
 
-def _active(answer: CallAnswer | None) -> int:
-    """[{active, how many}, ...]; below 0: no answer."""
-    counts = details(answer) if isinstance(answer, list) else {}
+def _active_count(response: CallAnswer | None) -> int:
+    """Return the number of active children in a `count_children` response, or -1 if it is missing."""
+    counts = details(response) if isinstance(response, list) else {}
     active = counts.get("active")
     return active if isinstance(active, int) else -1
 
 
-def _process(info: Mapping[str, Term], begun: Term) -> _Process:
-    first = began_with(info, begun)
-    code, supervises = function_text(first), False
-    match first:
-        case (Atom() as module, Atom() as called, _) if module in SUPERVISORS:
-            code, supervises = plain_name(called), True
-        case (Atom() as module, Atom() as called, _):
-            code = plain_name(module) if called in ("init", "init_it") else code
+def _parse_process(info: Mapping[str, Term], translated_call: Term) -> _Process:
+    initial_call = began_with(info, translated_call)
+    code, supervises = function_text(initial_call), False
+    match initial_call:
+        case (Atom() as module, Atom() as function, _) if module in SUPERVISORS:
+            code, supervises = plain_name(function), True
+        case (Atom() as module, Atom() as function, _):
+            code = plain_name(module) if function in ("init", "init_it") else code
             supervises = module == MASTER or module.endswith("_sup")
         case _:
             pass

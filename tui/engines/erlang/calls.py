@@ -1,9 +1,9 @@
-"""Calls to an Erlang node: an allow-list of all that is ever asked.
+"""The allow list of remote calls that masterless can send to an Erlang node.
 
-Every function here reads and changes nothing (`erlang:statistics/1` only for what it does not count
-from the last call on). `call_bytes` is the one place where a call is put into bytes, and it refuses what
-is not on the list; `ErlangLink` sends nothing but what comes from it, and ticks. A call goes to `rex`, the
-server that OTP's own `rpc` module asks, which runs each in a process of its own.
+Every listed function is read-only. `erlang:statistics/1` is allowed only for items that don't reset
+a since-last-call counter. `call_bytes` is the only function that encodes a call, and it rejects
+calls that are not on the list. `ErlangLink` sends only these calls and ticks. Calls go to `rex`,
+the server behind OTP's `rpc` module, which runs each call in a separate process.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from tui.engines.erlang.programs import PROGRAMS
 PASS_THROUGH: Final = b"p"
 REG_SEND: Final = 6
 ANYTHING: Final = None
-"""Whatever the arguments: the function changes nothing for any."""
+"""Marks a function that is read-only for all arguments."""
 Arguments = tuple[Term, ...]
 LOCAL_SUPERVISOR_SUFFIX: Final = ".ProcessesSupervisor"
-"""What Horde adds to a supervisor's name for the part that runs on one node."""
+"""Suffix that Horde appends to a supervisor's name to name its node-local supervisor."""
 
 
 class RemoteCall(Struct, frozen=True):
@@ -32,22 +32,24 @@ class RemoteCall(Struct, frozen=True):
 
 
 class NoAnswer:
-    """A question that the node could not answer: no such function, nothing there."""
+    """A placeholder for a call that produced no usable result, for example because the function
+    doesn't exist on the node.
+    """
 
 
 NO_ANSWER: Final = NoAnswer()
 UNREAD: Final = NoAnswer()
-"""It did answer, with a term of a kind that is not known here, or a larger one than is read."""
+"""The result of a call whose response has an unknown term type or exceeds the decoder's limits."""
 CallAnswer: TypeAlias = "Term | NoAnswer"
 
 
 class ForbiddenError(Exception):
-    """A call that is not on the list: a mistake in this program."""
+    """Raised for a call that is not on the allow list. It indicates a bug in masterless."""
 
 
-def _words(*words: str) -> tuple[Arguments, ...]:
-    """Arguments that end with one of these words."""
-    return tuple((Atom(word),) for word in words)
+def _ending_with(*names: str) -> tuple[Arguments, ...]:
+    """Return an allow-list entry that requires the last argument to be one of the given atoms."""
+    return tuple((Atom(name),) for name in names)
 
 
 HORDE_NAMES: Final[Term] = [
@@ -57,7 +59,7 @@ HORDE_NAMES: Final[Term] = [
         [((Atom("$1"), (Atom("node"), Atom("$2"))),)],
     )
 ]
-"""A match specification: of each name of a registry, the name and the node of its process."""
+"""A match specification that returns each name in a Horde registry with the node of its process."""
 LOCAL_PRESENCES: Final[Term] = [
     (
         ((Atom("_"), Atom("$1"), Atom("_")), Atom("_"), Atom("_")),
@@ -65,15 +67,21 @@ LOCAL_PRESENCES: Final[Term] = [
         [Atom("true")],
     )
 ]
-"""A match specification: rows of a tracker's table whose process runs on the node itself."""
+"""A match specification that selects the rows of a tracker's table whose process runs on the local
+node.
+"""
 LOST_TABLE: Final = Atom("global_lost_connections")
 LOST_NODES: Final[Term] = [(((Atom("$1"), Atom("$2")), Atom("_")), [], [Atom("$$")])]
-"""A match specification: of each connection that was lost in the mesh, between whom. `global` keeps that for an
-hour (OTP 25 and later) of what others tell it; shells are not among them."""
+"""A match specification that returns the two nodes of each lost connection. On OTP 25 and later,
+`global` keeps the losses that other nodes report for an hour. Connections to shells are not
+included.
+"""
 MNESIA_STATE: Final = Atom("mnesia_gvar")
 RUNNING_NODES: Final[Term] = [(((Atom("current"), Atom("db_nodes")), Atom("$1")), [], [Atom("$1")])]
-"""A match specification: where Mnesia runs, as one list. `mnesia:system_info(running_db_nodes)` tells the same, but
-has a node where it was just stopped ask all others."""
+"""A match specification that returns the list of nodes that run Mnesia.
+`mnesia:system_info(running_db_nodes)` returns the same list, but it makes a node on which Mnesia
+has just stopped query all other nodes.
+"""
 READ_ELSEWHERE: Final[Term] = [
     (
         ((Atom("$1"), Atom("where_to_read")), Atom("$2")),
@@ -81,7 +89,9 @@ READ_ELSEWHERE: Final[Term] = [
         [((Atom("$1"), Atom("$2")),)],
     )
 ]
-"""A match specification: Mnesia's tables that are read from another node than this; `nowhere`: nor written."""
+"""A match specification that returns the Mnesia tables that are read from another node. The node
+`nowhere` means that the table can be neither read nor written.
+"""
 COPIES: Final[Term] = [
     (((Atom("$1"), Atom(key)), value), [], [((Atom("$1"), Atom(key), value),)])
     for key, value in (
@@ -91,7 +101,7 @@ COPIES: Final[Term] = [
         ("local_content", Atom("true")),
     )
 ]
-"""A match specification: of each of Mnesia's tables, on which nodes its copies are, and of which kind."""
+"""A match specification that returns the locations and kinds of each Mnesia table's replicas."""
 RING_PREFIX: Final = "libring_"
 """Prefix of the registered name and the ETS table of each libring ring."""
 RING_MEMBERS: Final[Term] = [
@@ -100,10 +110,10 @@ RING_MEMBERS: Final[Term] = [
 """A match specification that returns the members of a libring ring without its tokens."""
 ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("erlang", "nodes", 0): ANYTHING,
-    ("erlang", "nodes", 1): _words("known", "connected"),
-    ("erlang", "statistics", 1): _words("run_queue"),
+    ("erlang", "nodes", 1): _ending_with("known", "connected"),
+    ("erlang", "statistics", 1): _ending_with("run_queue"),
     ("erlang", "memory", 0): ANYTHING,
-    ("erlang", "system_info", 1): _words(
+    ("erlang", "system_info", 1): _ending_with(
         "otp_release",
         "version",
         "process_count",
@@ -119,9 +129,9 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("erlang", "registered", 0): ANYTHING,
     ("erlang", "whereis", 1): ANYTHING,
     ("application", "which_applications", 0): ANYTHING,
-    # All that were loaded, started and run, with how they were started.
+    # Lists the loaded, started and running applications, and how each was started.
     ("application", "info", 0): ANYTHING,
-    ("application", "get_key", 2): _words("mod"),
+    ("application", "get_key", 2): _ending_with("mod"),
     ("application", "get_env", 2): (
         (Atom("kernel"), Atom("connect_all")),
         (Atom("kernel"), Atom("net_tickintensity")),
@@ -131,27 +141,28 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ),
     ("code", "get_mode", 0): ANYTHING,
     ("erlang", "module_loaded", 1): ANYTHING,
-    ("init", "get_argument", 1): _words("connect_all", "mnesia"),
+    ("init", "get_argument", 1): _ending_with("connect_all", "mnesia"),
     ("net_kernel", "get_net_ticktime", 0): ANYTHING,
     ("global", "registered_names", 0): ANYTHING,
     ("global", "whereis_name", 1): ANYTHING,
     ("pg", "which_groups", 0): ANYTHING,
     ("pg", "get_members", 1): ANYTHING,
-    ("mnesia", "system_info", 1): _words("db_nodes", "tables"),
-    # Which module's code began a process, from what OTP noted of it then.
+    ("mnesia", "system_info", 1): _ending_with("db_nodes", "tables"),
+    # Returns the function that started a process, as OTP recorded it.
     ("proc_lib", "translate_initial_call", 1): ANYTHING,
-    # Of libcluster's supervisor: topologies and strategies, without their configuration.
+    # For libcluster's supervisor, this lists topologies and strategies without their configuration.
     ("supervisor", "which_children", 1): ANYTHING,
     ("supervisor", "count_children", 1): ANYTHING,
-    # Horde 0.10: a request that gives back a part of the state, and the one supervisor of this node.
+    # In Horde 0.10, the first call returns part of the server's state, and the second queries only
+    # the node-local supervisor.
     ("Elixir.Horde.Cluster", "members", 1): ANYTHING,
     ("Elixir.Horde.ProcessesSupervisor", "count_children", 1): ANYTHING,
-    # The size of a table, and a match specification over it.
+    # These calls return the size of an ETS table and run a match specification on it.
     ("Elixir.Horde.Registry", "count", 1): ANYTHING,
     ("Elixir.Horde.Registry", "select", 2): ((HORDE_NAMES,),),
-    # Swarm 3.4: its table as a list. It is asked when its size is known to be small.
+    # In Swarm 3.4, this returns the whole registry, so it is called only if the table is small.
     ("Elixir.Swarm", "registered", 0): ANYTHING,
-    ("ets", "info", 2): _words("size"),
+    ("ets", "info", 2): _ending_with("size"),
     ("ets", "select_count", 2): ((LOCAL_PRESENCES,),),
     ("ets", "select", 2): (
         (LOST_TABLE, LOST_NODES),
@@ -161,12 +172,14 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
         (RING_MEMBERS,),
     ),
 }
-"""(module, function, arity), and what the arguments have to end with, where that matters."""
+"""The allowed calls. Each (module, function, arity) maps to the permitted trailing arguments, or to
+`ANYTHING`.
+"""
 EVALUATE: Final = ("erl_eval", "expr", 2)
-"""Allowed for `PROGRAMS` alone, which consist of calls that read."""
+"""The evaluator. It is allowed only for `PROGRAMS`, which contain only read-only calls."""
 IS_FILE: Final = ("filelib", "is_regular", 1)
 SCHEMA_FILE: Final = "/schema.DAT"
-"""No other file is asked for."""
+"""Path suffix of Mnesia's schema file, the only file whose existence can be checked."""
 NODES: Final = RemoteCall("erlang", "nodes")
 KNOWN: Final = RemoteCall("erlang", "nodes", (Atom("known"),))
 CONNECTED: Final = RemoteCall("erlang", "nodes", (Atom("connected"),))
@@ -201,12 +214,12 @@ SWARM_NAMES: Final = RemoteCall("Elixir.Swarm", "registered")
 
 
 def system(what: str) -> RemoteCall:
-    """erlang:system_info(what)."""
+    """Return a call to `erlang:system_info/1`."""
     return RemoteCall("erlang", "system_info", (Atom(what),))
 
 
 def in_microseconds(native: int) -> RemoteCall:
-    """A time in the node's own unit, in ours."""
+    """Return a call that converts a time from the node's native unit to microseconds."""
     return RemoteCall("erlang", "convert_time_unit", (native, Atom("native"), Atom("microsecond")))
 
 
@@ -215,7 +228,9 @@ def whereis(name: Atom) -> RemoteCall:
 
 
 def callback_module_of(application: Atom) -> RemoteCall:
-    """{ok, {module, arguments}} of what an application begins with; a library has none."""
+    """Return a call that looks up an application's callback module as `{ok, {Module, Args}}`.
+    Library applications have none.
+    """
     return RemoteCall("application", "get_key", (application, Atom("mod")))
 
 
@@ -224,22 +239,24 @@ def is_loaded(module: Atom) -> RemoteCall:
 
 
 def schema_file(place: str) -> RemoteCall:
-    """Whether Mnesia's schema is in this directory of the node."""
+    """Return a call that checks whether a directory on the node contains Mnesia's schema."""
     return RemoteCall("filelib", "is_regular", ([*map(ord, f"{place}{SCHEMA_FILE}")],))
 
 
 def global_whereis(name: Term) -> RemoteCall:
-    """The process of a name that is registered in the whole cluster."""
+    """Return a call that looks up the process of a globally registered name."""
     return RemoteCall("global", "whereis_name", (name,))
 
 
 def members_of(group: Term) -> RemoteCall:
-    """The processes of a group, on all nodes."""
+    """Return a call that lists the members of a process group on all nodes."""
     return RemoteCall("pg", "get_members", (group,))
 
 
 def initial_call_of(process: Pid) -> RemoteCall:
-    """The initial call of a process, which has to run on the node that is asked."""
+    """Return a call that looks up a process's initial call. The process must run on the called
+    node.
+    """
     return RemoteCall("proc_lib", "translate_initial_call", (process,))
 
 
@@ -248,38 +265,42 @@ def children_of(supervisor: Atom) -> RemoteCall:
 
 
 def count_children_of(supervisor: Pid) -> RemoteCall:
-    """[{kind, how many}, ...] of a supervisor's children."""
+    """Return a call that counts a supervisor's children, as `[{Kind, Count}, ...]`."""
     return RemoteCall("supervisor", "count_children", (supervisor,))
 
 
 def horde_members(horde: Atom) -> RemoteCall:
-    """The members of a registry or supervisor. Its process has to be Horde's."""
+    """Return a call that lists the members of a Horde registry or supervisor. The name must belong
+    to a Horde process.
+    """
     return RemoteCall("Elixir.Horde.Cluster", "members", (horde,))
 
 
 def horde_children(horde: Atom) -> RemoteCall:
-    """The number of a supervisor's children on the node that is asked."""
-    own = Atom(f"{horde[: ATOM_MAX - len(LOCAL_SUPERVISOR_SUFFIX)]}{LOCAL_SUPERVISOR_SUFFIX}")
-    return RemoteCall("Elixir.Horde.ProcessesSupervisor", "count_children", (own,))
+    """Return a call that counts a Horde supervisor's children on the called node."""
+    local_supervisor = Atom(
+        f"{horde[: ATOM_MAX - len(LOCAL_SUPERVISOR_SUFFIX)]}{LOCAL_SUPERVISOR_SUFFIX}"
+    )
+    return RemoteCall("Elixir.Horde.ProcessesSupervisor", "count_children", (local_supervisor,))
 
 
 def horde_count(registry: Atom) -> RemoteCall:
-    """The number of names that a registry knows."""
+    """Return a call that counts the names in a Horde registry."""
     return RemoteCall("Elixir.Horde.Registry", "count", (registry,))
 
 
 def horde_names(registry: Atom) -> RemoteCall:
-    """A registry's names, and where their processes run."""
+    """Return a call that lists the names in a Horde registry and the nodes of their processes."""
     return RemoteCall("Elixir.Horde.Registry", "select", (registry, HORDE_NAMES))
 
 
 def table_size(table: Atom) -> RemoteCall:
-    """The number of a table's rows."""
+    """Return a call that counts the rows of an ETS table."""
     return RemoteCall("ets", "info", (table, Atom("size")))
 
 
 def count_local_presences(table: Atom) -> RemoteCall:
-    """The number of presences in a tracker's shard that belong to processes of the node that is asked."""
+    """Return a call that counts the presences in a tracker shard that belong to the called node."""
     return RemoteCall("ets", "select_count", (table, LOCAL_PRESENCES))
 
 
@@ -292,26 +313,30 @@ LOST: Final = RemoteCall("ets", "select", (LOST_TABLE, LOST_NODES))
 
 
 def program(expression: Term, variables: list[Term]) -> RemoteCall:
-    """One of `PROGRAMS`, with its [{name, value}, ...]."""
+    """Return a call that evaluates one of `PROGRAMS` with the bindings `[{Name, Value}, ...]`."""
     return RemoteCall("erl_eval", "expr", (expression, variables))
 
 
 def is_allowed(question: RemoteCall) -> bool:
-    given = question.arguments
-    key = (question.module, question.function, len(given))
+    arguments = question.arguments
+    key = (question.module, question.function, len(arguments))
     if key == EVALUATE:
-        return given[0] in PROGRAMS
+        return arguments[0] in PROGRAMS
     if key == IS_FILE:
-        end = [*map(ord, SCHEMA_FILE)]
-        return isinstance(given[0], list) and given[0][-len(end) :] == end
+        suffix = [*map(ord, SCHEMA_FILE)]
+        return isinstance(arguments[0], list) and arguments[0][-len(suffix) :] == suffix
     if key not in ALLOWED:
         return False
-    ends = ALLOWED[key]
-    return ends is None or any(given[-len(end) :] == end for end in ends)
+    suffixes = ALLOWED[key]
+    return suffixes is None or any(arguments[-len(suffix) :] == suffix for suffix in suffixes)
 
 
 def call_bytes(question: RemoteCall, myself: Pid, number: ErlangRef) -> bytes:
-    """A question as it goes on the wire, its length before it. Raises ForbiddenError, TermError."""
+    """Encode a call as a length-prefixed distribution message.
+
+    Raises ForbiddenError if the call is not on the allow list, and TermError if it can't be
+    encoded.
+    """
     if not is_allowed(question):
         raise ForbiddenError(f"{question.module}:{question.function} is nothing that a reader asks")
     call = (

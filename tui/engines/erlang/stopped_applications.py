@@ -1,14 +1,18 @@
-"""Finds applications that were started on a node and do not run any more, and whether it keeps a Mnesia schema.
+"""Finds applications that have stopped on a node, and checks whether the node has a Mnesia schema
+on disk.
 
-OTP forgets that an application was started only when somebody stops it. So one whose supervisor gave up, and that ran
-as `temporary`, still stands among the started ones and not among those that run: one look is enough.
+OTP removes an application from its list of started applications only after an explicit stop. A
+`temporary` application whose supervisor gave up is therefore listed as started but not as running,
+and one poll detects it.
 
-Of one that was stopped by order (`application:stop/1`) only a trace is left, and only where code is loaded when it is
-first called: the module that OTP begins an application with is then loaded, and that of a library is not. Releases load
-all code when they start, and Mix loads what it compiles; there only who saw the application run knows.
+An application that was stopped with `application:stop/1` leaves a trace only if the node loads code
+on demand. In that case its callback module is loaded, while that of an application that never
+started is not. Releases load all code at boot and Mix loads what it compiles, so on those nodes a
+stop is detected only if an earlier poll saw the application running.
 
-Mnesia is not asked while it does not run: its `running_db_nodes` then asks all nodes of the schema, and who calls
-`mnesia` where nobody did loads it. Its schema is a file, whose place the node's settings tell.
+Mnesia is not queried while it is stopped, because `running_db_nodes` would contact every node in
+the schema, and any call would load the `mnesia` module. The schema file is located from the node's
+configuration instead.
 """
 
 from __future__ import annotations
@@ -29,71 +33,87 @@ TOOLS: Final = frozenset(
         *("mix", "observer", "observer_cli", "recon", "reltool", "runtime_tools", "tools", "wx"),
     }
 )
-"""Applications that people start and stop while they look for something."""
+"""Development tools that users start and stop while debugging. Stopping one is not reported."""
 SOUGHT_MAX: Final = 32
-"""Applications that are loaded and do not run, and are looked into."""
+"""Maximum number of loaded but idle applications whose callback module is checked."""
 RAN_MAX: Final = 200
-"""Applications that are remembered to have run on a node."""
+"""Maximum number of applications that are remembered as having run on a node."""
 MNESIA: Final = "mnesia"
 
 
 class NodeApplications(Struct, frozen=True):
-    """The applications of one node that have processes, by what became of them."""
+    """The applications of one node that have processes, grouped by status."""
 
     runs: frozenset[str] = frozenset()
     elsewhere: frozenset[str] = frozenset()
-    """Distributed ones (`kernel`'s `distributed`): one node of several runs them."""
+    """Distributed applications (the `distributed` setting of `kernel`), which run on only one of
+    several nodes.
+    """
     gave_up: frozenset[str] = frozenset()
-    """They ended by themselves, and nobody starts them again."""
+    """Applications that terminated and that OTP will not restart."""
     stopped: tuple[str, ...] = ()
-    """We saw them run, and they were stopped or not started again; first those that started last."""
+    """Applications that ran in an earlier poll and were stopped or not restarted, most recently
+    started first.
+    """
     starting: frozenset[str] = frozenset()
-    """Begun, and not ready."""
+    """Applications that are still starting."""
     left_code: frozenset[str] = frozenset()
-    """Their first module is loaded: they were stopped, or are used as libraries."""
+    """Idle applications whose callback module is loaded. They were stopped, or are used as
+    libraries.
+    """
     schema_kept: bool = False
-    """Mnesia does not run, and its schema is on the node's disk."""
+    """Whether Mnesia is stopped and has a schema on the node's disk."""
 
 
 class StoppedReader:
-    """Reads the applications of one node, and remembers what ran there, also before it was started again."""
+    """Reads the status of one node's applications, and remembers across node restarts which of them
+    have run.
+    """
 
     def __init__(self, node: str, ask: Ask) -> None:
         self._node = node
         self._ask = ask
-        self._ran: tuple[str, ...] = ()
+        self._seen_running: tuple[str, ...] = ()
 
     async def read(self) -> NodeApplications | None:
-        """None: the node does not say; it is on its way up or down."""
+        """Return the status of the node's applications, or None if it is unavailable because the
+        node is starting or stopping.
+        """
         info, mode, distributed, permitted = await self._ask(
             [asking.STARTED, asking.CODE_MODE, asking.DISTRIBUTED, asking.PERMISSIONS]
         )
-        told = {str(key): value for key, value in pairs(info)}
-        if not {"loaded", "started", "running"} <= {*told}:
+        sections = {str(key): value for key, value in pairs(info)}
+        if not {"loaded", "started", "running"} <= {*sections}:
             return None
-        running = dict(pairs(told["running"]))
+        running = dict(pairs(sections["running"]))
         runs = [str(name) for name, process in running.items() if isinstance(process, Pid)]
-        elsewhere = _names(_setting(distributed)) | {
-            str(name) for name, where in running.items() if isinstance(where, tuple)
+        elsewhere = _names(_unwrap_setting(distributed)) | {
+            str(name) for name, location in running.items() if isinstance(location, tuple)
         }
-        # Who is about to start, or may not.
-        starting = _names(told.get("starting", []))
-        waiting = starting | _names(told.get("start_p_false", []))
-        waiting |= {str(name) for name, may in pairs(_setting(permitted)) if may == "false"}
-        here = {*map(str, running)} | waiting
-        started = {str(name): how for name, how in pairs(told["started"])}
-        gave_up = {name for name, how in started.items() if how == "temporary"} - here
-        idle = _names(told["loaded"]) - here - {*started} - TOOLS
-        # While one starts, others wait for their turn.
-        ran = () if starting else self._ran
-        stopped = tuple(name for name in ran if name not in here and name not in started)
+        # Collect the applications that are about to start or lack permission to start.
+        starting = _names(sections.get("starting", []))
+        waiting = starting | _names(sections.get("start_p_false", []))
+        waiting |= {
+            str(name) for name, allowed in pairs(_unwrap_setting(permitted)) if allowed == "false"
+        }
+        active = {*map(str, running)} | waiting
+        started = {str(name): start_type for name, start_type in pairs(sections["started"])}
+        gave_up = {
+            name for name, start_type in started.items() if start_type == "temporary"
+        } - active
+        idle = _names(sections["loaded"]) - active - {*started} - TOOLS
+        # Applications start one at a time, so the others may only be waiting for their turn.
+        ran = () if starting else self._seen_running
+        stopped = tuple(name for name in ran if name not in active and name not in started)
         left_code = set[str]()
-        if mode == "interactive" and "mix" not in here:
-            left_code = await self._began(sorted(idle.difference(stopped))[:SOUGHT_MAX])
-        self._ran = tuple(name for name in dict.fromkeys([*runs, *self._ran]) if name not in TOOLS)[
-            :RAN_MAX
-        ]
-        kept = MNESIA not in here and await self._schema_kept()
+        if mode == "interactive" and "mix" not in active:
+            left_code = await self._with_loaded_callback(
+                sorted(idle.difference(stopped))[:SOUGHT_MAX]
+            )
+        self._seen_running = tuple(
+            name for name in dict.fromkeys([*runs, *self._seen_running]) if name not in TOOLS
+        )[:RAN_MAX]
+        has_schema = MNESIA not in active and await self._has_schema_file()
         return NodeApplications(
             runs=frozenset(runs),
             elsewhere=elsewhere,
@@ -101,34 +121,44 @@ class StoppedReader:
             stopped=stopped,
             starting=starting,
             left_code=frozenset(left_code),
-            schema_kept=kept,
+            schema_kept=has_schema,
         )
 
-    async def _began(self, names: list[str]) -> set[str]:
-        """The applications whose first module is loaded."""
+    async def _with_loaded_callback(self, names: list[str]) -> set[str]:
+        """Return the given applications whose callback module is loaded."""
         modules = await self._ask([asking.callback_module_of(Atom(name)) for name in names])
-        known = {
-            name: found[0]
-            for name, answer in zip(names, modules, strict=True)
-            if isinstance(found := _setting(answer), tuple) and found and isinstance(found[0], Atom)
+        callback_modules = {
+            name: callback[0]
+            for name, response in zip(names, modules, strict=True)
+            if isinstance(callback := _unwrap_setting(response), tuple)
+            and callback
+            and isinstance(callback[0], Atom)
         }
-        loaded = await self._ask([asking.is_loaded(module) for module in known.values()])
-        return {name for name, answer in zip(known, loaded, strict=True) if answer == "true"}
+        loaded = await self._ask([asking.is_loaded(module) for module in callback_modules.values()])
+        return {
+            name
+            for name, response in zip(callback_modules, loaded, strict=True)
+            if response == "true"
+        }
 
-    async def _schema_kept(self) -> bool:
-        """Whether Mnesia's schema is on the disk, where it would be looked for."""
+    async def _has_schema_file(self) -> bool:
+        """Return whether Mnesia's schema file exists in its configured or default directory."""
         setting, flags = await self._ask([asking.MNESIA_DIRECTORY, asking.MNESIA_FLAGS])
-        place = _text(_setting(setting)) or _flag(_setting(flags), "dir")
-        (found,) = await self._ask([asking.schema_file(place or f"Mnesia.{self._node}")])
-        return found == "true"
+        directory = _term_to_text(_unwrap_setting(setting)) or _flag_value(
+            _unwrap_setting(flags), "dir"
+        )
+        (exists,) = await self._ask([asking.schema_file(directory or f"Mnesia.{self._node}")])
+        return exists == "true"
 
 
 def pairs(answer: CallAnswer) -> list[tuple[Atom, Term]]:
-    """The first two parts of each tuple of a list that begins with a name."""
+    """Return the first two elements of each tuple in a list, skipping tuples that don't start with
+    an atom.
+    """
     return [
-        (each[0], each[1])
-        for each in (answer if isinstance(answer, list) else [])
-        if isinstance(each, tuple) and len(each) > 1 and isinstance(each[0], Atom)
+        (item[0], item[1])
+        for item in (answer if isinstance(answer, list) else [])
+        if isinstance(item, tuple) and len(item) > 1 and isinstance(item[0], Atom)
     ]
 
 
@@ -136,22 +166,26 @@ def _names(answer: CallAnswer) -> frozenset[str]:
     return frozenset(str(name) for name, _ in pairs(answer))
 
 
-def _setting(answer: CallAnswer) -> Term:
-    """The value in {ok, Value}; an empty list: it is not set."""
+def _unwrap_setting(answer: CallAnswer) -> Term:
+    """Return the value in `{ok, Value}`, or an empty list if the setting is undefined."""
     return answer[1] if isinstance(answer, tuple) and len(answer) == 2 else []
 
 
-def _text(value: Term) -> str:
+def _term_to_text(value: Term) -> str:
     if isinstance(value, Atom):
         return str(value)
-    signs = value if isinstance(value, list) else []
-    return "".join(chr(each) for each in signs if isinstance(each, int) and 31 < each < 0x11_0000)
+    code_points = value if isinstance(value, list) else []
+    return "".join(
+        chr(item) for item in code_points if isinstance(item, int) and 31 < item < 0x11_0000
+    )
 
 
-def _flag(groups: Term, name: str) -> str:
-    """The value of `-mnesia NAME VALUE`, which is written as an Erlang term."""
+def _flag_value(groups: Term, name: str) -> str:
+    """Return the value of the command-line flag `-mnesia NAME VALUE`, without its quotes."""
     for group in groups if isinstance(groups, list) else []:
-        words = [_text(word) for word in group] if isinstance(group, list) else []
-        if name in words[:-1]:
-            return words[words.index(name) + 1].strip("\"'")
+        arguments = (
+            [_term_to_text(argument) for argument in group] if isinstance(group, list) else []
+        )
+        if name in arguments[:-1]:
+            return arguments[arguments.index(name) + 1].strip("\"'")
     return ""

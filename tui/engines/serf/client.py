@@ -39,13 +39,15 @@ from tui.engines.serf.replies import (
 ALLOWED: Final = frozenset(
     {"handshake", "auth", "members", "stats", "get-coordinate", "monitor", "stop"}
 )
-"""Every command that is ever sent: none of them changes anything."""
+"""The commands that the client can send. All of them are read-only."""
 WITHIN_S: Final = 1.5
-"""For one answer; an agent that takes longer is silent in this look."""
+"""Timeout for one response, in seconds. A slower agent counts as unresponsive in that poll."""
 SURE: Final = 2
-"""Answers missing in a row that make an agent silent, unless it refuses connections."""
+"""Number of consecutive failed polls after which an agent is reported as unresponsive. A refused
+connection is reported immediately.
+"""
 OLD_LINES_S: Final = 0.5
-"""So long after the log was asked for come lines of before: what they tell is over."""
+"""Seconds to ignore log lines after subscribing, because Serf first replays old lines."""
 
 
 class SerfError(PollError):
@@ -58,50 +60,50 @@ class SerfError(PollError):
 
 
 class SerfRefusedError(SerfError):
-    """The agent heard the question and will not answer it; the connection stands."""
+    """Raised when the agent responds to a request with an error. The connection stays open."""
 
 
 class SerfAgent:
-    """One agent, over one connection."""
+    """An RPC client for one Serf agent, which uses a single connection."""
 
     def __init__(self, address: Address, key: str, hear: Callable[[LoggedFact], None]) -> None:
         self.address = address
         self.name = NodeId("")
         self.tags: dict[NodeId, dict[str, str]] = {}
-        """Of all members, by this agent's last word."""
+        """The tags of every member, from this agent's latest response."""
         self.gossips_at = Address("")
-        """By its own word."""
+        """The gossip address that the agent reports for itself."""
         self.encrypted = False
         self.why = ""
-        """Why it cannot be read now; empty when it can."""
+        """The error message of the latest poll. Empty if the poll succeeded."""
         self.short_why = ""
         """A short form of `why`. Empty if there is none."""
         self.failure_kind: PollErrorKind | None = None
         """The kind of the failure that `why` describes, or None if the agent can be read."""
         self.refuses = False
-        """It runs, and will not be read."""
+        """Whether the agent is running but rejects requests."""
         self.failures = 0
-        """Times in a row that it could not be read."""
+        """Number of consecutive failed polls."""
         self.hosts = frozenset((host_of(address),))
-        """Where it is, also by its IPs."""
+        """The agent's host name and the IP addresses that it resolves to."""
         self.retry_at = 0.0
         self._key = key
-        self._hear = hear
+        self._on_fact = hear
         self._writer: asyncio.StreamWriter | None = None
-        self._reading: asyncio.Task[None] | None = None
-        self._talk = SerfProtocol()
+        self._read_task: asyncio.Task[None] | None = None
+        self._protocol = SerfProtocol()
         self._seq = 0
-        self._waiting: dict[int, asyncio.Future[object]] = {}
-        self._monitor = -1
-        self._old_until = 0.0
-        self._turn = asyncio.Lock()
-        self._places: dict[NodeId, Coordinate] = {}
-        self._placed = True
-        """False: its agent has no coordinates (`disable_coordinates`)."""
+        self._pending: dict[int, asyncio.Future[object]] = {}
+        self._monitor_seq = -1
+        self._replay_until = 0.0
+        self._poll_lock = asyncio.Lock()
+        self._coordinates: dict[NodeId, Coordinate] = {}
+        self._has_coordinates = True
+        """False if the agent runs with `disable_coordinates`."""
 
     @property
     def may_be_slow(self) -> bool:
-        """It gave no answer, and may give the next one."""
+        """Whether the agent has missed too few polls to be reported as unresponsive."""
         silent = self.why and not self.refuses and self.failure_kind != "refused"
         return bool(silent) and self.failures < SURE
 
@@ -117,176 +119,187 @@ class SerfAgent:
         self.refuses, self.failures = False, 0
 
     async def look(self) -> PolledNode:
-        """Raises SerfError."""
-        async with self._turn:
+        """Request the agent's members, statistics and one coordinate. Raises SerfError if the agent
+        can't be read.
+        """
+        async with self._poll_lock:
             try:
                 if self._writer is None:
                     await self._open()
-                members = read(await self._ask("members"), SerfMembers)
-                stats = read(await self._ask("stats"), SerfStats)
+                members = read(await self._request("members"), SerfMembers)
+                stats = read(await self._request("stats"), SerfStats)
                 row = row_of(members.members, stats, self.address)
                 if row is None:
                     raise SerfRefusedError(f"the agent at {self.address} does not report its name")
                 self.name = row.name
-                own = row.opinions.get(row.name)
-                self.gossips_at = own.address if own else Address("")
+                own_state = row.opinions.get(row.name)
+                self.gossips_at = own_state.address if own_state else Address("")
                 self.encrypted = stats.serf.get("encrypted") == "true"
                 self.tags = {
-                    printable_name(each.name): each.tags for each in members.members if each.name
+                    printable_name(member.name): member.tags
+                    for member in members.members
+                    if member.name
                 }
-                await self._place(row)
+                await self._refresh_coordinate(row)
             except SerfProtocolError:
                 await self.close()
-                raise self._speaks_otherwise() from None
-            except (
-                SerfRefusedError
-            ):  # without its leave nothing more is to be had on this connection
+                raise self._wrong_protocol_error() from None
+            except SerfRefusedError:  # After a rejection, the connection is of no further use.
                 await self.close()
                 raise
         return replace(row, round_trips=self._round_trips(row))
 
     # --- coordinates -----------------------------------------------------------------------------
 
-    async def _place(self, row: PolledNode) -> None:
-        """Ask for one coordinate a poll, the agent's own first and then all in turn."""
-        if not self._placed:
+    async def _refresh_coordinate(self, row: PolledNode) -> None:
+        """Request one member's coordinate per poll, starting with the agent's own and then rotating
+        through all members.
+        """
+        if not self._has_coordinates:
             return
-        self._places = {name: c for name, c in self._places.items() if name in row.opinions}
-        name = next((n for n in (row.name, *row.opinions) if n not in self._places), None)
+        self._coordinates = {
+            name: c for name, c in self._coordinates.items() if name in row.opinions
+        }
+        name = next((n for n in (row.name, *row.opinions) if n not in self._coordinates), None)
         if name is None:
-            name = next(iter(self._places))
-            self._places[name] = self._places.pop(name)  # to the end: whose turn it was
+            name = next(iter(self._coordinates))
+            # Move the member to the end of the rotation.
+            self._coordinates[name] = self._coordinates.pop(name)
         try:
-            place = read(await self._ask("get-coordinate", {"Node": name}), SerfCoordinate)
+            response = read(await self._request("get-coordinate", {"Node": name}), SerfCoordinate)
         except SerfRefusedError:
-            self._placed = False
+            self._has_coordinates = False
             return
-        self._places[name] = place.coord if place.ok and place.coord else Coordinate()
+        self._coordinates[name] = response.coord if response.ok and response.coord else Coordinate()
 
     def _round_trips(self, row: PolledNode) -> dict[NodeId, int]:
-        own = self._places.get(row.name)
-        if own is None:
+        own_coordinate = self._coordinates.get(row.name)
+        if own_coordinate is None:
             return {}
-        found = {
-            name: round_trip_us(own, self._places[name])
+        round_trips = {
+            name: round_trip_us(own_coordinate, self._coordinates[name])
             for name in row.opinions
-            if name != row.name and name in self._places
+            if name != row.name and name in self._coordinates
         }
-        return {name: us for name, us in found.items() if us}
+        return {name: us for name, us in round_trips.items() if us}
 
-    # --- the connection --------------------------------------------------------------------------
+    # --- connection ------------------------------------------------------------------------------
 
     async def _open(self) -> None:
         host, port = host_of(self.address), port_of(self.address)
         try:
             async with asyncio.timeout(WITHIN_S):
                 loop = asyncio.get_running_loop()
-                found = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-                self.hosts = frozenset((host, *(str(each[4][0]) for each in found)))
+                address_infos = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+                self.hosts = frozenset((host, *(str(info[4][0]) for info in address_infos)))
                 reader, writer = await asyncio.open_connection(host, port)
         except (OSError, UnicodeError) as error:
-            why = "timed out" if isinstance(error, TimeoutError) else _reason(error)
+            cause = "timed out" if isinstance(error, TimeoutError) else _describe_os_error(error)
             kind = "refused" if isinstance(error, ConnectionRefusedError) else "unreachable"
-            raise SerfError(f"no Serf agent responds at {self.address} ({why})", kind) from None
+            raise SerfError(f"no Serf agent responds at {self.address} ({cause})", kind) from None
         self._writer = writer
-        self._talk = SerfProtocol()
-        self._reading = asyncio.create_task(self._read(reader), name=f"serf {self.address}")
-        await self._order("handshake", {"Version": 1})
+        self._protocol = SerfProtocol()
+        self._read_task = asyncio.create_task(self._read_loop(reader), name=f"serf {self.address}")
+        await self._send_command("handshake", {"Version": 1})
         if self._key:
-            await self._order("auth", {"AuthKey": self._key})
-        else:  # who wants a key takes what follows a refused order for another order
-            await self._ask("stats")
-        self._old_until = asyncio.get_running_loop().time() + OLD_LINES_S
-        self._monitor = self._seq + 1
-        await self._order("monitor", {"LogLevel": "DEBUG"})
+            await self._send_command("auth", {"AuthKey": self._key})
+        # An agent that requires a key would read a rejected command's body as the next command, so
+        # first send a command without a body.
+        else:
+            await self._request("stats")
+        self._replay_until = asyncio.get_running_loop().time() + OLD_LINES_S
+        self._monitor_seq = self._seq + 1
+        await self._send_command("monitor", {"LogLevel": "DEBUG"})
 
-    async def _order(self, command: str, body: dict[str, object]) -> None:
-        """For commands that are only acknowledged."""
-        await self._say(command, body, answered=False)
+    async def _send_command(self, command: str, body: dict[str, object]) -> None:
+        """Send a command whose response has no body, and wait for the acknowledgement."""
+        await self._send(command, body, answered=False)
 
-    async def _ask(self, command: str, body: dict[str, object] | None = None) -> object:
-        """For commands that are answered with a body."""
-        return await self._say(command, body, answered=True)
+    async def _request(self, command: str, body: dict[str, object] | None = None) -> object:
+        """Send a command and return the body of its response."""
+        return await self._send(command, body, answered=True)
 
-    async def _say(self, command: str, body: dict[str, object] | None, *, answered: bool) -> object:
+    async def _send(
+        self, command: str, body: dict[str, object] | None, *, answered: bool
+    ) -> object:
         assert command in ALLOWED, f"{command} is nothing that a reader says"
         writer = self._writer
-        if writer is None or len(self._waiting) >= WAITING_MAX:
+        if writer is None or len(self._pending) >= WAITING_MAX:
             raise self._closed_error()
         self._seq += 1
-        answer: asyncio.Future[object] = asyncio.get_running_loop().create_future()
-        self._waiting[self._seq] = answer
-        self._talk.expect(self._seq, answered=answered, streams=command == "monitor")
+        future: asyncio.Future[object] = asyncio.get_running_loop().create_future()
+        self._pending[self._seq] = future
+        self._protocol.expect(self._seq, answered=answered, streams=command == "monitor")
         packed = encode({"Command": command, "Seq": self._seq})
         writer.write(packed + (encode(body) if body is not None else b""))
         try:
             async with asyncio.timeout(WITHIN_S):
                 await writer.drain()
-                return await answer
+                return await future
         except OSError as error:
             await self.close()
             if not isinstance(error, TimeoutError):
                 raise self._closed_error() from None
-            why = f"{self.address} {UNRESPONSIVE}: its agent is paused or hung"
+            message = f"{self.address} {UNRESPONSIVE}: its agent is paused or hung"
             if not self.name:  # The server has not identified itself as a Serf agent yet.
-                why += ", or this is not its RPC port (7373)"
-            raise SerfError(why, "timeout") from None
+                message += ", or this is not its RPC port (7373)"
+            raise SerfError(message, "timeout") from None
 
-    async def _read(self, reader: asyncio.StreamReader) -> None:
-        gone = self._closed_error()
+    async def _read_loop(self, reader: asyncio.StreamReader) -> None:
+        error = self._closed_error()
         try:
             while data := await reader.read(65_536):
-                for answer in self._talk.feed(data):
-                    self._answered(answer)
+                for response in self._protocol.feed(data):
+                    self._on_response(response)
         except SerfProtocolError:
-            gone = self._speaks_otherwise()
+            error = self._wrong_protocol_error()
         except OSError:
             pass
-        self._hung_up(gone)
+        self._fail_pending(error)
 
-    def _answered(self, answer: SerfAnswer) -> None:
-        waiting = self._waiting.pop(answer.seq, None)
-        if answer.error:
-            sentence = f"the agent at {self.address} rejected the request: {answer.error}"
+    def _on_response(self, response: SerfAnswer) -> None:
+        future = self._pending.pop(response.seq, None)
+        if response.error:
+            message = f"the agent at {self.address} rejected the request: {response.error}"
             kind: PollErrorKind = "other"
-            if "auth" in answer.error.lower():
+            if "auth" in response.error.lower():
                 kind = "auth"
-                wants = "rejected the auth key" if self._key else "requires an auth key"
-                sentence = f"the agent at {self.address} {wants}; use serf://HOST:PORT?auth=KEY"
-            if waiting is not None:
-                _fail(waiting, SerfRefusedError(sentence, kind))
-        elif waiting is not None:
-            if not waiting.done():
-                waiting.set_result(answer.body)
-        elif answer.seq == self._monitor and self.name:
-            line = read(answer.body, SerfLogLine).log
-            word = fact_in_log(line, self.name, clock.now())
-            if word is not None and asyncio.get_running_loop().time() >= self._old_until:
-                self._hear(word)
+                problem = "rejected the auth key" if self._key else "requires an auth key"
+                message = f"the agent at {self.address} {problem}; use serf://HOST:PORT?auth=KEY"
+            if future is not None:
+                _fail(future, SerfRefusedError(message, kind))
+        elif future is not None:
+            if not future.done():
+                future.set_result(response.body)
+        elif response.seq == self._monitor_seq and self.name:
+            line = read(response.body, SerfLogLine).log
+            fact = fact_in_log(line, self.name, clock.now())
+            if fact is not None and asyncio.get_running_loop().time() >= self._replay_until:
+                self._on_fact(fact)
 
-    def _speaks_otherwise(self) -> SerfError:
+    def _wrong_protocol_error(self) -> SerfError:
         short = f"the server at {self.address} is not a Serf agent"
         return SerfError(f"{short}; specify the agent's RPC port (7373)", "wrong-protocol", short)
 
     def _closed_error(self) -> SerfError:
         return SerfError(f"the agent at {self.address} closed the connection", "closed")
 
-    def _hung_up(self, why: SerfError) -> None:
-        waiting, self._waiting = list(self._waiting.values()), {}
-        for answer in waiting:
-            _fail(answer, why)
+    def _fail_pending(self, error: SerfError) -> None:
+        futures, self._pending = list(self._pending.values()), {}
+        for future in futures:
+            _fail(future, error)
         writer, self._writer = self._writer, None
         if writer is not None:
             writer.close()
 
     async def close(self) -> None:
-        reading, self._reading = self._reading, None
-        self._hung_up(
+        read_task, self._read_task = self._read_task, None
+        self._fail_pending(
             SerfError(f"masterless disconnected from the agent at {self.address}", "closed")
         )
-        if reading is not None and reading is not asyncio.current_task():
-            reading.cancel()
-            await asyncio.wait([reading])
+        if read_task is not None and read_task is not asyncio.current_task():
+            read_task.cancel()
+            await asyncio.wait([read_task])
 
 
 def host_of(address: str) -> str:
@@ -297,14 +310,16 @@ def port_of(address: str) -> int:
     return int(address.rpartition(":")[2])
 
 
-def _reason(error: OSError | UnicodeError) -> str:
-    """In the system's words, without asyncio's."""
-    if isinstance(error, UnicodeError):  # an empty part of it, or one over 63 letters
+def _describe_os_error(error: OSError | UnicodeError) -> str:
+    """Return the operating system's message for a connection error, without the text that asyncio
+    adds.
+    """
+    if isinstance(error, UnicodeError):  # A label is empty or longer than 63 characters.
         return "invalid host name"
     return os.strerror(error.errno) if error.errno else error.strerror or str(error)
 
 
-def _fail(answer: asyncio.Future[object], error: SerfError) -> None:
-    if not answer.done():
-        answer.set_exception(error)
-        answer.exception()  # it is the asker's to raise; nobody may be there to
+def _fail(future: asyncio.Future[object], error: SerfError) -> None:
+    if not future.done():
+        future.set_exception(error)
+        future.exception()  # Mark the exception as retrieved, because the caller may be gone.

@@ -24,25 +24,27 @@ def diagnose_silent_agents(
     A member gets a finding only while all its peers consider it alive, because the peers report it
     otherwise. A known member that refuses connections is reported by a `ProcessObserved` fact instead.
     """
-    mute = [agent for agent in named if agent.why]
-    if not mute or not rows:
+    failed_agents = [agent for agent in named if agent.why]
+    if not failed_agents or not rows:
         return {}, ()
-    unheard = _unheard(rows)
-    up = {name for name, held in unheard.items() if held.state is MemberState.ALIVE}
-    whose, unclear = _recognised(mute, rows, unheard)
-    told: list[Finding] = []
-    for agent in mute:
-        name = whose.get(agent.address, NOBODY)
+    unpolled = _unpolled_members(rows)
+    up = {name for name, opinion in unpolled.items() if opinion.state is MemberState.ALIVE}
+    names, unmatched = _match_agents_to_members(failed_agents, rows, unpolled)
+    findings: list[Finding] = []
+    for agent in failed_agents:
+        name = names.get(agent.address, NOBODY)
         if agent.refuses:
             nodes = (name,) if name else ()
             subcode = "key-rejected" if agent.failure_kind == "auth" else "request-rejected"
-            told.append(Finding(OUT_OF_REACH, agent.why, "", nodes, alarm=False, subcode=subcode))
+            findings.append(
+                Finding(OUT_OF_REACH, agent.why, "", nodes, alarm=False, subcode=subcode)
+            )
         elif name not in up or agent.may_be_slow:
             continue
         elif agent.failure_kind == "timeout":
             short = "its agent is paused or hung"
             cause = f"{short}; peers report it as alive"
-            told.append(
+            findings.append(
                 Finding(
                     "member-away",
                     f"{name} {UNRESPONSIVE}",
@@ -53,7 +55,7 @@ def diagnose_silent_agents(
                 )
             )
         elif agent.failure_kind != "refused":
-            told.append(
+            findings.append(
                 Finding(
                     "member-away",
                     f"{name} is unreachable",
@@ -63,12 +65,14 @@ def diagnose_silent_agents(
                     subcode="agent-unreachable",
                 )
             )
-    for agents, members in unclear:
-        told += [_unidentified(agent, members) for agent in agents if not agent.may_be_slow]
-    return whose, tuple(told)
+    for agents, members in unmatched:
+        findings += [
+            _unidentified_agent_finding(agent, members) for agent in agents if not agent.may_be_slow
+        ]
+    return names, tuple(findings)
 
 
-def _unidentified(agent: SerfAgent, candidates: frozenset[NodeId]) -> Finding:
+def _unidentified_agent_finding(agent: SerfAgent, candidates: frozenset[NodeId]) -> Finding:
     """Return the finding for an unreadable agent that is one of `candidates`, or no known member."""
     impact = f"{agent.why[0].upper()}{agent.why[1:]}"
     if candidates:
@@ -85,18 +89,22 @@ def _unidentified(agent: SerfAgent, candidates: frozenset[NodeId]) -> Finding:
 
 
 def find_duplicate_names(agents: Iterable[SerfAgent]) -> Iterator[Finding]:
-    """Agents of one name in different places: members know only one of them."""
-    places: dict[NodeId, set[Address]] = {}
+    """Yield a finding for each name that agents at different addresses share. Their peers know only
+    one of those agents.
+    """
+    addresses_by_name: dict[NodeId, set[Address]] = {}
     for agent in agents:
         if agent.gossips_at:
-            places.setdefault(agent.name, set()).add(agent.gossips_at)
-    for name, found in sorted(places.items()):
-        if len(found) > 1:
-            what = f"{len(found)} agents are named {name}, at {' and '.join(sorted(found))}"
+            addresses_by_name.setdefault(agent.name, set()).add(agent.gossips_at)
+    for name, addresses in sorted(addresses_by_name.items()):
+        if len(addresses) > 1:
+            impact = (
+                f"{len(addresses)} agents are named {name}, at {' and '.join(sorted(addresses))}"
+            )
             rename = "restart one with a different -node"
             yield Finding(
                 "member-away",
-                what,
+                impact,
                 nodes=(name,),
                 next_step=f"{rename}, because their peers know only one of them",
                 short_step=rename,
@@ -107,46 +115,49 @@ def find_duplicate_names(agents: Iterable[SerfAgent]) -> Iterator[Finding]:
 def find_unjoined_agents(
     rows: Mapping[NodeId, PolledNode], encrypted: frozenset[NodeId] = frozenset()
 ) -> Iterator[Finding]:
-    """Agents that answer and have heard of none of the others: nobody told them whom to join.
+    """Yield findings for responding agents that have not joined or rejoined the largest group.
 
-    Where none knows another there are no others, and sides that hold each other dead are a split; both are judged for
-    all engines alike.
+    Two cases are diagnosed elsewhere, in the same way for all systems: no agent knows any other, or
+    the sides report each other as dead.
     """
 
     def together(x: NodeId, y: NodeId) -> bool:
-        here, there = rows[x].opinions.get(y), rows[y].opinions.get(x)
-        alive = any(held and held.state is MemberState.ALIVE for held in (here, there))
-        return alive or (here is not None and there is not None)
+        forward, backward = rows[x].opinions.get(y), rows[y].opinions.get(x)
+        alive = any(
+            opinion and opinion.state is MemberState.ALIVE for opinion in (forward, backward)
+        )
+        return alive or (forward is not None and backward is not None)
 
-    most, *rest = sorted(
+    largest, *rest = sorted(
         parts_of(rows, together),
         key=lambda part: (len(part), max(len(rows[name].opinions) for name in part)),
         reverse=True,
     ) or [[]]
-    own = rows[most[0]].opinions.get(most[0]) if most else None
-    where = own.address if own is not None and own.address else "ADDRESS"
+    own_state = rows[largest[0]].opinions.get(largest[0]) if largest else None
+    join_address = own_state.address if own_state is not None and own_state.address else "ADDRESS"
     for part in rest:
-        known = any(name in rows[other].opinions for other in most for name in part)
-        if len(most) == 1 and not known:
+        known = any(name in rows[other].opinions for other in largest for name in part)
+        if len(largest) == 1 and not known:
             continue
-        runs, them = ("is up", "it") if len(part) == 1 else ("are up", "them")
-        holds = "reports" if len(most) == 1 else "report"
-        unaware = f"still {holds} {them} as dead" if known else f"do not know {them}"
-        what = f"{joined(part)} {runs}, but {joined(most)} {unaware}"
-        cause, step = "", f"serf join -rpc-addr={rows[part[0]].window} {where}"
+        status, pronoun = ("is up", "it") if len(part) == 1 else ("are up", "them")
+        verb = "reports" if len(largest) == 1 else "report"
+        unaware = f"still {verb} {pronoun} as dead" if known else f"do not know {pronoun}"
+        impact = f"{joined(part)} {status}, but {joined(largest)} {unaware}"
+        cause, step = "", f"serf join -rpc-addr={rows[part[0]].window} {join_address}"
         subcode = "not-rejoined" if known else "never-joined"
-        if (part[0] in encrypted) != (most[0] in encrypted):  # neither reads what the other sends
-            with_ = most if most[0] in encrypted else part
-            uses = "uses" if len(with_) == 1 else "use"
-            key = "with the same key" if with_ is most else "without encryption"
+        # The two groups can't decode each other's messages.
+        if (part[0] in encrypted) != (largest[0] in encrypted):
+            encrypting = largest if largest[0] in encrypted else part
+            uses = "uses" if len(encrypting) == 1 else "use"
+            key = "with the same key" if encrypting is largest else "without encryption"
             cause, step = (
-                f"only {joined(with_)} {uses} -encrypt",
+                f"only {joined(encrypting)} {uses} -encrypt",
                 f"restart {joined(part)} {key}",
             )
-            subcode = "encryption-missing" if with_ is most else "encryption-unexpected"
+            subcode = "encryption-missing" if encrypting is largest else "encryption-unexpected"
         yield Finding(
             "links-missing",
-            what,
+            impact,
             cause,
             tuple(part),
             next_step=step,
@@ -155,69 +166,85 @@ def find_unjoined_agents(
         )
 
 
-def _unheard(rows: Mapping[NodeId, PolledNode]) -> dict[NodeId, PolledState]:
-    """Members that do not answer us: alive only where all who answer hold them so.
+def _unpolled_members(rows: Mapping[NodeId, PolledNode]) -> dict[NodeId, PolledState]:
+    """Return the states of the members that didn't respond to the poll.
 
-    Not who is gone, and whose place another member has now.
+    A member is alive only if every responding agent reports it as alive. A former member whose
+    address now belongs to another member is omitted.
     """
-    found: dict[NodeId, PolledState] = {}
-    taken: set[Address] = set()
+    states: dict[NodeId, PolledState] = {}
+    used_addresses: set[Address] = set()
     for row in rows.values():
-        for name, held in row.opinions.items():
+        for name, opinion in row.opinions.items():
             if name in rows:
-                taken.add(held.address)
-            elif name not in found or held.state is not MemberState.ALIVE:
-                found[name] = held
-    alive = {name: held for name, held in found.items() if held.state is MemberState.ALIVE}
-    taken.update(held.address for held in alive.values())
-    return {n: held for n, held in found.items() if n in alive or held.address not in taken}
+                used_addresses.add(opinion.address)
+            elif name not in states or opinion.state is not MemberState.ALIVE:
+                states[name] = opinion
+    alive = {
+        name: opinion for name, opinion in states.items() if opinion.state is MemberState.ALIVE
+    }
+    used_addresses.update(opinion.address for opinion in alive.values())
+    return {
+        n: opinion
+        for n, opinion in states.items()
+        if n in alive or opinion.address not in used_addresses
+    }
 
 
-def _recognised(
-    mute: list[SerfAgent],
+def _match_agents_to_members(
+    failed_agents: list[SerfAgent],
     rows: Mapping[NodeId, PolledNode],
-    unheard: Mapping[NodeId, PolledState],
+    unpolled: Mapping[NodeId, PolledState],
 ) -> tuple[dict[Address, NodeId], list[tuple[list[SerfAgent], frozenset[NodeId]]]]:
-    """The agents of known members; and agents of which it is not clear, each with the live members that it may be.
+    """Match unreadable agents to members.
 
-    One that never answered is known by its host. Where members share a host, by the distance between its two ports,
-    if that is the others' too; else by how many are missing there.
+    Return the member name for each matched address, and the unmatched agents with the live members
+    that they might be.
+
+    An agent that has never responded is matched by its host. If several members share that host,
+    the agent is matched by the offset between its RPC and gossip ports, which must equal that of a
+    responding agent. Otherwise, it is matched by the number of members that are missing on the
+    host.
     """
-    whose = {agent.address: agent.name for agent in mute if agent.name}
-    shifts = {
+    names = {agent.address: agent.name for agent in failed_agents if agent.name}
+    port_offsets = {
         port_of(row.window) - port_of(row.opinions[row.name].address)
         for row in rows.values()
         if row.name in row.opinions and row.opinions[row.name].address
     }
 
-    def here(agent: SerfAgent) -> frozenset[NodeId]:
-        known = {*whose.values()}
+    def members_on_host(agent: SerfAgent) -> frozenset[NodeId]:
+        known = {*names.values()}
         return frozenset(
             n
-            for n, held in unheard.items()
-            if n not in known and host_of(held.address) in agent.hosts
+            for n, opinion in unpolled.items()
+            if n not in known and host_of(opinion.address) in agent.hosts
         )
 
-    for agent in mute:
-        if agent.address not in whose:
+    for agent in failed_agents:
+        if agent.address not in names:
             port = port_of(agent.address)
-            near = [n for n in here(agent) if port - port_of(unheard[n].address) in shifts]
-            if len(near) == 1:
-                whose[agent.address] = near[0]
+            candidates = [
+                n
+                for n in members_on_host(agent)
+                if port - port_of(unpolled[n].address) in port_offsets
+            ]
+            if len(candidates) == 1:
+                names[agent.address] = candidates[0]
     groups: dict[frozenset[NodeId], list[SerfAgent]] = {}
-    for agent in mute:
-        if agent.address not in whose:
-            groups.setdefault(here(agent), []).append(agent)
-    unclear: list[tuple[list[SerfAgent], frozenset[NodeId]]] = []
+    for agent in failed_agents:
+        if agent.address not in names:
+            groups.setdefault(members_on_host(agent), []).append(agent)
+    unmatched: list[tuple[list[SerfAgent], frozenset[NodeId]]] = []
     for members, agents in groups.items():
-        up = sorted(n for n in members if unheard[n].state is MemberState.ALIVE)
+        up = sorted(n for n in members if unpolled[n].state is MemberState.ALIVE)
         missing = len(agents) - (len(members) - len(up))
-        alike = all(agent.failure_kind == "refused" for agent in agents)
-        if 0 < len(up) <= missing and (len(up) == 1 or alike):
+        all_refused = all(agent.failure_kind == "refused" for agent in agents)
+        if 0 < len(up) <= missing and (len(up) == 1 or all_refused):
             # An agent that has left refuses connections, so those agents are matched last.
-            agents.sort(key=lambda each: each.failure_kind == "refused")
-            whose |= {agent.address: name for agent, name in zip(agents, up, strict=False)}
+            agents.sort(key=lambda entry: entry.failure_kind == "refused")
+            names |= {agent.address: name for agent, name in zip(agents, up, strict=False)}
         elif missing > 0:
-            away = {n for n, held in unheard.items() if held.state is MemberState.ALIVE}
-            unclear.append((agents, frozenset(up or away.difference(whose.values()))))
-    return whose, unclear
+            alive = {n for n, opinion in unpolled.items() if opinion.state is MemberState.ALIVE}
+            unmatched.append((agents, frozenset(up or alive.difference(names.values()))))
+    return names, unmatched

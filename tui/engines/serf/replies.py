@@ -2,10 +2,10 @@
 
 The protocol is described in Serf's docs/agent/rpc. Each message is a header followed by an optional
 body, both in MessagePack without the bin types. Input that exceeds the limits below raises
-`SerfProtocolError`. Some lines of the agent's log become facts (`fact_in_log`).
+`SerfProtocolError`. Some lines of the agent's log become facts (`parse_log_fact`).
 
-Round-trip times are estimated from Vivaldi network coordinates (Dabek et al. 2004), with the heights
-and adjustments of Serf's `coordinate` package.
+Round-trip times are estimated from Vivaldi network coordinates (Dabek et al. 2004), with the
+heights and adjustments of Serf's `coordinate` package.
 """
 
 from __future__ import annotations
@@ -25,17 +25,19 @@ from tui.engines.poll import LoggedFact, PolledNode, PolledState
 
 DIMENSIONS_MAX: Final = 32
 FAR_S: Final = 60.0
-"""No round trip takes longer: what says so is damaged."""
+"""Upper bound for a plausible round-trip time, in seconds. A larger estimate indicates corrupt
+coordinates.
+"""
 MSGPACK: Final[Any] = import_module("msgpack")
-"""It has no type stubs."""
+"""The msgpack module, imported dynamically because it has no type stubs."""
 FRAME_MAX: Final = 8 * 1_048_576
 TEXT_MAX: Final = 65_536
 ITEMS_MAX: Final = 10_000
-"""In one list or map."""
+"""Maximum number of items in one list or map."""
 DEPTH_MAX: Final = 8
-"""Members' tags, the deepest there is, lie four deep."""
+"""Maximum nesting depth of a message. The deepest valid data, member tags, is four levels deep."""
 NAME_MAX: Final = 128
-"""As Serf has it."""
+"""Serf's limit on the length of a node name."""
 MEMBERS_MAX: Final = 5_000
 WAITING_MAX: Final = 64
 STATES: Final = {
@@ -56,32 +58,35 @@ _REFUTED: Final = re.compile(
 
 
 class Coordinate(Struct, rename="pascal"):
-    """Seconds."""
+    """A Vivaldi network coordinate. All components are in seconds."""
 
     vec: list[float] | None = None
-    """None: an agent knows nothing of where this member is (a dead one it never probed, say)."""
+    """The Euclidean position. None if the agent has no coordinate for the member, such as a dead
+    member that it never probed.
+    """
     height: float = 0.0
-    """The way to its network, which every path of it takes."""
+    """Latency of the member's access link, which is added to every path."""
     adjustment: float = 0.0
 
 
 def round_trip_us(a: Coordinate, b: Coordinate) -> int:
-    """The estimated round trip between two members, microseconds; 0: they cannot be compared.
+    """Return the estimated round-trip time between two members in microseconds, or 0 if their
+    coordinates are unusable.
 
-    As serf's Coordinate.DistanceTo: the distance and both heights; the adjustments too, unless they
-    would make it nothing.
+    Like Serf's `Coordinate.DistanceTo`, this adds the distance and both heights. It also adds the
+    adjustments, unless the result would not be positive.
     """
-    here, there = a.vec or [], b.vec or []
-    if len(here) != len(there) or not 0 < len(here) <= DIMENSIONS_MAX:
+    first, second = a.vec or [], b.vec or []
+    if len(first) != len(second) or not 0 < len(first) <= DIMENSIONS_MAX:
         return 0
-    raw = dist(here, there) + a.height + b.height
+    raw = dist(first, second) + a.height + b.height
     adjusted = raw + a.adjustment + b.adjustment
     seconds = adjusted if adjusted > 0 else raw
     return round(seconds * 1e6) if isfinite(seconds) and 0 < seconds < FAR_S else 0
 
 
 class SerfProtocolError(Exception):
-    """Bytes that no Serf agent sends."""
+    """Raised when the received bytes are not a valid Serf RPC response."""
 
 
 class SerfHeader(Struct, rename="pascal"):
@@ -97,19 +102,19 @@ class SerfMember(Struct, rename="pascal"):
     name: str
     status: str = ""
     addr: bytes | list[int] = b""
-    """Four or sixteen bytes."""
+    """The member's IP address, as 4 or 16 bytes."""
     port: int = 0
     tags: dict[str, str] = {}
 
 
 class SerfMembers(Struct, rename="pascal"):
-    """The answer to `members`."""
+    """The response to the `members` command."""
 
     members: list[SerfMember] = []
 
 
 class SerfStats(Struct):
-    """The answer to `stats`, as far as it is read: agents say all numbers as text."""
+    """The parts of the `stats` response that masterless uses. Serf encodes all numbers as strings."""
 
     agent: dict[str, str] = {}
     serf: dict[str, str] = {}
@@ -117,7 +122,7 @@ class SerfStats(Struct):
 
 
 class SerfCoordinate(Struct, rename="pascal"):
-    """The answer to `get-coordinate`."""
+    """The response to the `get-coordinate` command."""
 
     ok: bool = False
     coord: Coordinate | None = None
@@ -127,14 +132,14 @@ class SerfAnswer(Struct, frozen=True):
     seq: int
     error: str = ""
     body: object = None
-    """None: it was only acknowledged."""
+    """The decoded body, or None if the response has only a header."""
 
 
 _Kind = TypeVar("_Kind")
 
 
 def read(body: object, kind: type[_Kind]) -> _Kind:
-    """A body as what it should be. Raises SerfProtocolError."""
+    """Convert a decoded body to the given type. Raises SerfProtocolError if it doesn't match."""
     try:
         return convert(body, kind, strict=False)
     except ValidationError:
@@ -142,7 +147,7 @@ def read(body: object, kind: type[_Kind]) -> _Kind:
 
 
 class SerfProtocol:
-    """The bytes of one connection, as answers to what was asked."""
+    """Parses the byte stream of one RPC connection into responses to the registered requests."""
 
     def __init__(self) -> None:
         self._unpacker: Any = MSGPACK.Unpacker(
@@ -154,99 +159,110 @@ class SerfProtocol:
             max_map_len=ITEMS_MAX,
             max_ext_len=0,
         )
-        self._waiting: dict[int, bool] = {}
+        self._pending: dict[int, bool] = {}
         self._streams: set[int] = set()
         self._header: SerfHeader | None = None
 
     def expect(self, seq: int, *, answered: bool, streams: bool = False) -> None:
-        """A question was asked: a body will follow its header, or only the header comes. A stream goes on
-        with a body for each thing it tells.
+        """Register a request that has been sent.
+
+        `answered` is true if the response has a body after its header. `streams` is true if further
+        messages with bodies follow under the same sequence number.
         """
-        assert len(self._waiting) < WAITING_MAX
-        self._waiting[seq] = answered
+        assert len(self._pending) < WAITING_MAX
+        self._pending[seq] = answered
         if streams:
             self._streams.add(seq)
 
     def feed(self, data: bytes) -> list[SerfAnswer]:
-        """All answers that are whole now. Raises SerfProtocolError."""
-        found: list[SerfAnswer] = []
+        """Consume received bytes, and return the responses that are now complete. Raises
+        SerfProtocolError on invalid data.
+        """
+        responses: list[SerfAnswer] = []
         try:
             self._unpacker.feed(data)
             for raw in cast("Iterable[object]", self._unpacker):
-                answer = self._one(texts(raw))
-                if answer is not None:
-                    found.append(answer)
+                response = self._consume_object(texts(raw))
+                if response is not None:
+                    responses.append(response)
         except (ValueError, MSGPACK.UnpackException):
             raise SerfProtocolError from None
-        return found
+        return responses
 
-    def _one(self, thing: object) -> SerfAnswer | None:
+    def _consume_object(self, value: object) -> SerfAnswer | None:
         header = self._header
         if header is not None:
             self._header = None
-            return SerfAnswer(header.seq, "", thing)
-        header = read(thing, SerfHeader)
-        answered = self._waiting.pop(header.seq, None)
-        if answered is None and header.seq not in self._streams:
+            return SerfAnswer(header.seq, "", value)
+        header = read(value, SerfHeader)
+        has_body = self._pending.pop(header.seq, None)
+        if has_body is None and header.seq not in self._streams:
             raise SerfProtocolError
         if header.error:
             self._streams.discard(header.seq)
             return SerfAnswer(header.seq, header.error[:200])
-        if answered is False:
+        if has_body is False:
             return SerfAnswer(header.seq)
         self._header = header
         return None
 
 
 def texts(thing: object, depth: int = 0) -> object:
-    """Strings come as raw bytes, and so do addresses: text where it is text. Raises SerfProtocolError."""
+    """Recursively decode byte strings as UTF-8, except for binary `Addr` values.
+
+    Raises SerfProtocolError if the data is nested too deeply.
+    """
     if depth > DEPTH_MAX:
         raise SerfProtocolError
     if isinstance(thing, dict):
-        found = cast("dict[object, object]", thing)
+        mapping = cast("dict[object, object]", thing)
         return {
             texts(key): value if key == b"Addr" else texts(value, depth + 1)
-            for key, value in found.items()
+            for key, value in mapping.items()
         }
     if isinstance(thing, list):
-        return [texts(each, depth + 1) for each in cast("list[object]", thing)]
+        return [texts(item, depth + 1) for item in cast("list[object]", thing)]
     return thing.decode("utf-8", "replace") if isinstance(thing, bytes) else thing
 
 
 def fact_in_log(line: str, observer: NodeId, at: int) -> LoggedFact | None:
-    """A suspicion, a failed probe or a refutation; inferred, for it is read from text."""
-    if found := _SUSPECT.search(line):
-        raised = SuspicionRaised(printable_name(found[1]), 1, 0, observer, "silent", 0)
+    """Return the suspicion, failed probe or refutation in a log line, or None. The fact is marked
+    as inferred, because it is parsed from text.
+    """
+    if matched := _SUSPECT.search(line):
+        raised = SuspicionRaised(printable_name(matched[1]), 1, 0, observer, "silent", 0)
         return LoggedFact(at, observer, raised, "inferred")
-    if found := _CONFIRMED.search(line):
-        confirmed = SuspicionConfirmed(printable_name(found[1]), observer, int(found[2]), 0)
+    if matched := _CONFIRMED.search(line):
+        confirmed = SuspicionConfirmed(printable_name(matched[1]), observer, int(matched[2]), 0)
         return LoggedFact(at, observer, confirmed, "inferred")
-    if found := _MISSED.search(line):
-        return LoggedFact(at, observer, ProbeMissed(printable_name(found[1]), 0, ()), "inferred")
-    if found := _REFUTED.search(line):
-        refuted = SuspicionRefuted(0, MemberState.SUSPECT, printable_name(found[1]))
+    if matched := _MISSED.search(line):
+        return LoggedFact(at, observer, ProbeMissed(printable_name(matched[1]), 0, ()), "inferred")
+    if matched := _REFUTED.search(line):
+        refuted = SuspicionRefuted(0, MemberState.SUSPECT, printable_name(matched[1]))
         return LoggedFact(at, observer, refuted, "inferred")
     return None
 
 
 def row_of(members: list[SerfMember], stats: SerfStats, window: Address) -> PolledNode | None:
-    """None: the agent does not say who it is."""
-    own = stats.agent.get("name", "")
-    if not own:
+    """Build a `PolledNode` from an agent's members and statistics, or return None if the agent
+    doesn't report its name.
+    """
+    agent_name = stats.agent.get("name", "")
+    if not agent_name:
         return None
     opinions: dict[NodeId, PolledState] = {}
     for member in members[:MEMBERS_MAX]:
         state = STATES.get(member.status)
         if state is not None and member.name:
-            opinions[printable_name(member.name)] = PolledState(state, _where(member))
-    health = _count(stats.serf, "health_score")
+            opinions[printable_name(member.name)] = PolledState(state, _member_address(member))
+    health = _parse_counter(stats.serf, "health_score")
     extras = (
         ("health score", f"{health}"),
-        ("messages queued", f"{sum(_count(stats.serf, queue) for queue in QUEUES)}"),
-        ("goroutines", f"{_count(stats.runtime, 'goroutines')}"),
+        ("messages queued", f"{sum(_parse_counter(stats.serf, queue) for queue in QUEUES)}"),
+        ("goroutines", f"{_parse_counter(stats.runtime, 'goroutines')}"),
     )
     return PolledNode(
-        name=printable_name(own),
+        name=printable_name(agent_name),
         opinions=opinions,
         window=window,
         engine="serf",
@@ -260,17 +276,17 @@ def printable_name(name: str) -> NodeId:
     return NodeId("".join(c if " " < c <= "~" else "?" for c in name[:NAME_MAX]))
 
 
-def _count(said: dict[str, str], what: str) -> int:
-    figure = said.get(what, "")
-    return int(figure) if figure.isascii() and figure.isdigit() and len(figure) < 10 else 0
+def _parse_counter(stats: dict[str, str], key: str) -> int:
+    value = stats.get(key, "")
+    return int(value) if value.isascii() and value.isdigit() and len(value) < 10 else 0
 
 
-def _where(member: SerfMember) -> Address:
+def _member_address(member: SerfMember) -> Address:
     raw = bytes(b & 255 for b in member.addr[:17])
     if len(raw) not in (4, 16) or not 0 < member.port < 65_536:
         return Address("")
-    found = ip_address(raw)
-    mapped = found.ipv4_mapped if isinstance(found, IPv6Address) else None
-    if isinstance(found, IPv6Address) and mapped is None:
-        return Address(f"[{found}]:{member.port}")
-    return Address(f"{mapped or found}:{member.port}")
+    ip = ip_address(raw)
+    mapped = ip.ipv4_mapped if isinstance(ip, IPv6Address) else None
+    if isinstance(ip, IPv6Address) and mapped is None:
+        return Address(f"[{ip}]:{member.port}")
+    return Address(f"{mapped or ip}:{member.port}")

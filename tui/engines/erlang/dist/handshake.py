@@ -1,11 +1,12 @@
-"""Meeting an Erlang node: its port mapper (epmd), the cookie, and the handshake of distribution protocol 6.
+"""Port mapper (epmd) lookups, cookie loading, and the handshake of distribution protocol version 6.
 
-The cookie comes from the file named (`--cookie FILE`, `-` is standard input), else from where Erlang itself looks.
-Never from the address: addresses stand in histories, in lists of processes and on screens.
+The cookie is read from `--cookie FILE` (`-` is standard input), or else from Erlang's default
+locations. It is never taken from the address, because addresses appear in shell histories, in
+process lists and on screens.
 
-We are a *hidden* node: we leave out PUBLISHED, so that the node we speak with tells nobody of us and connects nobody
-to us. The cookie is never sent, only a digest of it and of the other's challenge; the other has to prove that it knows
-it too.
+masterless connects as a hidden node. It omits the PUBLISHED flag, so the peer neither announces it
+to other nodes nor connects them to it. The cookie itself is never sent, only a digest of the cookie
+and the peer's challenge. The peer must prove in the same way that it knows the cookie.
 """
 
 from __future__ import annotations
@@ -26,19 +27,20 @@ from msgspec import Struct
 
 from tui.engines.errors import PollError, PollErrorKind
 
-# --- the port mapper (epmd) of a host: at which port does this node listen? ----------------------
+# --- port mapper (epmd) --------------------------------------------------------------------------
 
 WITHIN_S: Final = 1.5
-"""For the handshake, and for an answer."""
+"""Timeout for the handshake and for each response, in seconds."""
 PORT: Final = 4_369
 PROTOCOL_VERSION: Final = 6
-"""The version of the distribution protocol that is spoken here: OTP 23 and later."""
+"""The supported version of the distribution protocol, which OTP 23 and later use."""
 ANSWER_MAX: Final = 4_096
 PORT_PLEASE2_REQ: Final = 122
 PORT2_RESP: Final = 119
 ALL_NAMES: Final = b"\x00\x01n"
 NODE: Final = re.compile(r"[A-Za-z0-9_.+~-]{1,120}@[A-Za-z0-9_.:\[\]-]{1,120}\Z")
-"""A node's name. What is listed and is none is not spoken of, and nobody is called by it."""
+"""Pattern of a valid node name. Listed names that don't match are neither reported nor contacted.
+"""
 
 
 class ErlangError(PollError):
@@ -55,23 +57,25 @@ class ErlangError(PollError):
 
 
 class NodeExitedError(ErlangError):
-    """The node's host is up, and the node is not."""
+    """Raised when the node is not running although its host is up."""
 
     default_kind = "unreachable"
 
 
 class PersistentError(ErlangError):
-    """A cause that will last, and of which the node logs each attempt: another cookie, TLS."""
+    """A persistent connection failure that the node logs on every attempt, such as a wrong cookie
+    or TLS.
+    """
 
 
 class CookieError(PersistentError):
-    """The node knows another cookie than we do."""
+    """Raised when the node uses a different cookie."""
 
     default_kind = "auth"
 
 
 class StuckError(ErlangError):
-    """The node took a connection or a question, and no answer came in time."""
+    """Raised when the node accepts a connection or a call but doesn't respond in time."""
 
     default_kind = "timeout"
 
@@ -83,22 +87,25 @@ class NoResponseError(ErlangError):
 
 
 class FullError(ErlangError):
-    """The node took the connection and ended it at once: it could begin no process for it."""
+    """Raised when the node closes a new connection immediately, usually because it can't start a
+    process for it.
+    """
 
     default_kind = "closed"
 
 
 def epmd_port(text: str) -> int:
-    """The port that port mappers listen at: as given, else as Erlang's own programs are told.
+    """Return the port mapper's port from `text`, from `ERL_EPMD_PORT`, or the default, in that
+    order.
 
-    Raises ErlangError.
+    Raises ErlangError if the value is not a valid port.
     """
-    said = text or os.environ.get("ERL_EPMD_PORT") or str(PORT)
-    digits = said.isascii() and said.isdigit() and len(said) <= 5
-    if not (digits and 0 < int(said) < 65_536):
-        where = "epmd=" if text else "ERL_EPMD_PORT"
-        raise ErlangError(f"{where} must be the port of the port mapper (epmd), from 1 to 65535")
-    return int(said)
+    value = text or os.environ.get("ERL_EPMD_PORT") or str(PORT)
+    is_numeric = value.isascii() and value.isdigit() and len(value) <= 5
+    if not (is_numeric and 0 < int(value) < 65_536):
+        source = "epmd=" if text else "ERL_EPMD_PORT"
+        raise ErlangError(f"{source} must be the port of the port mapper (epmd), from 1 to 65535")
+    return int(value)
 
 
 def epmd_request(name: str) -> bytes:
@@ -107,7 +114,9 @@ def epmd_request(name: str) -> bytes:
 
 
 def parse_port_response(raw: bytes, node: str) -> int:
-    """Raises ErlangError."""
+    """Return the node's port from a port mapper response. Raises ErlangError if the response is
+    invalid, or the node is unregistered or incompatible.
+    """
     name, _, host = node.partition("@")
     if len(raw) < 2 or raw[0] != PORT2_RESP:
         raise not_found(node, f"the server at {host} is not a port mapper (epmd)", "wrong-protocol")
@@ -139,31 +148,36 @@ def parse_port_response(raw: bytes, node: str) -> int:
 
 
 def parse_names_response(raw: bytes, host: str) -> frozenset[str]:
-    """The nodes that a port mapper lists: its port, then lines as "name shop at port 39001"."""
+    """Return the node names in a port mapper's listing, which is its port followed by lines such as
+    "name shop at port 39001".
+    """
     lines = raw[4:].decode(errors="replace").splitlines()
-    found = {
+    names = {
         f"{line.split()[1]}@{host}" for line in lines if line.startswith("name ") and " at " in line
     }
-    return frozenset(name for name in found if NODE.match(name))
+    return frozenset(name for name in names if NODE.match(name))
 
 
 async def names_at(host: str, epmd: int) -> frozenset[str]:
-    """All nodes that are up on a host and registered; nobody where no port mapper answers."""
+    """Return the nodes that are registered on a host, or an empty set if no port mapper responds."""
     try:
         async with asyncio.timeout(WITHIN_S):
-            return parse_names_response(await _answer_of_epmd(host, epmd, ALL_NAMES), host)
+            return parse_names_response(await _query_epmd(host, epmd, ALL_NAMES), host)
     except (OSError, UnicodeError):
         return frozenset()
 
 
-async def _answer_of_epmd(host: str, epmd: int, request: bytes) -> bytes:
-    """All that a port mapper says until it hangs up. Raises OSError or UnicodeError without a connection."""
+async def _query_epmd(host: str, epmd: int, request: bytes) -> bytes:
+    """Send a request to a port mapper, and read the response until the connection closes.
+
+    Raises OSError or UnicodeError if the connection can't be opened.
+    """
     reader, writer = await asyncio.open_connection(host, epmd)
     raw = b""
     try:
         writer.write(request)
-        while len(raw) < ANSWER_MAX and (more := await reader.read(ANSWER_MAX)):
-            raw += more
+        while len(raw) < ANSWER_MAX and (chunk := await reader.read(ANSWER_MAX)):
+            raw += chunk
     except OSError:
         return b""
     finally:
@@ -172,16 +186,16 @@ async def _answer_of_epmd(host: str, epmd: int, request: bytes) -> bytes:
 
 
 async def port_of(node: str, epmd: int) -> int:
-    """The port on which a node listens, from the port mapper of its host. Raises ErlangError."""
+    """Look up a node's port in its host's port mapper. Raises ErlangError if the lookup fails."""
     name, _, host = node.partition("@")
     try:
-        raw = await _answer_of_epmd(host, epmd, epmd_request(name))
+        raw = await _query_epmd(host, epmd, epmd_request(name))
     except (OSError, UnicodeError) as error:
-        why = reason(error)
-        ended = isinstance(error, ConnectionRefusedError)
-        step = "; start epmd, and running nodes will register again" if ended else ""
-        cause = f"no port mapper (epmd) responds at {host}:{epmd} ({why})"
-        raise not_found(node, cause, connect_failure_kind(error), step) from None
+        error_text = reason(error)
+        refused = isinstance(error, ConnectionRefusedError)
+        advice = "; start epmd, and running nodes will register again" if refused else ""
+        cause = f"no port mapper (epmd) responds at {host}:{epmd} ({error_text})"
+        raise not_found(node, cause, connect_failure_kind(error), advice) from None
     return parse_port_response(raw, node)
 
 
@@ -208,11 +222,14 @@ def epmd_timeout_message(node: str, epmd: int) -> str:
 
 
 def reason(error: OSError | UnicodeError) -> str:
-    """In the system's words, without asyncio's."""
-    if isinstance(error, UnicodeError):  # an empty part of it, or one over 63 letters
+    """Return the operating system's message for a connection error, without the text that asyncio
+    adds.
+    """
+    if isinstance(error, UnicodeError):  # A label is empty or longer than 63 characters.
         return "invalid host name"
-    known = error.errno is not None and error.errno > 0  # a name that is not found has others
-    return os.strerror(error.errno) if known and error.errno else error.strerror or str(error)
+    # Name resolution errors have negative codes.
+    has_errno = error.errno is not None and error.errno > 0
+    return os.strerror(error.errno) if has_errno and error.errno else error.strerror or str(error)
 
 
 # --- the cookie ------------------------------------------------------------------------------------
@@ -221,61 +238,73 @@ SIZE_MAX: Final = 255
 COOKIE_ADVICE: Final = "specify the cookie file with --cookie FILE (- for standard input)"
 STDIN_NAME: Final = "-"
 COOKIE: Final = re.compile(rf"([ -~]{{1,{SIZE_MAX}}})(?:[\r\n][\r\n ]*)?\Z")
-"""As OTP reads it: blanks before and after are part of it."""
+"""Pattern of a cookie file's content. As in OTP, leading and trailing spaces are part of the
+cookie.
+"""
 
 
 def cookie(file: str) -> str:
-    """The cookie in a file; no name: where Erlang looks. Raises ErlangError."""
-    return _typed() if file == STDIN_NAME else _kept(Path(file)) if file else _found()
+    """Read the cookie from `file`, from standard input for `-`, or from Erlang's default locations
+    if `file` is empty.
+
+    Raises ErlangError if there is no valid cookie.
+    """
+    return (
+        _read_cookie_from_stdin()
+        if file == STDIN_NAME
+        else _read_cookie_file(Path(file))
+        if file
+        else _read_default_cookie()
+    )
 
 
-def _found() -> str:
+def _read_default_cookie() -> str:
     home = Path(os.path.expanduser("~"))  # `Path.home` raises for a user without a home.
     config = Path(os.environ.get("XDG_CONFIG_HOME") or home / ".config")
     if sys.platform == "darwin":
         config = home / "Library" / "Application Support"
     for path in (home / ".erlang.cookie", config / "erlang" / ".erlang.cookie"):
         if path.is_file():
-            return _kept(path)
+            return _read_cookie_file(path)
     raise ErlangError(
         f"cannot connect to Erlang nodes because ~/.erlang.cookie does not exist; {COOKIE_ADVICE}"
     )
 
 
-def _kept(path: Path) -> str:
+def _read_cookie_file(path: Path) -> str:
     if "\0" in str(path):
         raise ErlangError(f"the name of the cookie file contains a null byte; {COOKIE_ADVICE}")
     try:
-        if path.exists() and not path.is_file():  # a pipe's other end may never come
+        if path.exists() and not path.is_file():  # Reading a pipe could block forever.
             raise ErlangError(f"the cookie file {path} is not a regular file; {COOKIE_ADVICE}")
-        with path.open("rb") as opened:
-            raw = opened.read(2 * SIZE_MAX)
+        with path.open("rb") as file:
+            raw = file.read(2 * SIZE_MAX)
     except OSError as error:
         raise ErlangError(
             f"cannot read the cookie file {path}: {error.strerror or error}; {COOKIE_ADVICE}"
         ) from None
-    return _checked(raw.decode("latin-1"), str(path))
+    return _parse_cookie(raw.decode("latin-1"), str(path))
 
 
-@cache  # standard input can be read once, and a cluster is opened more than once
-def _typed() -> str:
+@cache  # Standard input can be read only once, but a cluster is opened more than once.
+def _read_cookie_from_stdin() -> str:
     if sys.stdin is not None and sys.stdin.isatty():
-        return _checked(getpass("cookie: "), "the input")
+        return _parse_cookie(getpass("cookie: "), "the input")
     try:
         line = sys.stdin.readline(2 * SIZE_MAX) if sys.stdin is not None else ""
     except UnicodeError:
         line = ""
-    return _checked(line, "standard input")
+    return _parse_cookie(line, "standard input")
 
 
-def _checked(text: str, where: str) -> str:
-    found = COOKIE.match(text)
-    if found is None:
+def _parse_cookie(text: str, source: str) -> str:
+    matched = COOKIE.match(text)
+    if matched is None:
         raise ErlangError(
-            f"{where} does not contain a cookie (a line of 1 to {SIZE_MAX} printable ASCII "
+            f"{source} does not contain a cookie (a line of 1 to {SIZE_MAX} printable ASCII "
             f"characters); {COOKIE_ADVICE}"
         )
-    return found[1]
+    return matched[1]
 
 
 # --- the handshake: distribution protocol, version 6 -----------------------------------------------
@@ -294,26 +323,28 @@ FLAGS: Final = (
     | 0x2_0000  # maps
     | 0x4_0000  # big creations
     | HANDSHAKE_23
-    | 0x200_0000  # the link protocol of OTP 23: must be from OTP 26
-    | 1 << 34  # large pids, ports and references: must be from OTP 26
-    | 1 << 36  # all that must be from OTP 25, in one bit: must be from OTP 27
-    | 1 << 38  # native records: OTP 29 sends them to anybody, and we do read them
+    | 0x200_0000  # link protocol of OTP 23 (mandatory since OTP 26)
+    | 1 << 34  # large pids, ports and references (mandatory since OTP 26)
+    | 1 << 36  # summary bit for the flags that OTP 25 requires (mandatory since OTP 27)
+    | 1 << 38  # native records, which OTP 29 sends to every peer
 )
-"""All that OTP 23 to 29 insist on, and what we read: no atom cache, no fragments, no sending of spawns."""
+"""The capability flags that OTP 23 to 29 require, plus native records. The atom cache, fragments
+and remote spawning are not offered.
+"""
 MESSAGE_MAX: Final = 4_096
 DIGEST: Final = 16
 NAME_AT: Final = 19
 
 
 class CallerIdentity(Struct, frozen=True):
-    """The name and the creation under which we connect."""
+    """The node name and creation number with which the inspector connects."""
 
     name: str
     creation: int
 
 
 class Challenge(Struct, frozen=True):
-    """The other node's identity, and its challenge for the handshake."""
+    """The peer's identity and its handshake challenge."""
 
     flags: int
     challenge: int
@@ -322,13 +353,17 @@ class Challenge(Struct, frozen=True):
 
 
 def encode_name_message(myself: CallerIdentity) -> bytes:
-    """The first message: who we are."""
+    """Encode the first handshake message, which identifies the inspector."""
     raw = myself.name.encode()
     return b"N" + pack(">QIH", FLAGS, myself.creation, len(raw)) + raw
 
 
 def parse_handshake_status(raw: bytes, node: str) -> bool:
-    """Whether the other goes on; False: it thinks that we are connected already. Raises ErlangError."""
+    """Return True if the peer accepts the handshake, or False if it already has a connection under
+    this name.
+
+    Raises ErlangError for any other status.
+    """
     status = raw[1:].decode("latin-1") if raw[:1] == b"s" else ""
     if status in ("ok", "ok_simultaneous"):
         return True
@@ -344,7 +379,9 @@ def parse_handshake_status(raw: bytes, node: str) -> bool:
 
 
 def parse_challenge(raw: bytes, node: str) -> Challenge:
-    """The other's challenge. Raises ErlangError."""
+    """Parse the peer's challenge message. Raises ErlangError if the peer is too old or has an
+    unexpected name.
+    """
     if raw[:1] != b"N" or len(raw) < NAME_AT:
         raise ErlangError(
             f"{node} uses an unsupported version of the Erlang distribution protocol (OTP 23 or "
@@ -364,17 +401,17 @@ def parse_challenge(raw: bytes, node: str) -> Challenge:
 
 
 def proof(cookie: str, challenge: int) -> bytes:
-    """The answer to a challenge, which proves that we know the cookie."""
+    """Return the digest that responds to a challenge and proves knowledge of the cookie."""
     return md5(f"{cookie}{challenge}".encode("latin-1", "replace"), usedforsecurity=False).digest()
 
 
 def reply(cookie: str, challenge: int, ours: int) -> bytes:
-    """Our proof, and our challenge."""
+    """Encode the challenge reply, which contains the inspector's own challenge and its digest."""
     return b"r" + pack(">I", ours) + proof(cookie, challenge)
 
 
 def verify_challenge_ack(raw: bytes, cookie: str, ours: int, node: str) -> None:
-    """Raises ErlangError unless the other knows the cookie too."""
+    """Raise ErlangError unless the peer's acknowledgement proves that it knows the cookie."""
     if raw[:1] != b"a" or not compare_digest(raw[1 : 1 + DIGEST], proof(cookie, ours)):
         short = f"{node} could not prove that it knows the cookie"
         raise ErlangError(f"{short}, so masterless does not trust it", "auth", short)

@@ -1,14 +1,16 @@
-"""Erlang's external term format (erts' erl_ext_dist): terms as values, written and read.
+"""Encoder and decoder for Erlang's external term format (`erl_ext_dist`).
 
-Knows every term that another node can send (OTP 23 to 29). What a reader has no use for (functions) is
-kept as it came.
+The decoder supports every term that a node on OTP 23 to 29 can send. Functions are kept as raw
+bytes.
 
-Bytes of another machine are not believed: every length is compared with what is there before anything of
-that length is made, and a term may have so many parts and be nested so deep and no more. Whatever is wrong
-is one error, `TermError`. Not read: the atom cache and distribution headers (we say that we do not know
-them), compressed terms and terms that only their own node can read (neither is sent to another node).
+Input is untrusted. Every length is checked against the remaining data before memory is allocated,
+and both the number of elements and the nesting depth are limited. All invalid input raises
+`TermError`. The atom cache and distribution headers are unsupported, and the handshake doesn't
+offer them. Compressed and node-local terms are unsupported because nodes don't send them to each
+other.
 
-The library erlang_py was not used: it does not limit depth, and it reads one term of a message that has two.
+The erlang_py library is not used, because it doesn't limit the depth and reads only the first of a
+message's two terms.
 """
 
 from __future__ import annotations
@@ -22,9 +24,9 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 VERSION: Final = 131
-"""Comes before every term that is not inside another."""
+"""The byte that precedes every top-level term."""
 ATOM_MAX: Final = 255
-"""Characters; so says Erlang."""
+"""Erlang's limit on the length of an atom, in characters."""
 INTEGER_BYTES_MAX: Final = 1_024
 
 
@@ -32,15 +34,15 @@ Identity: TypeAlias = "Pid | Port | ErlangRef"
 Flat: TypeAlias = "int | float | Atom | bytes | Bits | Opaque | Identity"
 Parts: TypeAlias = "list[Term] | tuple[Term, ...] | Improper | Map | ErlangRecord"
 Term: TypeAlias = "Flat | Parts"
-"""Any of them."""
+"""Any Erlang term."""
 
 
 class TermError(Exception):
-    """Bytes that are no term, or one that is larger than anything a reader asks for."""
+    """Raised for bytes that are not a valid term, or for a term that exceeds the size limits."""
 
 
 class Atom(str):
-    """A name. Compares with text, so that `term == "ok"` reads as it does there."""
+    """An Erlang atom. It compares equal to a string, so code can test `term == "ok"`."""
 
     __slots__ = ()
 
@@ -59,7 +61,9 @@ class Port(Struct, frozen=True):
 
 
 class ErlangRef(Struct, frozen=True):
-    """A reference: unique words of one node."""
+    """An Erlang reference, identified by its node and a sequence of words that is unique on that
+    node.
+    """
 
     node: Atom
     creation: int
@@ -67,38 +71,38 @@ class ErlangRef(Struct, frozen=True):
 
 
 class Bits(Struct, frozen=True):
-    """A binary whose last byte counts only `last` bits."""
+    """A bit string, in which only `last` bits of the final byte are used."""
 
     data: bytes
     last: int
 
 
 class Map(Struct, frozen=True):
-    """A map, as pairs: keys may be of any kind."""
+    """An Erlang map, stored as pairs because its keys can be unhashable."""
 
     pairs: tuple[tuple[Term, Term], ...]
 
 
 class Improper(Struct, frozen=True):
-    """A list that does not end in an empty one."""
+    """An improper list, whose tail is not the empty list."""
 
     items: tuple[Term, ...]
     tail: Term
 
 
 class ErlangRecord(Struct, frozen=True):
-    """A native record (OTP 29): whose, its name, and its fields in order."""
+    """A native record (OTP 29), with its defining module, its name and its fields in order."""
 
     module: Atom
     name: Atom
     fields: tuple[Atom, ...]
     values: tuple[Term, ...]
     flags: int = 0
-    """1: other modules may look into it."""
+    """Record flags. The value 1 means that other modules can access the fields."""
 
 
 class Opaque(Struct, frozen=True):
-    """Something that only Erlang can use, as it came, its tag included."""
+    """A term that only Erlang can use, such as a function, kept as raw bytes including its tag."""
 
     raw: bytes
 
@@ -109,7 +113,9 @@ INT_END: Final = 1 << 31
 
 
 def encode_term(term: Term) -> bytes:
-    """A whole term, with the version before it. Raises TermError."""
+    """Encode a term with a leading version byte. Raises TermError if an atom or an integer is too
+    large.
+    """
     parts = [bytes((VERSION,))]
     _write(term, parts)
     return b"".join(parts)
@@ -118,9 +124,9 @@ def encode_term(term: Term) -> bytes:
 def _write(term: Term, parts: list[bytes]) -> None:
     match term:
         case Atom():
-            parts.append(_atom(term))
+            parts.append(_encode_atom(term))
         case int():
-            parts.append(_integer(term))
+            parts.append(_encode_integer(term))
         case float():
             parts.append(pack(">Bd", 70, term))
         case bytes():
@@ -152,12 +158,12 @@ def _write_parts(term: Parts, parts: list[bytes]) -> None:
             inner, end = list(term.items), term.tail
         case Map():
             parts.append(pack(">BI", 116, len(term.pairs)))
-            inner += (each for pair in term.pairs for each in pair)
+            inner += (element for pair in term.pairs for element in pair)
         case ErlangRecord():
             parts.append(pack(">BIB", 67, len(term.fields), term.flags))
             inner += (term.module, term.name, *term.fields, *term.values)
-    for each in inner:
-        _write(each, parts)
+    for element in inner:
+        _write(element, parts)
     if isinstance(end, list) and not end:
         parts.append(NIL)
     elif end is not None:
@@ -168,19 +174,19 @@ def _write_identity(term: Pid | Port | ErlangRef, parts: list[bytes]) -> None:
     match term:
         case Pid():
             tail = pack(">III", term.id, term.serial, term.creation)
-            parts += (b"X", _atom(term.node), tail)
+            parts += (b"X", _encode_atom(term.node), tail)
         case Port():
-            parts += (b"x", _atom(term.node), pack(">QI", term.id, term.creation))
+            parts += (b"x", _encode_atom(term.node), pack(">QI", term.id, term.creation))
         case ErlangRef():
             words = term.words
             head, tail = (
                 pack(">BH", 90, len(words)),
                 pack(f">{len(words) + 1}I", term.creation, *words),
             )
-            parts += (head, _atom(term.node), tail)
+            parts += (head, _encode_atom(term.node), tail)
 
 
-def _atom(name: str) -> bytes:
+def _encode_atom(name: str) -> bytes:
     raw = name.encode()
     if len(name) > ATOM_MAX:
         raise TermError(f"{name[:20]}… exceeds the maximum atom length")
@@ -189,7 +195,7 @@ def _atom(name: str) -> bytes:
     return pack(">BH", 118, len(raw)) + raw
 
 
-def _integer(value: int) -> bytes:
+def _encode_integer(value: int) -> bytes:
     if 0 <= value < 256:
         return bytes((97, value))
     if INT_MIN <= value < INT_END:
@@ -203,7 +209,7 @@ def _integer(value: int) -> bytes:
 
 DEPTH_MAX: Final = 64
 PARTS_MAX: Final = 500_000
-"""In one term, all of its parts and theirs counted."""
+"""Maximum number of elements in one term, including nested elements."""
 REF_WORDS_MAX: Final = 5
 U16: Final = Layout(">H")
 U32: Final = Layout(">I")
@@ -214,7 +220,9 @@ FLOAT_TEXT: Final = 31
 
 
 def decode_term(data: bytes, at: int = 0) -> tuple[Term, int]:
-    """(the term that begins at `at`, where it ends). Raises TermError."""
+    """Decode the term at offset `at`, and return it with its end offset. Raises TermError if it is
+    invalid.
+    """
     reader = TermReader(data, at)
     if reader.byte() != VERSION:
         raise TermError("a term without a version byte")
@@ -222,7 +230,9 @@ def decode_term(data: bytes, at: int = 0) -> tuple[Term, int]:
 
 
 def decode_pair_head(data: bytes, at: int = 0) -> Term:
-    """The first of the two parts of a pair, whatever the second is. Raises TermError."""
+    """Decode the first element of a 2-tuple without reading the second. Raises TermError if the
+    term is not a 2-tuple.
+    """
     reader = TermReader(data, at)
     if reader.take(3) != bytes((VERSION, 104, 2)):
         raise TermError("no pair")
@@ -235,7 +245,7 @@ class TermReader:
         self.at = at
         self.parts = 0
 
-    # --- plain pieces ----------------------------------------------------------------------------
+    # --- primitive values ------------------------------------------------------------------------
 
     def take(self, size: int) -> bytes:
         end = self.at + size
@@ -253,17 +263,19 @@ class TermReader:
         return value
 
     def count(self, layout: Layout, least: int) -> int:
-        """The number of parts that follow, each of at least so many bytes."""
-        found = self.byte() if layout is U8 else self.number(layout)
-        self.parts += found
-        if self.parts > PARTS_MAX or found * least > len(self.data) - self.at:
+        """Read an element count, and check that the remaining data has at least `least` bytes per
+        element.
+        """
+        elements = self.byte() if layout is U8 else self.number(layout)
+        self.parts += elements
+        if self.parts > PARTS_MAX or elements * least > len(self.data) - self.at:
             raise TermError("a term with too many elements")
-        return found
+        return elements
 
     # --- terms -----------------------------------------------------------------------------------
 
     def term(self, depth: int) -> Term:
-        """One term, without a version before it."""
+        """Read one term that has no version byte."""
         if depth > DEPTH_MAX:
             raise TermError("a term that is nested too deeply")
         read = KINDS.get(self.byte())
@@ -272,11 +284,11 @@ class TermReader:
         return read(self, depth + 1)
 
     def atom(self) -> Atom:
-        """A term that has to be an atom: the name of a node, a module, a field."""
-        found = self.term(DEPTH_MAX)
-        if not isinstance(found, Atom):
+        """Read a term that must be an atom, such as a node, module or field name."""
+        term = self.term(DEPTH_MAX)
+        if not isinstance(term, Atom):
             raise TermError("a name that is not an atom")
-        return found
+        return term
 
     def decode_atom(self, raw: bytes, encoding: str = "utf-8") -> Atom:
         try:
@@ -291,7 +303,7 @@ class TermReader:
         return [self.term(depth) for _ in range(count)]
 
     def read_list(self, depth: int) -> Term:
-        """A list, and how it ends."""
+        """Read a proper or improper list."""
         items = self.read_terms(self.count(U32, 1), depth)
         tail = self.term(depth)
         if isinstance(tail, list) and not tail:
@@ -303,15 +315,15 @@ class TermReader:
         return Map(tuple((self.term(depth), self.term(depth)) for _ in range(count)))
 
     def record(self, depth: int) -> ErlangRecord:
-        """A native record: names of all its fields, then their values."""
-        count = self.count(U32, 3)  # an empty atom and its value
+        """Read a native record, which stores all field names before the values."""
+        count = self.count(U32, 3)  # The smallest field is an empty atom and a one-byte value.
         flags = self.byte()
         module, name = self.atom(), self.atom()
         fields = tuple(self.atom() for _ in range(count))
         return ErlangRecord(module, name, fields, tuple(self.read_terms(count, depth)), flags)
 
     def integer(self, size: int) -> int:
-        """A large one: its sign, then its bytes from the lowest."""
+        """Read a big integer, which is a sign byte followed by `size` little-endian bytes."""
         if size > INTEGER_BYTES_MAX:
             raise TermError("an oversized integer")
         negative = self.byte()
@@ -319,20 +331,20 @@ class TermReader:
         return -value if negative else value
 
     def binary_float(self) -> float:
-        """Eight bytes; Erlang has neither infinities nor what is no number."""
+        """Read an 8-byte float. Infinity and NaN are rejected, because Erlang has neither."""
         value: float = FLOAT.unpack(self.take(8))[0]
-        return _finite(value)
+        return _require_finite(value)
 
     def float_text(self) -> float:
-        """Written out, as very old nodes did."""
+        """Read a float in the legacy text format."""
         text = self.take(FLOAT_TEXT).partition(b"\0")[0]
         try:
-            return _finite(float(text))
+            return _require_finite(float(text))
         except ValueError:
             raise TermError("an invalid float") from None
 
     def bits(self) -> Bits:
-        """A binary that ends within a byte."""
+        """Read a bit string, which is a binary with a partial last byte."""
         size = self.number(U32)
         last = self.byte()
         if not 1 <= last <= 8 or not size:
@@ -340,41 +352,41 @@ class TermReader:
         return Bits(self.take(size), last)
 
     def reference(self, words: int, creation: Layout) -> ErlangRef:
-        """Its node, its creation, its words."""
+        """Read a reference, which consists of a node, a creation number and `words` ID words."""
         if not 1 <= words <= REF_WORDS_MAX:
             raise TermError("a reference of an unknown length")
         node = self.atom()
-        born = self.byte() if creation is U8 else self.number(creation)
-        return ErlangRef(node, born, tuple(self.number(U32) for _ in range(words)))
+        creation_number = self.byte() if creation is U8 else self.number(creation)
+        return ErlangRef(node, creation_number, tuple(self.number(U32) for _ in range(words)))
 
     def port(self, number: Layout, creation: Layout) -> Port:
-        """Its node, its number, its creation."""
+        """Read a port, which consists of a node, an ID and a creation number."""
         node, id_ = self.atom(), self.number(number)
         return Port(node, id_, self.byte() if creation is U8 else self.number(creation))
 
     def pid(self, creation: Layout) -> Pid:
-        """Its node, its number, its serial, its creation."""
+        """Read a pid, which consists of a node, an ID, a serial number and a creation number."""
         node, id_, serial = self.atom(), self.number(U32), self.number(U32)
         return Pid(node, id_, serial, self.byte() if creation is U8 else self.number(creation))
 
     def function(self) -> Opaque:
-        """A closure: its size comes first, and counts itself."""
-        began = self.at
+        """Read a closure as opaque bytes. Its leading size field includes the field itself."""
+        start = self.at
         size = self.number(U32)
         if size < U32.size:
             raise TermError("a function without a body")
         self.take(size - U32.size)
-        return Opaque(b"p" + self.data[began : self.at])
+        return Opaque(b"p" + self.data[start : self.at])
 
     def export(self) -> Opaque:
-        """fun module:name/arity."""
-        began = self.at
+        """Read an external function (`fun Module:Name/Arity`) as opaque bytes."""
+        start = self.at
         self.atom()
         self.atom()
         if self.byte() != 97:
             raise TermError("a function without an arity")
         self.byte()
-        return Opaque(b"q" + self.data[began : self.at])
+        return Opaque(b"q" + self.data[start : self.at])
 
 
 U8: Final = Layout(">B")
@@ -409,10 +421,10 @@ KINDS: Final[dict[int, Read]] = {
     119: lambda r, _: r.decode_atom(r.take(r.byte())),
     120: lambda r, _: r.port(U64, U32),
 }
-"""By tag."""
+"""The decoding function for each term tag."""
 
 
-def _finite(value: float) -> float:
+def _require_finite(value: float) -> float:
     if not math.isfinite(value):
         raise TermError("a float that Erlang cannot represent")
     return value
