@@ -1,1 +1,1 @@
-"""A `ClusterView` in words and figures. Pure."""
+"""Pure functions that derive status messages and metrics from a `ClusterView`."""

@@ -1,7 +1,11 @@
-"""Agreement on membership: for each subject the majority's opinion, who differs from it, and since when.
+"""Compares the membership views of all nodes.
 
-Only *live observers* count: nodes whose facts reach us, whose process nobody saw stop, and who reported lately. Opinions
-are compared by the subject's life and state; a raised incarnation alone is news on its way, not a disagreement.
+For each node, the comparison finds the majority opinion, the observers that disagree with it, and
+the time at which the disagreement began. Only *live observers* count. A live observer is connected
+to the dashboard, has reported recently, and is not known to have stopped.
+
+Opinions are compared by epoch and state. A higher incarnation number alone is not a disagreement,
+because it only means that an update is still spreading.
 """
 
 from __future__ import annotations
@@ -22,65 +26,76 @@ NOTHING_KNOWN: Final = IncidentLog()
 
 
 class HeldState(NamedTuple):
-    """The part of a belief that is compared."""
+    """The epoch and the state of a member, by which the opinions of observers are compared."""
 
     epoch: int
     state: MemberState
 
 
 class SubjectOpinions(Struct, frozen=True):
-    """One column of the matrix."""
+    """The opinions of all live observers about one node: a column of the membership matrix."""
 
     name: NodeId
     majority: HeldState | None
-    """What most live observers hold; the newest of equals; None when nobody has heard of it."""
+    """The most common opinion, or None if no observer knows the node. The newest opinion wins a
+    tie.
+    """
     holders: int
-    """How many hold it."""
+    """Number of observers that share the majority opinion."""
     observers: int
-    """How many live observers there are beside the subject itself."""
+    """Number of live observers, excluding the node itself."""
     newest: HeldState | None
     since: int
-    """When the newest belief was first held, if not all hold it; 0 when all agree."""
+    """Time at which observers began to disagree about the newest opinion, or 0 if all have it."""
     late: tuple[NodeId, ...]
-    """Those who do not hold the newest yet."""
+    """Observers that have not received the newest opinion yet."""
     accusers: int = 0
-    """How many hold it suspect, dead or removed."""
+    """Number of observers that consider the node suspect, dead or removed."""
     dissent: int = 0
-    """How many differ from the majority."""
+    """Number of observers that disagree with the majority."""
 
     @property
     def agreed(self) -> bool:
-        """All live observers hold the same."""
+        """Whether all live observers have the same opinion about the node."""
         return self.holders == self.observers
 
 
 class Agreement(Struct, frozen=True):
-    """The whole matrix, judged."""
+    """The result of comparing the membership views of all live observers."""
 
     observers: tuple[NodeId, ...]
-    """Live ones, in the view's order."""
+    """Names of the live observers, in the order of the cluster view."""
     subjects: dict[NodeId, SubjectOpinions]
     differing: dict[NodeId, tuple[NodeId, ...]]
-    """Per live observer: about whom it differs from the majority."""
+    """For each live observer, the nodes about which it disagrees with the majority."""
     sides: tuple[tuple[NodeId, ...], ...] = ()
-    """Groups that hold each other dead, largest first; empty while the cluster is whole."""
+    """Groups of nodes that consider each other dead, largest first. Empty unless the cluster is
+    split.
+    """
     columns: tuple[dict[NodeId, SubjectOpinions], ...] = ()
-    """The same matrix judged by each group of `parted` alone; empty for a group of one."""
+    """For each group in `parted`, the opinions within that group. Empty for a group of one node."""
     apart: frozenset[NodeId] = frozenset()
-    """In a foreign cluster: nodes that answer us and are alone on their side of a split, or that others are only
-    not connected with."""
+    """Nodes of an external cluster that respond to the dashboard but are cut off from their peers.
+    Such a node is alone on its side of a split, or its peers have only lost their connection to it.
+    """
     doubts: dict[NodeId, tuple[NodeId, ...]] = {}
-    """For each node that others accuse though it runs: who does so, except those whose accusation it
-    has refuted already, or that a cut caused which is mended. Who accuses it does not reach it, or has not heard
-    from it again yet."""
+    """For each running node that peers consider suspect or dead, the names of those peers.
+
+    Each listed peer either can't reach the node or has not heard from it again yet. A suspicion is
+    omitted if the node has already refuted it, or if it was caused by a network fault that has been
+    healed.
+    """
     parted: tuple[tuple[NodeId, ...], ...] = ()
-    """Groups that do not reach each other, largest first: as somebody cut them off, else as they accuse each
-    other. The same as `sides` where there are any."""
+    """Groups of nodes that can't reach each other, largest first. The groups come from injected
+    faults if there are any, and otherwise from mutual suspicions. They equal `sides` unless `sides`
+    is empty.
+    """
 
     def seen_by(self, name: NodeId) -> dict[NodeId, SubjectOpinions]:
-        """The columns as a node's own side holds them: in a split the majority of all is nobody's.
+        """Return the opinions on the node's own side of a split, where a global majority is
+        meaningless.
 
-        Who is alone on its side has nobody to agree with: the others' word stands.
+        If the node is alone on its side or there is no split, return the opinions of all observers.
         """
         for side, columns in zip(self.parted, self.columns, strict=True):
             if name in side and columns:
@@ -88,7 +103,9 @@ class Agreement(Struct, frozen=True):
         return self.subjects
 
     def side_of(self, name: NodeId) -> tuple[NodeId, ...]:
-        """The nodes whose word about a node counts: all live observers, or its own side of a split."""
+        """Return the observers whose opinion of a node counts: its side of a split, or else all of
+        them.
+        """
         for side, columns in zip(self.parted, self.columns, strict=True):
             if name in side and columns:
                 return side
@@ -96,13 +113,14 @@ class Agreement(Struct, frozen=True):
 
     @property
     def all(self) -> bool:
-        """Whether every live view is the same. Where all are apart nobody differs, and none agree."""
+        """Whether all live observers have the same membership view. Always false during a split."""
         return not self.sides and not any(self.differing.values())
 
     @property
     def agreeing(self) -> int:
-        """The number of live views with the majority's belief about everybody; in a split, those of the
-        largest side where it is of one mind.
+        """Number of live observers that agree with the majority about every node.
+
+        During a split, this is the size of the largest side if its members agree with each other.
         """
         agreeing = sum(1 for about in self.differing.values() if not about)
         if not self.sides:
@@ -113,12 +131,15 @@ class Agreement(Struct, frozen=True):
 
     @property
     def since(self) -> int:
-        """The beginning of the oldest disagreement that still stands; 0 when there is none."""
+        """Start time of the oldest unresolved disagreement, or 0 if there is none."""
         return min((s.since for s in self.subjects.values() if s.since), default=0)
 
     @property
     def behind(self) -> dict[NodeId, int]:
-        """Per live observer: about how many it has not heard the newest, in a split its side's."""
+        """For each live observer, the number of nodes about which its opinion is out of date.
+
+        During a split, an observer is compared only with its own side.
+        """
         late = Counter(name for subject in self.subjects.values() for name in subject.late)
         for side, columns in zip(self.parted, self.columns, strict=True):
             if columns:
@@ -127,14 +148,16 @@ class Agreement(Struct, frozen=True):
         return {name: late[name] for name in self.observers}
 
     def stale_since(self, observer: NodeId) -> int:
-        """Since when an observer lacks the oldest news it lacks; 0 when it lacks none."""
+        """Return the time of the oldest update that an observer is missing, or 0 if it is up to
+        date.
+        """
         since = [s.since for s in self.seen_by(observer).values() if observer in s.late]
         return min(since, default=0)
 
     def state(self, name: NodeId) -> MemberState | None:
-        """The majority's word about a node; in a split, its own side's.
+        """Return a node's state according to the majority, or to its own side during a split.
 
-        Who answers us from where nobody else is, is alive: it cannot be heard from the other sides.
+        An isolated external node that responds to the dashboard counts as alive.
         """
         if name in self.apart:
             return MemberState.ALIVE
@@ -145,16 +168,20 @@ class Agreement(Struct, frozen=True):
 DEAD: Final = MemberState.DEAD
 SUSPECT: Final = MemberState.SUSPECT
 REMOVED: Final = MemberState.REMOVED
-_JUDGED: Final = Memo[Agreement](8)
+_AGREEMENT_CACHE: Final = Memo[Agreement](8)
 
 
 def agreement(view: ClusterView, now: int) -> Agreement:
-    """Judge the matrix as it is in `view`. Asked many times for one frame, judged once."""
-    return _JUDGED.get(view, now, lambda: compare(view.nodes, now, view.casebook))
+    """Compare the membership views of all nodes. The result is cached, because each frame needs it
+    many times.
+    """
+    return _AGREEMENT_CACHE.get(view, now, lambda: compare(view.nodes, now, view.casebook))
 
 
 def is_live(node: NodeView, now: int) -> bool:
-    """Whether a node's own words count now."""
+    """Return whether a node is running and has reported recently, so that its reports can be
+    trusted.
+    """
     return (
         node.connected
         and node.process not in ("gone", "paused")
@@ -164,40 +191,46 @@ def is_live(node: NodeView, now: int) -> bool:
 
 
 def watched(view: ClusterView, name: NodeId) -> bool:
-    """Whether this node's own words are meant to reach us: in large worlds only some nodes' are."""
+    """Return whether the dashboard subscribes to a node's reports. In a large cluster, it samples
+    only some nodes.
+    """
     return view.sample is None or name in view.sample.watched
 
 
 def live_observers(nodes: Mapping[NodeId, NodeView], now: int) -> tuple[NodeId, ...]:
-    """Nodes whose beliefs count now."""
+    """Return the names of the nodes that are running and have reported recently."""
     return tuple(name for name, node in nodes.items() if is_live(node, now))
 
 
 def compare(
     nodes: Mapping[NodeId, NodeView], now: int, known: IncidentLog = NOTHING_KNOWN
 ) -> Agreement:
-    """`agreement` for nodes that are not in a view yet. `known`: the failures, and the cuts that last."""
+    """Compare the membership views of `nodes`, without requiring a `ClusterView`.
+
+    `known` provides the recorded incidents and the active network faults.
+    """
     observers = live_observers(nodes, now)
     subjects = judge_all(nodes, observers)
-    differing = _differing(nodes, observers, subjects)
+    differing = _find_disagreements(nodes, observers, subjects)
     split = divided(nodes, observers, subjects)
-    # Of our own clusters the majority's word stands: it is what they act on.
-    lone = (side[0] for side in split if len(side) == 1)
-    apart = frozenset(name for name in lone if nodes[name].telling is not None)
-    # Where nobody suspects, "dead" only says that two are not connected.
-    apart |= {n for n in observers if subjects[n].accusers and _only_linked(nodes[n])}
-    mended = mended_at(known, now)
-    doubts = unproven(nodes, observers, subjects, now, mended)
-    if mended and not any(doubts.values()):
+    # This exception applies only to external clusters. Masterless nodes act on the majority
+    # opinion.
+    isolated = (side[0] for side in split if len(side) == 1)
+    apart = frozenset(name for name in isolated if nodes[name].telling is not None)
+    # In a system without failure detection, "dead" only means that two nodes are disconnected.
+    apart |= {n for n in observers if subjects[n].accusers and _lacks_failure_detection(nodes[n])}
+    healed_at = mended_at(known, now)
+    doubts = unproven(nodes, observers, subjects, now, healed_at)
+    if healed_at and not any(doubts.values()):
         split = ()
     cut = cut_apart(nodes, observers, known.lives.faults)
-    parted = _both(cut, split) or _parted(nodes, observers, doubts)
+    parted = _intersect_groupings(cut, split) or _groups_by_suspicion(nodes, observers, doubts)
     split = split and parted
     columns = tuple(judge_all(nodes, side) if len(side) > 1 else {} for side in parted)
     return Agreement(observers, subjects, differing, split, columns, apart, doubts, parted)
 
 
-def _only_linked(node: NodeView) -> bool:
+def _lacks_failure_detection(node: NodeView) -> bool:
     return node.telling is not None and not node.telling.suspects
 
 
@@ -206,13 +239,19 @@ HEARD_US: Final = 1_000_000
 
 
 MEETING_US: Final = 3_000_000
-"""So long after a cut was mended its old accusations are not taken for new ones."""
+"""Microseconds after a network fault is healed during which the suspicions that it caused are
+ignored.
+"""
 SPREADING_US: Final = 1_000_000
-"""So long they may still be handed on."""
+"""Microseconds after a network fault is healed during which gossip can still spread old suspicions.
+"""
 
 
 def mended_at(known: IncidentLog, now: int) -> int:
-    """The end of the last cut, if that was just now and no other lasts; else 0."""
+    """Return the time at which the last network fault was healed.
+
+    Return 0 if a network fault is still active, or if none was healed within `HEAL_GRACE_US`.
+    """
     if any(FAULTS[fault.kind].on_links for fault in known.lives.faults):
         return 0
     ends = [
@@ -231,78 +270,88 @@ def unproven(
     now: int,
     mended: int,
 ) -> dict[NodeId, tuple[NodeId, ...]]:
-    """`Agreement.doubts`: the accusations of nodes that run. Of our own clusters only."""
-    found: dict[NodeId, tuple[NodeId, ...]] = {}
+    """Return the peers that suspect each running masterless node, for `Agreement.doubts`."""
+    accusers_by_node: dict[NodeId, tuple[NodeId, ...]] = {}
     for name in observers:
         node = nodes[name]
         if not subjects[name].accusers or node.telling is not None:
             continue
-        held = {other: nodes[other].beliefs.get(name) for other in observers if other != name}
+        beliefs = {other: nodes[other].beliefs.get(name) for other in observers if other != name}
         accusing = {
-            other: b for other, b in held.items() if b is not None and SUSPECT <= b.state <= REMOVED
+            other: b
+            for other, b in beliefs.items()
+            if b is not None and SUSPECT <= b.state <= REMOVED
         }
-        returned = {other for other in accusing if _accuses(node, nodes[other], SUSPECT)}
-        if all(b.epoch < node.epoch for b in accusing.values()) and not returned:
-            continue  # they mean the life before, and this one has to join yet
-        first = min(b.since for b in accusing.values())
-        seen = node.process == "running" and node.reported_at >= now - HEARD_US
-        if seen or node.reported_at > first:
-            life = (node.epoch, node.incarnation)
-            found[name] = tuple(
+        mutual = {other for other in accusing if _accuses(node, nodes[other], SUSPECT)}
+        if all(b.epoch < node.epoch for b in accusing.values()) and not mutual:
+            # The suspicions concern the previous process, and the new one has not joined yet.
+            continue
+        first_suspected_at = min(b.since for b in accusing.values())
+        is_running = node.process == "running" and node.reported_at >= now - HEARD_US
+        if is_running or node.reported_at > first_suspected_at:
+            version = (node.epoch, node.incarnation)
+            accusers_by_node[name] = tuple(
                 other for other, b in accusing.items()
-                if ((b.epoch, b.incarnation) >= life or (b.epoch < node.epoch and other in returned))
+                if ((b.epoch, b.incarnation) >= version or (b.epoch < node.epoch and other in mutual))
                 and not (mended and b.since < mended + SPREADING_US)
             )  # fmt: skip
-    return found
+    return accusers_by_node
 
 
-def _parted(
+def _groups_by_suspicion(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
     doubts: Mapping[NodeId, tuple[NodeId, ...]],
 ) -> tuple[tuple[NodeId, ...], ...]:
-    """Groups of which each accuses all others, though all of them run."""
+    """Return the groups of running nodes that suspect each other, largest first."""
     if not any(a in doubts.get(b, ()) for a, by in doubts.items() for b in by):
         return ()
     cut: dict[NodeId, set[NodeId]] = {name: set() for name in observers if nodes[name].beliefs}
     for name, accusers in doubts.items():
         for other in accusers:
             cut[other].add(name)
-    return _by_size(together(cut), list(cut))
+    return _sort_groups(together(cut), list(cut))
 
 
 def cut_apart(
     nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...], faults: Sequence[ActiveFault]
 ) -> tuple[tuple[NodeId, ...], ...]:
-    """Groups between which somebody cut all links, known before any node notices. Of our own clusters only."""
+    """Return the groups that injected network faults separate, even before any node detects the
+    split.
+
+    The result is always empty for an external cluster.
+    """
     cuts = [fault for fault in faults if fault.kind in ("partition", "isolate")]
     if not cuts or any(nodes[name].telling is not None for name in observers):
         return ()
     cut: dict[NodeId, set[NodeId]] = {name: set() for name in observers}
     for fault in cuts:
-        there = {name for name in observers if name in fault.peers}
+        far_side = {name for name in observers if name in fault.peers}
         if fault.kind == "isolate":
-            there = {*observers} - {fault.subject}
-        elif any(nodes[name].started_at > fault.at for name in cut.keys() - there):
-            return ()  # a fault names one side only: on which is who joined since?
-        for name in cut.keys() - there:
-            cut[name] |= there
-    return _by_size(together(cut), list(cut))
+            far_side = {*observers} - {fault.subject}
+        elif any(nodes[name].started_at > fault.at for name in cut.keys() - far_side):
+            # A fault lists only one side, so the side of a node that joined later is unknown.
+            return ()
+        for name in cut.keys() - far_side:
+            cut[name] |= far_side
+    return _sort_groups(together(cut), list(cut))
 
 
-def _both(
+def _intersect_groupings(
     cut: tuple[tuple[NodeId, ...], ...], split: tuple[tuple[NodeId, ...], ...]
 ) -> tuple[tuple[NodeId, ...], ...]:
-    """The groups that either of two divisions keeps apart."""
+    """Combine two groupings, so that nodes share a group only if they do so in both."""
     if not cut or not split:
         return cut or split
     order = [name for group in cut for name in group]
-    pairs = [{*mine} & {*theirs} for mine in cut for theirs in split]
-    return _by_size([group for group in pairs if group], order)
+    pairs = [{*cut_group} & {*split_group} for cut_group in cut for split_group in split]
+    return _sort_groups([group for group in pairs if group], order)
 
 
-def _by_size(groups: list[set[NodeId]], order: list[NodeId]) -> tuple[tuple[NodeId, ...], ...]:
-    """Largest first, each in this order; empty if there is only one."""
+def _sort_groups(groups: list[set[NodeId]], order: list[NodeId]) -> tuple[tuple[NodeId, ...], ...]:
+    """Sort groups by descending size, and their members by `order`. A single group gives an empty
+    result.
+    """
     if len(groups) < 2:
         return ()
     ordered = [tuple(name for name in order if name in group) for group in groups]
@@ -313,27 +362,29 @@ def judge_all(
     nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...]
 ) -> dict[NodeId, SubjectOpinions]:
     rows = [nodes[name].beliefs for name in observers]
-    places = {name: place for place, name in enumerate(observers)}
+    indexes = {name: index for index, name in enumerate(observers)}
     subjects: dict[NodeId, SubjectOpinions] = {}
     for name in nodes:
         others, beliefs = observers, [row.get(name) for row in rows]
-        place = places.get(name)
-        if place is not None:
-            others = observers[:place] + observers[place + 1 :]
-            del beliefs[place]
-        subjects[name] = _column(name, nodes, others, beliefs, frozenset())
-    out = outcasts(subjects, observers)
-    if not out:
+        index = indexes.get(name)
+        if index is not None:
+            others = observers[:index] + observers[index + 1 :]
+            del beliefs[index]
+        subjects[name] = _summarize_opinions(name, nodes, others, beliefs, frozenset())
+    isolated = outcasts(subjects, observers)
+    if not isolated:
         return subjects
-    # Where all hold one thing it does not matter whose word is no news.
-    return {n: judge(n, nodes, observers, out) if s.late else s for n, s in subjects.items()}
+    # Ignoring the isolated nodes makes no difference if all observers agree.
+    return {n: judge(n, nodes, observers, isolated) if s.late else s for n, s in subjects.items()}
 
 
 def outcasts(
     subjects: Mapping[NodeId, SubjectOpinions], observers: tuple[NodeId, ...]
 ) -> frozenset[NodeId]:
-    """Live nodes whom most others accuse: cut off, they soon accuse everybody, and that is no news
-    about the others. Empty when it is everybody (a cluster in halves).
+    """Return the live nodes that most of their peers consider suspect, dead or removed.
+
+    An isolated node soon suspects all its peers, so its opinions reveal nothing about them. The
+    result is empty if it would include every observer, as in an even split.
     """
     accused = frozenset(
         n for n in observers if n in subjects and 2 * subjects[n].accusers > subjects[n].observers
@@ -347,74 +398,88 @@ def judge(
     observers: tuple[NodeId, ...],
     out: frozenset[NodeId] = frozenset(),
 ) -> SubjectOpinions:
-    """One column: what these observers hold of one node. What the `outcasts` say is not news."""
+    """Summarize the observers' opinions about one node.
+
+    The isolated observers in `out` are ignored when the newest opinion is determined.
+    """
     others = tuple([other for other in observers if other != name])
     beliefs = [nodes[other].beliefs.get(name) for other in others]
-    return _column(name, nodes, others, beliefs, out)
+    return _summarize_opinions(name, nodes, others, beliefs, out)
 
 
-def _column(
+def _summarize_opinions(
     name: NodeId,
     nodes: Mapping[NodeId, NodeView],
     others: tuple[NodeId, ...],
     beliefs: Sequence[Belief | None],
     out: frozenset[NodeId],
 ) -> SubjectOpinions:
-    """A column of these beliefs, each one's of `others`. Asked for each of hundreds of members."""
+    """Summarize `beliefs`, which has one entry for each observer in `others`.
+
+    This function must be fast, because it runs for each of hundreds of members.
+    """
     known = [belief for belief in beliefs if belief is not None]
-    said = Counter([(belief.epoch, belief.state) for belief in known])
-    if not said:
+    votes = Counter([(belief.epoch, belief.state) for belief in known])
+    if not votes:
         return SubjectOpinions(name, None, 0, 0, None, 0, ())
-    majority = HeldState(*max(said, key=lambda value: (said[value], value)))
-    accusers = sum(n for (_, state), n in said.items() if SUSPECT <= state <= REMOVED)
+    majority = HeldState(*max(votes, key=lambda value: (votes[value], value)))
+    accusers = sum(n for (_, state), n in votes.items() if SUSPECT <= state <= REMOVED)
     count = len(known)
-    if len(said) == 1 and (count == len(others) or majority.state >= REMOVED):
+    if len(votes) == 1 and (count == len(others) or majority.state >= REMOVED):
         return SubjectOpinions(name, majority, count, count, majority, 0, (), accusers, 0)
-    held = [None if b is None else (b.epoch, b.state) for b in beliefs]
+    opinions = [None if b is None else (b.epoch, b.state) for b in beliefs]
     pairs = zip(others, beliefs, strict=True)
-    heard = [b for o, b in pairs if b is not None and o not in out] if out else known
-    latest = max(heard or known, key=_newness)
+    credible = [b for o, b in pairs if b is not None and o not in out] if out else known
+    latest = max(credible or known, key=_recency_key)
     newest = HeldState(latest.epoch, latest.state)
     gone = newest.state >= REMOVED
     late = tuple([
-        o for o, value in zip(others, held, strict=True)
+        o for o, value in zip(others, opinions, strict=True)
         if value != newest and not (gone and value is None)
     ])  # fmt: skip
-    firsts = [b.since for b, value in zip(beliefs, held, strict=True) if value == newest and b]
-    # Nobody can lack news for longer than it has lived, nor an outcast for longer than it differs.
-    lacking = [
+    adoption_times = [
+        b.since for b, value in zip(beliefs, opinions, strict=True) if value == newest and b
+    ]
+    # An observer can't be out of date for longer than its uptime. An isolated observer is out of
+    # date only since its own opinion changed.
+    stale_times = [
         b.since if o in out and (b := nodes[o].beliefs.get(name)) else nodes[o].started_at
         for o in late
     ]
-    since = max(min(firsts), min(lacking)) if late else 0
-    asked = count if gone else len(others)
-    holders = said[majority]
-    dissent = asked - holders
-    return SubjectOpinions(name, majority, holders, asked, newest, since, late, accusers, dissent)
+    since = max(min(adoption_times), min(stale_times)) if late else 0
+    voter_count = count if gone else len(others)
+    holders = votes[majority]
+    dissent = voter_count - holders
+    return SubjectOpinions(
+        name, majority, holders, voter_count, newest, since, late, accusers, dissent
+    )
 
 
-def _newness(belief: Belief) -> tuple[int, int, MemberState]:
+def _recency_key(belief: Belief) -> tuple[int, int, MemberState]:
     return belief.epoch, belief.incarnation, belief.state
 
 
-def _differing(
+def _find_disagreements(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
     subjects: Mapping[NodeId, SubjectOpinions],
 ) -> dict[NodeId, tuple[NodeId, ...]]:
-    """Per live observer: about whom it differs from the majority."""
-    found: dict[NodeId, list[NodeId]] = {name: [] for name in observers}
+    """Return, for each live observer, the nodes about which it disagrees with the majority."""
+    disagreements: dict[NodeId, list[NodeId]] = {name: [] for name in observers}
     for name, subject in subjects.items():
-        if subject.holders == len(observers) - (name in found):
-            continue  # all hold the same
-        for observer, about in found.items():
+        if subject.holders == len(observers) - (name in disagreements):
+            continue  # All observers agree.
+        for observer, disputed in disagreements.items():
             if differs(nodes[observer], subject):
-                about.append(name)
-    return {observer: tuple(about) for observer, about in found.items()}
+                disputed.append(name)
+    return {observer: tuple(disputed) for observer, disputed in disagreements.items()}
 
 
 def differs(node: NodeView, subject: SubjectOpinions) -> bool:
-    """Whether a node's belief is not the majority's. Not to know one who left is no difference."""
+    """Return whether a node disagrees with the majority about `subject`.
+
+    Having no record of a former member does not count as a disagreement.
+    """
     if node.name == subject.name or subject.majority is None:
         return False
     belief = node.beliefs.get(subject.name)
@@ -424,10 +489,10 @@ def differs(node: NodeView, subject: SubjectOpinions) -> bool:
 
 
 def sides(view: ClusterView, now: int) -> tuple[tuple[NodeId, ...], ...]:
-    """The groups of live nodes that see each other, largest first, when the cluster is split.
+    """Return the sides of a split cluster, largest first.
 
-    Empty unless two live nodes each hold the other dead: one that has not heard of a return yet
-    is late, not on another side.
+    The result is empty unless two live nodes consider each other dead. A node that has not yet
+    learned of a peer's return is only out of date, and does not form a side.
     """
     return agreement(view, now).sides
 
@@ -437,29 +502,33 @@ def divided(
     observers: tuple[NodeId, ...],
     subjects: Mapping[NodeId, SubjectOpinions],
 ) -> tuple[tuple[NodeId, ...], ...]:
-    """`sides` of nodes that are not in a view yet."""
+    """Return the sides of a split among `nodes`, without requiring a `ClusterView`."""
     live = [name for name in observers if nodes[name].beliefs]
     accused = [name for name in live if subjects[name].accusers]
     cut = {name: cut_by(nodes, name, accused) for name in live}
     if not any(a in cut[b] for a in accused for b in cut[a]):
         return ()
-    return _by_size(together(cut), live)
+    return _sort_groups(together(cut), live)
 
 
 def cut_by(nodes: Mapping[NodeId, NodeView], name: NodeId, others: Iterable[NodeId]) -> set[NodeId]:
-    """The members among `others` that a node holds dead: in their present lives, or in an earlier one where the
-    present one has not reached this node either.
+    """Return the members of `others` that a node considers dead or removed.
+
+    An opinion about a member's earlier process counts only if its current process also considers
+    the node dead.
     """
-    held = nodes[name].beliefs
+    beliefs = nodes[name].beliefs
     return {
         other for other in others
-        if (belief := held.get(other)) is not None and DEAD <= belief.state <= REMOVED
+        if (belief := beliefs.get(other)) is not None and DEAD <= belief.state <= REMOVED
         and (belief.epoch >= nodes[other].epoch or _accuses(nodes[other], nodes[name], DEAD))
     }  # fmt: skip
 
 
 def _accuses(node: NodeView, other: NodeView, least: MemberState) -> bool:
-    """Whether a node has looked for another since it began, and holds it suspect or dead."""
+    """Return whether a node has marked `other` with the state `least`, or a worse one, since the
+    node started.
+    """
     belief = node.beliefs.get(other.name)
     return (
         belief is not None
@@ -470,23 +539,25 @@ def _accuses(node: NodeView, other: NodeView, least: MemberState) -> bool:
 
 
 def together(cut: Mapping[NodeId, set[NodeId]]) -> list[set[NodeId]]:
-    """Groups of those that do not hold each other dead, given whom each does."""
-    by: dict[NodeId, set[NodeId]] = {name: set() for name in cut}
+    """Group the nodes into connected components. `cut` maps each node to the peers that it can't
+    reach.
+    """
+    cut_off_by: dict[NodeId, set[NodeId]] = {name: set() for name in cut}
     for name, others in cut.items():
         for other in others:
-            by[other].add(name)
+            cut_off_by[other].add(name)
     groups: list[set[NodeId]] = []
-    left = dict.fromkeys(cut)
-    while left:
-        first = next(iter(left))
-        del left[first]
-        group, near = {first}, [first]
-        while near:
-            name = near.pop()
-            found = left.keys() - cut[name] - by[name]
-            for other in found:
-                del left[other]
-            group |= found
-            near += found
+    remaining = dict.fromkeys(cut)
+    while remaining:
+        first = next(iter(remaining))
+        del remaining[first]
+        group, frontier = {first}, [first]
+        while frontier:
+            name = frontier.pop()
+            reachable = remaining.keys() - cut[name] - cut_off_by[name]
+            for other in reachable:
+                del remaining[other]
+            group |= reachable
+            frontier += reachable
         groups.append(group)
     return groups

@@ -1,4 +1,4 @@
-"""The applications of an Erlang node: which is chosen, and its supervision tree as lines."""
+"""Selects an application of an Erlang node, and lays out its supervision tree as lines."""
 
 from __future__ import annotations
 
@@ -11,76 +11,90 @@ from cluster.snapshot import RunningApplication, SupervisedProcess
 from tui.view.model import ClusterView, NodeView
 
 LAST, NEXT, PAST, UNDER = "└ ", "├ ", "  ", "│ "
-"""Branches of a drawn tree."""
+"""Line prefixes that draw the branches of a tree."""
 TOP: Final = -1
 ALIKE_MAX: Final = 3
-"""Workers of one supervisor that run the same code and have no names: of more, those with most messages waiting."""
+"""Maximum number of unnamed workers to show per supervisor and module. Those with the longest
+message queues are shown.
+"""
 
 
 class TreeLine(Struct, frozen=True):
-    """One line of a drawn tree."""
+    """One line of a rendered supervision tree."""
 
     branch: str
     process: SupervisedProcess | None = None
     more: int = 0
-    """Without a process: how many more its supervisor has."""
+    """Number of omitted children, on a line that has no process."""
 
 
 def with_processes(node: NodeView) -> list[RunningApplication]:
-    """Applications that have a supervision tree; the others are libraries."""
-    return [each for each in node.applications if each.processes]
+    """Return the node's applications that have a supervision tree, which excludes libraries."""
+    return [application for application in node.applications if application.processes]
 
 
 def chosen_application(node: NodeView, name: str) -> RunningApplication | None:
-    """The one of this name, or else the one that started last, which is mostly the user's own."""
-    found = with_processes(node)
-    return next((each for each in found if each.name == name), found[0] if found else None)
+    """Return the application called `name`. Fall back to the one that started last, which is
+    usually the user's own.
+    """
+    applications = with_processes(node)
+    return next(
+        (application for application in applications if application.name == name),
+        applications[0] if applications else None,
+    )
 
 
 def application_beside(view: ClusterView, node: NodeId | None, name: str, step: int) -> str:
-    """The name of the next application of a node; empty when it has none."""
-    found = view.nodes.get(node) if node else next(iter(view.nodes.values()), None)
-    here = chosen_application(found, name) if found is not None else None
-    if found is None or here is None:
+    """Return the name of the application `step` positions after `name`, or an empty string if the
+    node has none.
+    """
+    node_view = view.nodes.get(node) if node else next(iter(view.nodes.values()), None)
+    current = chosen_application(node_view, name) if node_view is not None else None
+    if node_view is None or current is None:
         return ""
-    names = [each.name for each in with_processes(found)]
-    return names[(names.index(here.name) + step) % len(names)]
+    names = [application.name for application in with_processes(node_view)]
+    return names[(names.index(current.name) + step) % len(names)]
 
 
-def _told_apart(children: list[int], processes: tuple[SupervisedProcess, ...]) -> list[int]:
-    """The processes that are drawn: of a thousand players the first three say enough."""
-    alike: dict[str, list[int]] = {}
-    for place in children:
-        process = processes[place]
+def _visible_children(children: list[int], processes: tuple[SupervisedProcess, ...]) -> list[int]:
+    """Return the indexes of the children to show, keeping at most `ALIKE_MAX` identical workers."""
+    workers_by_module: dict[str, list[int]] = {}
+    for index in children:
+        process = processes[index]
         if not process.name and not process.supervises:
-            alike.setdefault(process.module, []).append(place)
-    left_out: set[int] = set()
-    for places in alike.values():
-        left_out.update(sorted(places, key=lambda place: -processes[place].queue)[ALIKE_MAX:])
-    return [place for place in children if place not in left_out]
+            workers_by_module.setdefault(process.module, []).append(index)
+    omitted: set[int] = set()
+    for indexes in workers_by_module.values():
+        omitted.update(sorted(indexes, key=lambda index: -processes[index].queue)[ALIKE_MAX:])
+    return [index for index in children if index not in omitted]
 
 
 def tree_lines(processes: tuple[SupervisedProcess, ...]) -> list[TreeLine]:
-    """Each process after its supervisor; where there are more children than are drawn, how many."""
-    below: dict[int, list[int]] = {}
+    """Return the lines of a supervision tree in depth-first order, with a count of any omitted
+    children.
+    """
+    children_by_parent: dict[int, list[int]] = {}
     path: list[int] = []
-    for place, process in enumerate(processes):
+    for index, process in enumerate(processes):
         del path[process.depth :]
-        below.setdefault(path[-1] if path else TOP, []).append(place)
-        path.append(place)
-    below = {place: _told_apart(children, processes) for place, children in below.items()}
+        children_by_parent.setdefault(path[-1] if path else TOP, []).append(index)
+        path.append(index)
+    children_by_parent = {
+        index: _visible_children(children, processes)
+        for index, children in children_by_parent.items()
+    }
     lines: list[TreeLine] = []
 
-    def draw(place: int, branch: str, under: str) -> None:
-        process, children = processes[place], below.get(place, [])
+    def add_subtree(index: int, branch: str, under: str) -> None:
+        process, children = processes[index], children_by_parent.get(index, [])
         lines.append(TreeLine(branch, process))
         more = max(0, process.children - len(children))
         for child in children:
             last = child == children[-1] and not more
-            draw(child, under + (LAST if last else NEXT), under + (PAST if last else UNDER))
+            add_subtree(child, under + (LAST if last else NEXT), under + (PAST if last else UNDER))
         if more:
             lines.append(TreeLine(under + LAST, more=more))
 
-    for place in below.get(TOP, []):
-        draw(place, "", "")
+    for index in children_by_parent.get(TOP, []):
+        add_subtree(index, "", "")
     return lines

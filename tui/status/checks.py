@@ -29,11 +29,11 @@ from tui.view.format import joined
 from tui.view.model import ClusterView, NodeView
 
 TROUBLED: Final = frozenset(("refusing", "suspect", "dead", "removed", "gone", "paused", "silent"))
-"""Words for a member that is not well and has not left."""
+"""States of a member that is unhealthy but has not left the cluster."""
 
 
 MEMBER_STATES: Final = TROUBLED | {"cut-off"}
-"""Subcodes of the alarms about members in one state."""
+"""Subcodes of the alarms that group unhealthy members by state."""
 _RISKS: Final = TROUBLED | {"members-differ", "rings-differ"}
 """Subcodes of the alarms that don't affect clients by themselves."""
 _RANK: Final[dict[str, int]] = {code: rank for rank, code in enumerate(get_args(AlarmCode))}
@@ -42,12 +42,14 @@ _RANK: Final[dict[str, int]] = {code: rank for rank, code in enumerate(get_args(
 def run_checks(
     view: ClusterView, judged: Agreement, now: int, *, requests_fail: bool
 ) -> list[Finding]:
-    """Return the adapter's alarms and those of the checks here, the worst first.
+    """Run all health checks, and return their alarms together with the adapter's, most severe
+    first.
 
-    `requests_fail` is whether a workload has measured failures, so that no alarm is a mere risk.
+    `requests_fail` is true if a workload has measured failures. In that case, no alarm claims that
+    clients are still served.
     """
-    reported = [each for each in view.troubles if each.alarm]
-    own = _data_loss(view, now)
+    reported = [finding for finding in view.troubles if finding.alarm]
+    own = _data_loss_alarms(view, now)
     if not judged.observers:
         return [
             *reported,
@@ -57,27 +59,36 @@ def run_checks(
     own += check_network(view, judged)
     own += present(
         keys_refused(view, judged, now) or operations_fail(view, judged, now),
-        _no_master(view, judged, now),
-        _split(view, judged, now) or _unconnected(view, judged),
-        *(_members(view, now, state, names) for state, names in troubled(view, now).items()),
-        _failing_apis(view, judged),
-        _views_differ(view, judged),
+        _no_master_alarm(view, judged, now),
+        _split_alarm(view, judged, now) or _unconnected_alarm(view, judged),
+        *(
+            _member_state_alarm(view, now, state, names)
+            for state, names in troubled(view, now).items()
+        ),
+        _failing_api_alarm(view, judged),
+        _disagreement_alarm(view, judged),
     )
-    only_risks = all(each.subcode in _RISKS and each.code != "writes-refused" for each in own)
-    if only_risks and not requests_fail and all(upgrade(each).clients_served for each in reported):
-        own = [replace(each, clients_served=True) for each in own]
+    only_risks = all(
+        finding.subcode in _RISKS and finding.code != "writes-refused" for finding in own
+    )
+    if (
+        only_risks
+        and not requests_fail
+        and all(upgrade(finding).clients_served for finding in reported)
+    ):
+        own = [replace(finding, clients_served=True) for finding in own]
     own += [*check_room_code(view, judged), *check_voters(view, judged, now)]
-    return sorted([*reported, *own], key=lambda each: _RANK.get(each.code, len(_RANK)))
+    return sorted([*reported, *own], key=lambda finding: _RANK.get(finding.code, len(_RANK)))
 
 
-def _data_loss(view: ClusterView, now: int) -> list[Finding]:
+def _data_loss_alarms(view: ClusterView, now: int) -> list[Finding]:
     alarms: list[Finding] = []
     load = view.load
     if load is not None and load.unreadable > 0 and not audit_was_early(view):
         impact = f"{load.unreadable:,} acknowledged writes are lost"
-        what = f"{load.unreadable:,} of {load.audited:,} acknowledged writes"
+        writes = f"{load.unreadable:,} of {load.audited:,} acknowledged writes"
         alarm = Finding("data-lost", impact, subcode="audit-failed")
-        alarms.append(restate(alarm, f"Data loss: {what} cannot be read", f"{what} are lost"))
+        alarms.append(restate(alarm, f"Data loss: {writes} cannot be read", f"{writes} are lost"))
     if names := lost_disks(view, now):
         impact, cause = "Keys might be lost", disks_came_new(names, len(names))
         alarm = Finding("data-lost", impact, cause, names, subcode="new-disks")
@@ -86,8 +97,8 @@ def _data_loss(view: ClusterView, now: int) -> list[Finding]:
     return alarms
 
 
-def _no_master(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
-    if architecture_of(view) == "masterless" or _ruled(view, now):
+def _no_master_alarm(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+    if architecture_of(view) == "masterless" or _has_agreed_master(view, now):
         return None
     if explained := explain_missing_master(view, judged, now):
         return explained
@@ -95,7 +106,7 @@ def _no_master(view: ClusterView, judged: Agreement, now: int) -> Finding | None
     return Finding("no-master", impact, nodes=leaders(view, now), subcode="not-followed")
 
 
-def _unconnected(view: ClusterView, judged: Agreement) -> Finding | None:
+def _unconnected_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
     impact = strangers(view, judged.observers)
     return (
         Finding("unconnected", impact, nodes=judged.observers, subcode="no-peers")
@@ -104,15 +115,17 @@ def _unconnected(view: ClusterView, judged: Agreement) -> Finding | None:
     )
 
 
-def _members(view: ClusterView, now: int, state: str, names: list[NodeId]) -> Finding:
-    """Return the alarm for members in one of the states of `troubled`. The state is its subcode."""
-    code, impact = _word_of(view, now, state, names), trouble_of(state, names)
+def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[NodeId]) -> Finding:
+    """Return the alarm for members in one of the `MEMBER_STATES`. The state becomes the alarm's
+    subcode.
+    """
+    code, impact = _alarm_code_for(view, now, state, names), trouble_of(state, names)
     if code == "writes-refused":
         impact = f"Writes fail: {disks_refuse(names, len(names))} them"
     return Finding(code, impact, nodes=tuple(names), subcode=state)
 
 
-def _failing_apis(view: ClusterView, judged: Agreement) -> Finding | None:
+def _failing_api_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
     names = windowless(view, judged)
     if not names:
         return None
@@ -121,15 +134,15 @@ def _failing_apis(view: ClusterView, judged: Agreement) -> Finding | None:
     return restate(alarm, failing_windows(view, names), _api_failure(view, names)[0])
 
 
-def _views_differ(view: ClusterView, judged: Agreement) -> Finding | None:
-    unlinked = any(trouble.code == "links-missing" for trouble in view.troubles)
+def _disagreement_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
+    unlinked = any(finding.code == "links-missing" for finding in view.troubles)
     if not judged.all and not judged.sides and not unlinked:
-        late = tuple(name for name, about in judged.differing.items() if about)
-        see = f"{joined(late, len(late))} {'disagrees' if len(late) == 1 else 'disagree'}"
+        dissenters = tuple(name for name, disputed in judged.differing.items() if disputed)
+        subject = f"{joined(dissenters, len(dissenters))} {'disagrees' if len(dissenters) == 1 else 'disagree'}"
         return Finding(
             "views-differ",
-            f"{see} with the majority about membership",
-            nodes=late,
+            f"{subject} with the majority about membership",
+            nodes=dissenters,
             subcode="members-differ",
         )
     if len(rings(view, judged)) > 1 and not tables_apart(view, judged):
@@ -140,12 +153,14 @@ def _views_differ(view: ClusterView, judged: Agreement) -> Finding | None:
 
 
 def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
-    """Members that came back with new disks, so many at once that keys may have been on their old ones alone."""
+    """Return the members that restarted with empty data directories, if there are enough of them to
+    have lost keys.
+    """
     live = [node for node in view.nodes.values() if is_live(node, now)]
     new = {name for node in live for name in node.new_disks}
     needed = max((node.write_quorum for node in live), default=0)
     if len(new) < needed or not any(node.unproven and node.name in new for node in live):
-        return ()  # of each write another disk is left
+        return ()  # Every write still exists on at least one other disk.
     return tuple(sorted(new, key=natural_order))
 
 
@@ -154,81 +169,88 @@ def disks_came_new(names: tuple[NodeId, ...], most: int = 5) -> str:
     return f"{joined(names, most)} restarted together with empty data directories"
 
 
-def _split(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
-    """The alarm that names the smaller sides; where none is the largest there is no rest to be cut off from."""
+def _split_alarm(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+    """Return the alarm for a network split. It names the minority sides, or all sides if the
+    largest two are equal.
+    """
     if secret := other_secret(view, judged, now):
         return secret.alarm
     sides = judged.sides
     if not sides:
         return None
     if len(sides[0]) > len(sides[1]):
-        apart = tuple(name for side in sides[1:] for name in side)
+        minority = tuple(name for side in sides[1:] for name in side)
         return Finding(
             "split",
-            f"{joined(apart, len(apart))} cannot reach the other nodes",
-            nodes=apart,
+            f"{joined(minority, len(minority))} cannot reach the other nodes",
+            nodes=minority,
             subcode="minority",
         )
-    named = " | ".join(" ".join(side) for side in sides)
-    everybody = tuple(name for side in sides for name in side)
+    sides_text = " | ".join(" ".join(side) for side in sides)
+    all_nodes = tuple(name for side in sides for name in side)
     return Finding(
-        "split", f"the sides {named} cannot reach each other", nodes=everybody, subcode="even"
+        "split", f"the sides {sides_text} cannot reach each other", nodes=all_nodes, subcode="even"
     )
 
 
 RINGS: Final = "different rings are in use"
 
 
-def _word_of(view: ClusterView, now: int, state: str, names: list[NodeId]) -> AlarmCode:
+def _alarm_code_for(view: ClusterView, now: int, state: str, names: list[NodeId]) -> AlarmCode:
     if state != "refusing":
         return "member-away"
     return "writes-refused" if too_few_disks(view, now, names) else "copies-missing"
 
 
 def too_few_disks(view: ClusterView, now: int, refusing: list[NodeId]) -> bool:
-    """Whether writes fail because of these nodes' disks: else the others take them."""
+    """Return whether the nodes in `refusing` leave fewer working disks than the write quorum
+    requires.
+    """
     live = sum(is_live(node, now) for node in view.nodes.values())
     needed = max((node.write_quorum for node in view.nodes.values()), default=0)
     return live - len(refusing) < needed
 
 
 def disks_refuse(names: list[NodeId], most: int = 5) -> str:
-    """ "n1's disk rejects", "the disks of n1 and n2 reject"; more names than `most` are counted."""
+    """Return a subject and verb, such as "n1's disk rejects" or "the disks of n1 and n2 reject".
+
+    If there are more than `most` nodes, they are counted instead of listed.
+    """
     if len(names) == 1:
         return f"{names[0]}'s disk rejects"
     return f"the disks of {joined(names, most)} reject"
 
 
 def trouble_of(state: str, names: list[NodeId]) -> str:
-    """A finding of `troubled` in words, without the end of a sentence."""
-    who, one = joined(names, len(names)), len(names) == 1
+    """Describe members that share an unhealthy state, without a final period."""
+    subject, is_single = joined(names, len(names)), len(names) == 1
     if state.replace(" ", "-") == "cut-off":
-        return f"{who} {'is' if one else 'are'} running, but the other nodes cannot reach {'it' if one else 'them'}"
+        return f"{subject} {'is' if is_single else 'are'} running, but the other nodes cannot reach {'it' if is_single else 'them'}"
     if state == "refusing":
-        return (
-            f"{who} cannot store writes: {'its disk rejects' if one else 'their disks reject'} them"
-        )
-    return f"{who} {'is' if one else 'are'} {'down' if state == 'gone' else state}"
+        return f"{subject} cannot store writes: {'its disk rejects' if is_single else 'their disks reject'} them"
+    return f"{subject} {'is' if is_single else 'are'} {'down' if state == 'gone' else state}"
 
 
 def troubled(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
-    """Members that are not well and have not left, by their state, which is one of `MEMBER_STATES`."""
+    """Group the unhealthy members by their state, which is one of `MEMBER_STATES`."""
     judged = agreement(view, now)
-    found: dict[str, list[NodeId]] = {}
-    told = {name for t in view.troubles if t.code == "member-away" for name in t.nodes}
-    told.update(windowless(view, judged))
-    # They answer us: only a connection is missing.
+    by_state: dict[str, list[NodeId]] = {}
+    already_reported = {name for t in view.troubles if t.code == "member-away" for name in t.nodes}
+    already_reported.update(windowless(view, judged))
+    # These nodes respond to polls, and only a connection between them is missing.
     unlinked = {name for t in view.troubles if t.code == "links-missing" for name in t.nodes}
-    told.update(n for n in unlinked if n in view.nodes and is_live(view.nodes[n], now))
+    already_reported.update(n for n in unlinked if n in view.nodes and is_live(view.nodes[n], now))
     for name, node in view.nodes.items():
         state = state_of(node, judged, now)
-        if state.word in TROUBLED and not (state.word in ("silent", "dead") and name in told):
-            found.setdefault("cut-off" if state.cut_off else state.word, []).append(name)
-    return found
+        if state.word in TROUBLED and not (
+            state.word in ("silent", "dead") and name in already_reported
+        ):
+            by_state.setdefault("cut-off" if state.cut_off else state.word, []).append(name)
+    return by_state
 
 
 def windowless(view: ClusterView, judged: Agreement) -> list[NodeId]:
-    """Members of our own clusters that are alive, and whose windows fail their clients."""
+    """Return the masterless nodes that are alive but whose HTTP API is failing."""
     return [
         name
         for name, node in view.nodes.items()
@@ -241,7 +263,7 @@ def windowless(view: ClusterView, judged: Agreement) -> list[NodeId]:
 def failing_windows(view: ClusterView, names: list[NodeId], most: int = 5) -> str:
     """Describe nodes whose HTTP APIs fail, without a final period.
 
-    More names than `most` are counted.
+    If there are more than `most` nodes, they are counted instead of listed.
     """
     return ": ".join(_api_failure(view, names, most))
 
@@ -254,8 +276,8 @@ def _api_failure(view: ClusterView, names: list[NodeId], most: int = 5) -> tuple
             f"{names[0]} is not serving clients",
             f"its HTTP API {api_failure_text(failures.pop())}",
         )
-    how = "refuse connections" if failures == {REFUSES} else "do not respond"
-    return f"{joined(names, most)} are not serving clients", f"their HTTP APIs {how}"
+    symptom = "refuse connections" if failures == {REFUSES} else "do not respond"
+    return f"{joined(names, most)} are not serving clients", f"their HTTP APIs {symptom}"
 
 
 def api_failure_text(stored: str) -> str:
@@ -265,83 +287,95 @@ def api_failure_text(stored: str) -> str:
 
 
 def rings(view: ClusterView, judged: Agreement) -> set[str]:
-    """The tables of owners in use, by their digests."""
+    """Return the digests of the rings that the live nodes use."""
     tables = (view.nodes[name].ring for name in judged.observers)
     return {ring.digest for ring in tables if ring is not None}
 
 
 def tables_apart(view: ClusterView, judged: Agreement) -> list[NodeId]:
-    """Nodes with another table of masters than most, where there are masters.
+    """Return the nodes whose table of partition masters differs from that of the majority.
 
-    That alone is no alarm: each slot that moves changes the tables one after another, and what it means for
-    clients the adapter has judged.
+    A difference alone raises no alarm, because nodes update their tables one at a time whenever a
+    slot moves. The adapter reports any effect on clients.
     """
-    most = common_ring(view.nodes, view.at)
-    if most is None or not most.led:
+    majority_ring = common_ring(view.nodes, view.at)
+    if majority_ring is None or not majority_ring.led:
         return []
-    held = ((name, view.nodes[name].ring) for name in judged.observers)
-    return [name for name, ring in held if ring is not None and ring.digest != most.digest]
+    node_rings = ((name, view.nodes[name].ring) for name in judged.observers)
+    return [
+        name
+        for name, ring in node_rings
+        if ring is not None and ring.digest != majority_ring.digest
+    ]
 
 
 def keys_refused(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
-    """The share of keys that clients are refused because too few nodes answer; None: no key is.
+    """Return an alarm if some keys are unavailable because too few nodes respond, or else None.
 
-    In a masterless cluster others stand in for owners, so that a write needs only enough nodes, and a read one owner.
+    In a masterless cluster, fallback nodes replace unavailable owners. A write therefore needs only
+    a quorum of any nodes, and a read also needs one owner.
     """
     nodes, counts = view.nodes, served(view.nodes, judged, now)
     ring = common_ring(nodes, now)
     if not judged.observers or all(nodes[name].ringless for name in judged.observers):
-        return None  # a cluster that places no keys needs no owners
+        return None  # A cluster without a ring needs no owners.
     reads = max(nodes[name].read_quorum for name in judged.observers)
     writes = max(nodes[name].write_quorum for name in judged.observers)
     if ring is None or not counts:
         return replace(
-            _too_few("owners-unknown", "No node reports a ring"), short="No node reports a ring"
+            _too_few_owners_alarm("owners-unknown", "No node reports a ring"),
+            short="No node reports a ring",
         )
     if not max(reads, writes):
         return None
     if ring.led or architecture_of(view) != "masterless":
-        short = sum(counts[: max(reads, writes)])
-        if not short:
+        below_quorum = sum(counts[: max(reads, writes)])
+        if not below_quorum:
             return None
-        many = _share_of_keys(short, ring.partitions)
-        verb = "has" if short == ring.partitions else "have"
-        text = f"{many} {verb} too few replicas for a quorum"
-        return _too_few("below-quorum", text)
+        share = _share_of_keys(below_quorum, ring.partitions)
+        verb = "has" if below_quorum == ring.partitions else "have"
+        text = f"{share} {verb} too few replicas for a quorum"
+        return _too_few_owners_alarm("below-quorum", text)
     up = {name for name, node in nodes.items() if serves(node, judged)}
-    together = max((len(up & {*side}) for side in judged.parted), default=len(up))
-    if together < max(reads, writes):
-        both = together < min(reads, writes)
-        what = "key" if both else "read" if reads > writes else "write"
-        text = "All reads and writes fail" if both else f"All {what}s fail"
-        reachable = "1 is" if together == 1 else f"{together} are"
+    largest_group = max((len(up & {*side}) for side in judged.parted), default=len(up))
+    if largest_group < max(reads, writes):
+        both = largest_group < min(reads, writes)
+        operation = "key" if both else "read" if reads > writes else "write"
+        text = "All reads and writes fail" if both else f"All {operation}s fail"
+        reachable = "1 is" if largest_group == 1 else f"{largest_group} are"
         cause = f"the quorum is {max(reads, writes)} nodes, and {reachable} reachable"
-        return _too_few(f"{what}s-refused", text, cause)
+        return _too_few_owners_alarm(f"{operation}s-refused", text, cause)
     copying = not judged.parted and any(nodes[name].filling_partitions for name in up)
-    unread = _unread(view, ring, up, reads, now) if copying else counts[0]
-    if not unread:
+    unreadable = _count_unreadable_partitions(view, ring, up, reads, now) if copying else counts[0]
+    if not unreadable:
         return None
-    text = f"{_share_of_keys(unread, ring.partitions)} cannot be read"
-    if unread == ring.partitions:
+    text = f"{_share_of_keys(unreadable, ring.partitions)} cannot be read"
+    if unreadable == ring.partitions:
         text = "No key can be read"
-    if unread == counts[0]:
-        return _too_few("owners-down", text, "no replica is available")
+    if unreadable == counts[0]:
+        return _too_few_owners_alarm("owners-down", text, "no replica is available")
     if any(refuses_writes(node, now) for node in nodes.values()):
-        return _too_few("owners-cannot-copy", text)  # the cause is told with the writes
-    return _too_few("owners-copying", text, "too many replicas are being transferred")
+        return _too_few_owners_alarm(
+            "owners-cannot-copy", text
+        )  # The alarm about writes reports the cause.
+    return _too_few_owners_alarm("owners-copying", text, "too many replicas are being transferred")
 
 
-def _too_few(subcode: str, impact: str, cause: str = "") -> Finding:
+def _too_few_owners_alarm(subcode: str, impact: str, cause: str = "") -> Finding:
     return Finding("too-few-owners", impact, cause, subcode=subcode)
 
 
 LATELY_US: Final = 5_000_000
-"""As in `RecentOperations.failed_lately`: until then what failed may be the cost of a failure that is over."""
+"""Microseconds after an incident during which failed operations are attributed to that incident. It
+matches the period of `RecentOperations.failed_lately`.
+"""
 
 
 def operations_fail(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
-    """At which nodes many reads and writes fail; None: at none, or the verdict tells why: the cluster is split,
-    a node is dead or has just come back or has another secret, or too few nodes or disks are left.
+    """Return an alarm for the nodes at which many reads and writes fail, or None if there are none.
+
+    The result is also None if the verdict already explains the failures: the cluster is split, too
+    few nodes or disks remain, or a node is dead, has just returned or has a different secret.
     """
     nodes = failing(view.nodes, now)
     refusing = [node.name for node in view.nodes.values() if refuses_writes(node, now)]
@@ -375,42 +409,49 @@ def _fails_despite_master(view: ClusterView, nodes: list[NodeView], now: int) ->
     newest = max(node.started_at for node in view.nodes.values())
     return (
         architecture_of(view) == "majority"
-        and _ruled(view, now)
+        and _has_agreed_master(view, now)
         and newest <= now - COPYING_US - LATELY_US
         and any(node.recent.failed == node.recent.tried for node in nodes)
     )
 
 
 COPYING_US: Final = 5_000_000
-"""Nodes that began within this time are about to have their first copies: that is no alarm."""
+"""Microseconds that a node has after startup to receive its partitions before an alarm is raised.
+"""
 
 
-def _unread(view: ClusterView, ring: RingTable, up: set[NodeId], reads: int, now: int) -> int:
-    """The number of unreadable partitions, counted as `cluster.store.reads` does: an owner that still copies
-    one proves nothing, and others stand in only for owners that are gone.
+def _count_unreadable_partitions(
+    view: ClusterView, ring: RingTable, up: set[NodeId], reads: int, now: int
+) -> int:
+    """Return the number of unreadable partitions, by the rules of `cluster.store.reads`.
+
+    An owner that is still receiving a partition doesn't count towards the read quorum. Fallback
+    nodes replace only owners that are down.
     """
     copying = {name: frozenset(view.nodes[name].filling_partitions) for name in up}
-    late = {
+    overdue = {
         name for name in up
         if view.nodes[name].started_at < now - COPYING_US or refuses_writes(view.nodes[name], now)
     }  # fmt: skip
-    unread = 0
+    unreadable = 0
     for partition, owners in enumerate(ring.owners):
-        here = [ring.members[owner] for owner in owners if ring.members[owner] in up]
-        whole = [name for name in here if partition not in copying[name]]
-        proofs = len(whole) + min(len(up) - len(here), max(0, reads - len(here)))
-        unread += not whole or (proofs < reads and not late.isdisjoint({*here} - {*whole}))
-    return unread
+        owners_up = [ring.members[owner] for owner in owners if ring.members[owner] in up]
+        complete = [name for name in owners_up if partition not in copying[name]]
+        responses = len(complete) + min(len(up) - len(owners_up), max(0, reads - len(owners_up)))
+        unreadable += not complete or (
+            responses < reads and not overdue.isdisjoint({*owners_up} - {*complete})
+        )
+    return unreadable
 
 
-def _share_of_keys(partitions: int, of: int) -> str:
-    if partitions == of:
+def _share_of_keys(partitions: int, total: int) -> str:
+    if partitions == total:
         return "Every key"
-    return f"About {max(1, round(100 * partitions / of))} % of keys"
+    return f"About {max(1, round(100 * partitions / total))} % of keys"
 
 
-def _ruled(view: ClusterView, now: int) -> bool:
-    """Whether exactly one node acts as master, and all that are heard follow it."""
+def _has_agreed_master(view: ClusterView, now: int) -> bool:
+    """Return whether exactly one node acts as master and all live nodes follow it."""
     acting = leaders(view, now)
     masters = {n.rule.master for n in view.nodes.values() if is_live(n, now)}
     return len(acting) == 1 and masters == set(acting)

@@ -1,4 +1,4 @@
-"""Reduces the findings about a cluster to the one or two words of the dashboard's state chip."""
+"""Reduces the findings about a cluster to a short status label, such as HEALTHY or DEGRADED."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ ClusterState = Literal[
     "DATA LOSS", "NO DATA",
 ]  # fmt: skip
 
-_GRAVE: Final[dict[ClusterState, tuple[str, ...]]] = {
+_CRITICAL_STATES: Final[dict[ClusterState, tuple[str, ...]]] = {
     "DATA LOSS": ("data-lost/audit-failed", "writes-discarded/acknowledged"),
     "SPLIT BRAIN": ("several-masters/all-write",),
     "NETWORK SPLIT": (
@@ -38,7 +38,7 @@ def cluster_state(view: ClusterView, now: int) -> ClusterState:
         return "STARTING" if launched and assessment.tone == "plain" else "NO DATA"
     if assessment.tone in ("plain", "good"):
         return "STARTING" if assessment.tone == "plain" else "HEALTHY"
-    for state, keys in _GRAVE.items():
+    for state, keys in _CRITICAL_STATES.items():
         if present.intersection(keys):
             return state
     returning = present.intersection(_RETURNING) and not assessment.gone

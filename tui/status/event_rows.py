@@ -15,13 +15,15 @@ from tui.view.format import Tone, joined
 from tui.view.model import LAB, OBSERVER, EventLine
 
 MERGE_US: Final = 2_000_000
-"""Longest time between the first and the last line of a row."""
+"""Maximum time in microseconds between the first and the last line of a merged row."""
 HIGHLIGHT_US: Final = 60_000_000
-"""Age, relative to the newest row, up to which an important row is preferred to a newer one."""
+"""Maximum age in microseconds, relative to the newest row, at which an important row is preferred
+to a newer one.
+"""
 
 
 class EventRow(NamedTuple):
-    """One or more lines of the log as one sentence."""
+    """One or more event log lines, merged into a single sentence."""
 
     lines: tuple[EventLine, ...]
     texts: tuple[str, ...]
@@ -105,7 +107,9 @@ _IMPORTANT: Final = frozenset(
 
 
 def line_sentence(line: EventLine, *, own: bool = False) -> str:
-    """Return a line as a whole sentence. With `own`, the viewer is the one who injects faults."""
+    """Format an event log line as a complete sentence. If `own` is true, injected faults are
+    attributed to the user ("You killed n4").
+    """
     if own and line.kind in _OWN_ACTIONS:
         return _OWN_ACTIONS[line.kind].format(line.subject)
     if line.node in (LAB, OBSERVER):
@@ -120,9 +124,11 @@ def merge_lines(
     own: bool = False,
     sampled: bool = False,
 ) -> list[EventRow]:
-    """Return the rows for lines that are ordered by time. Each row has the position of its first line.
+    """Merge chronologically ordered log lines into rows. Each row takes the position of its first
+    line.
 
-    With `sampled`, only a sample of the nodes reports events, and each count of reporters says so.
+    Set `sampled` if only a sample of the nodes reports events, so that counts of reporting nodes
+    are labelled accordingly.
     """
     groups = _merge_subjects(_merge_reporters(lines))
     return [EventRow(tuple(group), _sentences(group, nodes, own, sampled)) for group in groups]

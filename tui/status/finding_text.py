@@ -46,7 +46,7 @@ def describe_within(
     """
     names = [name for name in dict.fromkeys(NAME.findall(describe(finding))) if name in nodes]
     abbreviations = [cut for room in (64, 24, 16, 10, 6) if (cut := short_names(names, room))]
-    heads = [headline(finding, each, brief=brief) for each in dict.fromkeys((age, ""))]
+    heads = [headline(finding, age_text, brief=brief) for age_text in dict.fromkeys((age, ""))]
     for detail in _details(finding):
         for cut in abbreviations or [{}]:
             for head in heads if abbreviations else heads[-1:]:

@@ -36,14 +36,15 @@ from tui.view.format import Tone, counted, duration, joined
 from tui.view.model import ClusterView, Memo
 
 LOST_US: Final = 10_000_000
-"""Time for which the verdict mentions facts that the dashboard missed."""
+"""Microseconds for which the verdict mentions facts that the dashboard missed."""
 
 
 class Assessment(Struct, frozen=True):
     """The findings about a cluster, and their order in the verdict."""
 
     findings: tuple[Finding, ...]
-    """All findings: the alarms, the worst first, and then the informational ones."""
+    """All findings: first the alarms by descending severity, and then the informational findings.
+    """
     tone: Tone
     line: tuple[Finding, ...]
     """The findings that compete for the status line, in reading order."""
@@ -63,7 +64,9 @@ class _Draft(NamedTuple):
     lead: int
 
     def preceded_by(self, alarm: Finding, lead: int) -> _Draft:
-        """Put a worse finding first. It supersedes the count of available replicas."""
+        """Return a draft that starts with a more severe alarm and omits the count of available
+        replicas.
+        """
         return _Draft("bad", [alarm, *_without_replicas(self.line)], lead)
 
 
@@ -88,30 +91,30 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     draft = _add_service(case, situation) if judged.observers else situation
     tone, line, lead = _add_losses(case, _add_causes(case, draft))
     if view.lost and now - view.lost_at < LOST_US:
-        many = counted(view.lost, "event")
+        events = counted(view.lost, "event")
         line = [
             *line,
-            statement("facts-missed", f"The dashboard missed {many}"),
+            statement("facts-missed", f"The dashboard missed {events}"),
         ]
     if tone == "good" and (case.gone or alarms):
         tone = "warn"
-    restated = {identity(each): each for each in line if each.alarm}
-    case = case._replace(alarms=[restated.get(identity(each), each) for each in alarms])
-    extra = _extra(case)
-    notices = (each for each in (*line, *extra, *view.troubles) if not each.alarm)
+    restated = {identity(finding): finding for finding in line if finding.alarm}
+    case = case._replace(alarms=[restated.get(identity(finding), finding) for finding in alarms])
+    extra = _extra_findings(case)
+    notices = (finding for finding in (*line, *extra, *view.troubles) if not finding.alarm)
     return Assessment(
         findings=(*case.alarms, *dict.fromkeys(notices)),
         tone=tone,
         line=tuple(line),
         lead=lead,
         extra=tuple(extra),
-        unexplained=tuple(each for each in line if each not in situation.line),
+        unexplained=tuple(finding for finding in line if finding not in situation.line),
         gone=case.gone,
     )
 
 
 def _without_replicas(line: list[Finding]) -> list[Finding]:
-    return [each for each in line if each.code not in REPLICA_CODES]
+    return [finding for finding in line if finding.code not in REPLICA_CODES]
 
 
 def _add_reported(case: Case, tone: Tone, line: list[Finding]) -> _Draft:
@@ -120,7 +123,7 @@ def _add_reported(case: Case, tone: Tone, line: list[Finding]) -> _Draft:
     # The statement about silent nodes already covers nodes that are out of reach.
     notices = [t for t in reported if not t.alarm and (t.code != OUT_OF_REACH or not t.nodes)]
     line = [*line[:1], *notices, *line[1:]]
-    alarms = [each for each in reported if each.alarm]
+    alarms = [finding for finding in reported if finding.alarm]
     if not alarms:
         return _Draft(tone, line, int(architecture_of(case.view) != "masterless"))
     if lacking_replicas(case) is None:
@@ -129,34 +132,39 @@ def _add_reported(case: Case, tone: Tone, line: list[Finding]) -> _Draft:
 
 
 def _add_service(case: Case, draft: _Draft) -> _Draft:
-    """Add rooms that don't serve and requests that are rejected."""
+    """Add the findings about unavailable rooms and rejected requests to a draft verdict."""
     view, now = case.view, case.now
-    own = [each for each in case.alarms if each not in view.troubles]
+    own = [finding for finding in case.alarms if finding not in view.troubles]
     tone, before = with_rooms(view, now, draft.tone, draft.line)
     tone, line = add_refusals(view, now, tone, before, own)
     draft = _Draft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
     if engine_info(view) is not None or case.judged.parted or len(own) < len(case.alarms):
         return draft
-    refused = next((each for each in own if each.code == "too-few-owners"), None)
+    refused = next((finding for finding in own if finding.code == "too-few-owners"), None)
     if refused is None or (describe_startup(case) and not describe_absent(case)):
         return draft
     return draft.preceded_by(refused, draft.lead + 1)
 
 
 def _add_causes(case: Case, draft: _Draft) -> _Draft:
-    """Add the alarms that diagnose a cause. A mere risk follows the statement about a worse problem."""
-    causes = [each for each in case.alarms if each.subcode in CAUSES]
-    if any((each.code, each.subcode) == ("master-missing", "no-majority") for each in draft.line):
-        causes = [each for each in causes if each.subcode != "voters-down"]
+    """Add the alarms that diagnose a cause. An alarm that doesn't affect clients yet follows any
+    more severe problem.
+    """
+    causes = [finding for finding in case.alarms if finding.subcode in CAUSES]
+    if any(
+        (finding.code, finding.subcode) == ("master-missing", "no-majority")
+        for finding in draft.line
+    ):
+        causes = [finding for finding in causes if finding.subcode != "voters-down"]
     if not causes:
         return draft
     line = draft.line
-    if any(each.code == "application-stopped" for each in causes):
-        line = [each for each in line if each.code not in ("rooms-well", "rooms-given-up")]
-    if any(each.code == "no-master" for each in causes):
-        line = [each for each in line if each.subcode != "not-elected-yet"]
-    if not all(each.clients_served for each in causes):
-        causes.sort(key=lambda each: each.clients_served)
+    if any(finding.code == "application-stopped" for finding in causes):
+        line = [finding for finding in line if finding.code not in ("rooms-well", "rooms-given-up")]
+    if any(finding.code == "no-master" for finding in causes):
+        line = [finding for finding in line if finding.subcode != "not-elected-yet"]
+    if not all(finding.clients_served for finding in causes):
+        causes.sort(key=lambda finding: finding.clients_served)
         return _Draft("bad", [*causes, *_without_replicas(line)], draft.lead + 1)
     if draft.tone in ("plain", "good"):
         return _Draft("warn", [*causes, *line], draft.lead + 1)
@@ -164,7 +172,9 @@ def _add_causes(case: Case, draft: _Draft) -> _Draft:
 
 
 def _add_losses(case: Case, draft: _Draft) -> _Draft:
-    """Put acknowledged data that is lost, or might be, before everything else."""
+    """Put findings about the actual or possible loss of acknowledged data at the start of the
+    verdict.
+    """
     view, load, lead = case.view, case.view.load, max(draft.lead, 1)
     if lost := case.alarm("audit-failed"):
         draft = _Draft("bad", [lost, *draft.line], lead)
@@ -185,51 +195,53 @@ def _add_losses(case: Case, draft: _Draft) -> _Draft:
     return draft
 
 
-def _extra(case: Case) -> list[Finding]:
+def _extra_findings(case: Case) -> list[Finding]:
     """Return the findings that the full verdict must cover, so that it agrees with the exit status."""
     view, judged = case.view, case.judged
-    extra = [each for each in view.troubles if each.alarm]
+    extra = [finding for finding in view.troubles if finding.alarm]
     if not judged.observers or view.sample is not None:
         return extra
-    own = [each for each in case.alarms if each not in view.troubles]
-    extra += [each for each in own if each.subcode in CAUSES and each.subcode != "voters-down"]
+    own = [finding for finding in case.alarms if finding not in view.troubles]
+    extra += [
+        finding for finding in own if finding.subcode in CAUSES and finding.subcode != "voters-down"
+    ]
     if judged.all:
         extra += present(_other_tables(view, judged), case.alarm("rings-differ"))
     extra += [*_remedies(view, judged), *_draining(view, judged), *_wrong_clocks(view, judged)]
     if judged.all:
-        extra += [each for each in own if each.code == "too-few-owners"]
-    extra += _by_first_node(view, [each for each in own if each.subcode in MEMBER_STATES])
+        extra += [finding for finding in own if finding.code == "too-few-owners"]
+    extra += _by_first_node(view, [finding for finding in own if finding.subcode in MEMBER_STATES])
     accused = [name for name, accusers in judged.doubts.items() if accusers]
     extra += present(case.alarm("http-fails"))
-    if accused and not judged.parted:  # the statement about a split names its sides
+    if accused and not judged.parted:  # The statement about a split already names its sides.
         extra.append(statement("accusations", accusations(view, judged), nodes=accused))
     return extra
 
 
 def _by_first_node(view: ClusterView, alarms: list[Finding]) -> list[Finding]:
-    return sorted(alarms, key=lambda each: list(view.nodes).index(each.nodes[0]))
+    return sorted(alarms, key=lambda finding: list(view.nodes).index(finding.nodes[0]))
 
 
 def _other_tables(view: ClusterView, judged: Agreement) -> Finding | None:
-    late = tables_apart(view, judged)
-    if not late or view.troubles:
+    outdated = tables_apart(view, judged)
+    if not outdated or view.troubles:
         return None
-    text = f"{joined(late)} {'has' if len(late) == 1 else 'have'} a different slot table"
-    return statement("tables-differ", text, nodes=late)
+    text = f"{joined(outdated)} {'has' if len(outdated) == 1 else 'have'} a different slot table"
+    return statement("tables-differ", text, nodes=outdated)
 
 
 def _remedies(view: ClusterView, judged: Agreement) -> list[Finding]:
     """Return the steps that rejoin a split cluster or diverged databases."""
     engine = engine_info(view)
-    joins = engine.mends if judged.sides and engine is not None else ()
+    reconnect_steps = engine.mends if judged.sides and engine is not None else ()
     steps = [
-        statement("remedy", f"{capitalized(when)}: {what}", subcode="join-nodes")
-        for when, what in joins
+        statement("remedy", f"{capitalized(condition)}: {action}", subcode="join-nodes")
+        for condition, action in reconnect_steps
     ]
-    for each in view.troubles:
-        if each.code == "data-diverges" and each.detail:
-            text = f"{capitalized(JOIN_DATA)}: {each.detail}"
-            steps.append(statement("remedy", text, subcode="join-data", nodes=each.nodes))
+    for finding in view.troubles:
+        if finding.code == "data-diverges" and finding.detail:
+            text = f"{capitalized(JOIN_DATA)}: {finding.detail}"
+            steps.append(statement("remedy", text, subcode="join-data", nodes=finding.nodes))
     return steps
 
 
@@ -250,7 +262,9 @@ def _draining(view: ClusterView, judged: Agreement) -> list[Finding]:
 
 
 def _wrong_clocks(view: ClusterView, judged: Agreement) -> list[Finding]:
-    """Return a statement for each wrong clock. If most nodes seem wrong, the local clock is."""
+    """Return a statement for each skewed clock. If most nodes have the same offset, the local clock
+    is reported instead.
+    """
     ahead = [view.nodes[name].clock_ahead_us for name in judged.observers]
     median = sorted(ahead)[len(ahead) // 2] if ahead else 0
     wrong = [

@@ -79,7 +79,7 @@ def legacy_details(finding: Finding) -> tuple[str, ...]:
     first = _FIRST_CLAUSE.findall(cause)[0]
     step = advice.partition("; ")[0]
     steps = dict.fromkeys((advice, step, *(step.partition(end)[0] for end in _STEP_ENDS)))
-    with_step = [text for each in steps for text in (f"{first}; {each}", each)]
+    with_step = [text for variant in steps for text in (f"{first}; {variant}", variant)]
     return (
         finding.cause,
         *(with_step if finding.must_start else ()),

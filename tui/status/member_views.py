@@ -1,4 +1,4 @@
-"""The figures beside the membership matrix. Each is a count of the matrix's own rows or tiles."""
+"""Counts that summarize the rows and columns of the membership matrix."""
 
 from __future__ import annotations
 

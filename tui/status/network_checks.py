@@ -65,13 +65,15 @@ def _has_other_explanation(
     return state is not None and state >= MemberState.DEAD
 
 
-def _ends(paths: list[_Path]) -> tuple[NodeId, ...]:
+def _endpoints(paths: list[_Path]) -> tuple[NodeId, ...]:
     return in_order(name for path in paths for name in (path.node, path.problem.peer))
 
 
-def _where(paths: list[_Path], most: int) -> str:
-    """Return the location of the paths: the node that all of them share, or else all their ends."""
-    ends = _ends(paths)
+def _describe_paths(paths: list[_Path], most: int) -> str:
+    """Describe the affected paths by the node that they all share, or else by listing all their
+    endpoints.
+    """
+    ends = _endpoints(paths)
     shared = [name for name in ends if all(name in (p.node, p.problem.peer) for p in paths)]
     if len(shared) != 1:
         return f"between {joined(ends, most)}"
@@ -82,7 +84,7 @@ def _where(paths: list[_Path], most: int) -> str:
 def _lacks_quorum(node: NodeView, paths: list[_Path]) -> bool:
     """Return whether the blocked paths leave the node without its master or without a quorum."""
     blocked = {path.problem.peer for path in paths if path.node == node.name}
-    running = {name for name, held in node.beliefs.items() if held.state <= MemberState.SUSPECT}
+    running = {name for name, belief in node.beliefs.items() if belief.state <= MemberState.SUSPECT}
     reachable = (running - blocked) | {node.name}
     if node.architecture == "masterless":
         return len(reachable) < max(node.read_quorum, node.write_quorum)
@@ -98,11 +100,11 @@ def _tcp_blocked(view: ClusterView, paths: list[_Path]) -> Finding:
     return diagnose(
         "queries-refused" if failing else "links-missing",
         "tcp-blocked",
-        _ends(paths),
+        _endpoints(paths),
         impact=f"Requests fail at {joined(failing)}" if failing else "Some requests can fail",
-        cause=f"TCP connections {_where(paths, 5)} {errors}, although UDP passes",
+        cause=f"TCP connections {_describe_paths(paths, 5)} {errors}, although UDP passes",
         next_step="allow TCP on the gossip port in every firewall between these nodes",
-        short=f"TCP is blocked {_where(paths, SHORT_NAMES_MAX)}",
+        short=f"TCP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
         short_step="open the gossip port for TCP",
         link="matrix",
     )
@@ -126,11 +128,11 @@ def _udp_blocked(paths: list[_Path]) -> Finding:
     return diagnose(
         "links-missing",
         "udp-blocked",
-        _ends(paths),
+        _endpoints(paths),
         impact="Running nodes can be declared dead",
-        cause=f"UDP probes {_where(paths, 5)} get no response, although TCP passes",
+        cause=f"UDP probes {_describe_paths(paths, 5)} get no response, although TCP passes",
         next_step="allow UDP on the gossip port in every firewall between these nodes",
-        short=f"UDP is blocked {_where(paths, SHORT_NAMES_MAX)}",
+        short=f"UDP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
         short_step="open the gossip port for UDP",
         link="matrix",
     )
@@ -141,13 +143,13 @@ def _mtu_too_small(paths: list[_Path]) -> Finding:
     return diagnose(
         "links-missing",
         "mtu-too-small",
-        _ends(paths),
+        _endpoints(paths),
         impact="Large requests and transfers stall",
-        cause=f"TCP segments of about {size:,} bytes are lost {_where(paths, 5)}, "
+        cause=f"TCP segments of about {size:,} bytes are lost {_describe_paths(paths, 5)}, "
         "although small packets pass",
         next_step="lower the MTU of the nodes' interfaces to that of the path, "
         "or allow the ICMP messages of path MTU discovery",
-        short=f"Large packets are lost {_where(paths, SHORT_NAMES_MAX)}",
+        short=f"Large packets are lost {_describe_paths(paths, SHORT_NAMES_MAX)}",
         short_step="lower the MTU of their interfaces",
         link="matrix",
     )

@@ -41,7 +41,9 @@ def quorums(view: ClusterView) -> tuple[int, int]:
 
 
 def ring_health(view: ClusterView, ring: RingTable, judged: Agreement) -> RingHealth:
-    """Judge every partition by its replicas that are up, by the rules of `tui.status.coverage`."""
+    """Rate the health of every partition by its available replicas, following the rules of
+    `tui.status.coverage`.
+    """
     nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
     if judged.parted and not ring.led:
         groups = apart(ring, view.nodes, judged)
@@ -50,7 +52,7 @@ def ring_health(view: ClusterView, ring: RingTable, judged: Agreement) -> RingHe
     filling = frozenset((index, p) for index, node in nodes for p in node.filling_partitions)
     quorum = min(ring.replicas, quorums(view)[0] or ring.replicas // 2 + 1)
 
-    def judge() -> RingHealth:
+    def compute_health() -> RingHealth:
         partitions: list[Health] = []
         divided = 0
         for partition, owners in enumerate(ring.owners):
@@ -63,19 +65,21 @@ def ring_health(view: ClusterView, ring: RingTable, judged: Agreement) -> RingHe
             divided += sum(not group.isdisjoint(owners) for group in groups) > 1
         return RingHealth(tuple(partitions), quorum, divided)
 
-    return _HEALTH.get(ring, (groups, filling, quorum), judge)
+    return _HEALTH.get(ring, (groups, filling, quorum), compute_health)
 
 
 _OWNED: Final = Memo[dict[NodeId, frozenset[int]]](8)
 
 
 def partitions_by_node(ring: RingTable) -> dict[NodeId, frozenset[int]]:
-    """Return the partitions of which each member has a replica. The result is shared."""
+    """Return the partitions that each member stores. The result is cached, so don't modify it."""
     return _OWNED.get(ring, None, lambda: _collect(ring, None))
 
 
 def partitions_led(ring: RingTable) -> dict[NodeId, frozenset[int]]:
-    """Return the partitions of which each member is the first owner. The result is shared."""
+    """Return the partitions of which each member is the first owner. The result is cached, so don't
+    modify it.
+    """
     return _OWNED.get(ring, 1, lambda: _collect(ring, 1))
 
 
@@ -99,7 +103,9 @@ _RANGES: Final = Memo[list[MasterRange]](8)
 
 
 def master_ranges(ring: RingTable) -> list[MasterRange]:
-    """Return the runs of partitions that have the same first owner. The result is shared."""
+    """Return the ranges of consecutive partitions that have the same first owner. The result is
+    cached, so don't modify it.
+    """
 
     def collect() -> list[MasterRange]:
         ranges: list[MasterRange] = []
@@ -126,7 +132,7 @@ def hash_tag(key: str) -> str:
 
 
 class Location(NamedTuple):
-    """A partition and its nodes, and the key that leads to it if there is one."""
+    """A partition and its replicas, with the key that was looked up, if any."""
 
     partition: int
     replicas: tuple[NodeId, ...]

@@ -22,7 +22,7 @@ FIXED_BY_RESTARTS: Final = ("rooms-file-missing", "rooms-file-differs", "room-qu
 """Subcodes of the alarms that must not hold up a rolling update of the rooms file."""
 ROOMS_NAMED_MAX: Final = 3
 ERROR_MAX: Final = 200
-"""The most characters of a worker's error in an alarm."""
+"""Maximum number of characters of a worker's error that an alarm includes."""
 
 _Reports = dict[NodeId, RoomCode]
 

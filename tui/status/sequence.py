@@ -124,7 +124,7 @@ def _message_row(fact: Fact, arrow: Arrow) -> SequenceRow:
     )
 
 
-def _chip(
+def _annotation_row(
     fact: Fact, shape: RowShape, labels: tuple[str, ...], role: str, topic: str, explanation: str
 ) -> SequenceRow:
     return SequenceRow(fact, shape, fact.node, fact.node, labels, role, topic, explanation)
@@ -201,7 +201,7 @@ class _Operation:
             )
         if not self._has_client:
             text = f"{fact.node} receives a forwarded {request.kind} whose start was not traced."
-            return _chip(fact, "note", labels, "muted", "Request", text + placement)
+            return _annotation_row(fact, "note", labels, "muted", "Request", text + placement)
         text = f"A client sends {labels[0]} to {fact.node}.{placement}"
         return SequenceRow(fact, "request", CLIENT, fact.node, labels, "accent", "Request", text)
 
@@ -242,7 +242,7 @@ class _Operation:
                 f" {counted(count, 'node')} confirmed it within {latency(result.took_us)}."
             )
             labels = (f"✕ {result.outcome}", "✕ failed")
-            return _chip(fact, "decision", labels, "bad", "Failure", text)
+            return _annotation_row(fact, "decision", labels, "bad", "Failure", text)
         verb = "responded to the read" if result.kind == "get" else "stored the write"
         text = f"{nodes or fact.node} {verb}, so {fact.node} reports success."
         senders = {step.fact.node for step in self._story.steps}
@@ -251,19 +251,19 @@ class _Operation:
         if self._architecture != "masterless":
             word = "read" if result.kind == "get" else "committed"
             labels = (f"✓ {word} on {counted(max(1, count), 'node')}", f"✓ {word}")
-            return _chip(fact, "decision", labels, "good", "Decision of the master", text)
+            return _annotation_row(fact, "decision", labels, "good", "Decision of the master", text)
         if result.kind == "get" and count > result.primaries >= len(self._owners) > 0:
             text += " Every replica responded. The other nodes were queried in case they store a hint for the key."
             labels = (f"✓ all {counted(result.primaries, 'replica')} read", "✓ quorum")
-            return _chip(fact, "decision", labels, "good", "Quorum", text)
+            return _annotation_row(fact, "decision", labels, "good", "Quorum", text)
         if result.primaries < count:
             text += " A fallback counts in place of an unavailable replica, so a read might miss the newest write."
             labels = (f"◇ sloppy quorum: {count}", "◇ quorum")
-            return _chip(fact, "decision", labels, "warn", "Sloppy quorum", text)
+            return _annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", text)
         if fact.node in result.replicas:
             text += " The coordinator's own replica counts towards the quorum and needs no message."
         labels = (f"✓ quorum: {count} of {max(count, len(self._owners))}", "✓ quorum")
-        return _chip(fact, "decision", labels, "good", "Quorum", text)
+        return _annotation_row(fact, "decision", labels, "good", "Quorum", text)
 
     def _untraced_replicas(self, fact: Fact, result: OperationFinished) -> Iterator[SequenceRow]:
         """Yield a note if a master reports replicas to which the story has no request."""
@@ -278,9 +278,9 @@ class _Operation:
         )
         # A worker of the architecture `primary` stores the only copy of a key.
         replicated = self._architecture != "primary" and result.kind != "get"
-        what = "replication" if replicated else f"request to {joined(missing, 2)}"
-        labels = (f"{what} not traced", "not traced")
-        yield _chip(fact, "note", labels, "muted", "Untraced messages", text)
+        subject = "replication" if replicated else f"request to {joined(missing, 2)}"
+        labels = (f"{subject} not traced", "not traced")
+        yield _annotation_row(fact, "note", labels, "muted", "Untraced messages", text)
 
     def _untraced(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         text = (
@@ -288,7 +288,7 @@ class _Operation:
             f" The messages of {self._coordinator} are missing, because nodes trace only a sample."
         )
         labels = ("replication not traced", "not traced")
-        return _chip(fact, "note", labels, "muted", "Sampling", text)
+        return _annotation_row(fact, "note", labels, "muted", "Sampling", text)
 
     def _response(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         took = latency(result.took_us)
@@ -307,15 +307,17 @@ class _Operation:
                     f"{fact.node} stores a hint for {target} and delivers it when {target} returns."
                 )
                 labels = (f"hint kept for {target}", "hint kept")
-                yield _chip(fact, "note", labels, "warn", "Hinted handoff", text)
+                yield _annotation_row(fact, "note", labels, "warn", "Hinted handoff", text)
             case SiblingsKept(count=count):
                 text = (
                     f"{fact.node} keeps {count} concurrent versions. A later write can merge them."
                 )
-                yield _chip(fact, "note", (f"{count} siblings",), "warn", "Siblings", text)
+                yield _annotation_row(
+                    fact, "note", (f"{count} siblings",), "warn", "Siblings", text
+                )
             case ReadRepaired(replicas=replicas):
                 text = f"The read found stale data on {joined(replicas)}. {fact.node} sends the newest version."
-                yield _chip(fact, "note", ("read repair",), "warn", "Read repair", text)
+                yield _annotation_row(fact, "note", ("read repair",), "warn", "Read repair", text)
             case _:
                 pass
 
@@ -344,7 +346,7 @@ def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
                     " One missed probe proves nothing, because a packet can be lost or late."
                 )
                 labels = (f"no ack in {latency(waited)}", "no ack")
-                yield _chip(fact, "note", labels, "muted", "Missed probe", text)
+                yield _annotation_row(fact, "note", labels, "muted", "Missed probe", text)
             case MemberChanged(claim=claim) if fact is changes[claim.state][0]:
                 row = _first_change(fact, claim.name, claim.state)
                 yield _as_polled(row, [fact], claim) if polled else row
@@ -375,9 +377,11 @@ def _first_change(fact: Fact, subject: NodeId, state: MemberState) -> SequenceRo
             " and it can refute the suspicion until a timeout expires."
         )
         labels = (f"◐ {subject} is suspect", "◐ suspect")
-        return _chip(fact, "decision", labels, "warn", "Suspicion", text)
+        return _annotation_row(fact, "decision", labels, "warn", "Suspicion", text)
     text = f"{fact.node} declares {subject} dead. Every node reaches this state by its own timeout or through gossip."
-    return _chip(fact, "decision", (f"✕ {subject} is dead", "✕ dead"), "bad", "Declared dead", text)
+    return _annotation_row(
+        fact, "decision", (f"✕ {subject} is dead", "✕ dead"), "bad", "Declared dead", text
+    )
 
 
 def _last_change(changes: list[Fact], subject: NodeId, state: MemberState) -> SequenceRow:
@@ -388,4 +392,4 @@ def _last_change(changes: list[Fact], subject: NodeId, state: MemberState) -> Se
     text = f"{nodes} marked {subject} as {state.word} within {delay} of each other."
     labels = (f"{state.word} on {count} nodes, {delay} later", f"{state.word} on {count} nodes")
     role = "warn" if state is MemberState.SUSPECT else "bad"
-    return _chip(last, "note", labels, role, "Agreement", text)
+    return _annotation_row(last, "note", labels, role, "Agreement", text)

@@ -52,19 +52,22 @@ from tui.view.format import (
 from tui.view.model import LAB, ClusterView, NodeView
 
 FRESH_US: Final = 20_000_000
-"""Time for which the verdict mentions a node that joined or left."""
+"""Microseconds for which the verdict mentions a node that joined or left."""
 RECOVERED_US: Final = 10_000_000
-"""Time for which the verdict mentions a finished incident, unless something newer happens."""
+"""Microseconds for which the verdict mentions a finished incident, unless something newer happens.
+"""
 COMING_US: Final = 5_000_000
-"""Time within which a node that started with the others is expected to join."""
+"""Microseconds within which a node that started with the rest of the cluster is expected to join.
+"""
 JOINING_US: Final = 3_000_000
-"""Nodes that start within this time of each other count as founding members."""
+"""Maximum difference in start time, in microseconds, between nodes that count as founding members.
+"""
 LINKS_MISSING: Final = "links-missing"
 _NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
 
 
 class Case(NamedTuple):
-    """The inputs of the statements, computed once."""
+    """The cluster view and the values derived from it, which all statements of a verdict share."""
 
     view: ClusterView
     now: int
@@ -77,15 +80,15 @@ class Case(NamedTuple):
 
     def alarm(self, subcode: str) -> Finding | None:
         """Return the alarm with this subcode, if one of the common health checks raised it."""
-        own = (each for each in self.alarms if each not in self.view.troubles)
-        return next((each for each in own if each.subcode == subcode), None)
+        own = (finding for finding in self.alarms if finding not in self.view.troubles)
+        return next((finding for finding in own if finding.subcode == subcode), None)
 
 
 def describe_situation(case: Case) -> tuple[Tone, list[Finding]]:
     """Return the tone of the verdict and its main statements."""
     view, now = case.view, case.now
-    if nobody := case.alarm("no-reports"):
-        return _nobody(case, nobody)
+    if no_reports := case.alarm("no-reports"):
+        return _describe_no_reports(case, no_reports)
     if unconnected := case.alarm("no-peers"):
         return "warn", [unconnected]
     if secret := case.alarm("secrets-differ") or lone_secret(view, now):
@@ -94,14 +97,14 @@ def describe_situation(case: Case) -> tuple[Tone, list[Finding]]:
     if not unlinked and (forming := describe_startup(case)):
         late = describe_absent(case)
         return ("warn", present(late, describe_replicas(case))) if late else ("plain", [forming])
-    ruled = master_clauses(view, now, case.judged)
-    if ruled is not None:
-        tone, clauses = ruled
+    master_result = master_clauses(view, now, case.judged)
+    if master_result is not None:
+        tone, clauses = master_result
         return tone, present(*clauses, describe_replicas(case), rates_clause(view, now))
-    split = sides(view, now) or _given_up(case.judged)
+    split = sides(view, now) or _one_sided_split(case.judged)
     if split:
         return "bad", split_clauses(view, now, split)
-    open_ = [i for i in view.incidents if not i.ended]
+    open_incidents = [i for i in view.incidents if not i.ended]
     # The adapter reports members that never responded. No node has declared them dead.
     absent = {
         name
@@ -112,21 +115,21 @@ def describe_situation(case: Case) -> tuple[Tone, list[Finding]]:
     }
     if (unlinked or absent) and all(
         i.subject in absent or (i.subject in unlinked and is_live(view.nodes[i.subject], now))
-        for i in open_
+        for i in open_incidents
     ):
-        said = f"{counted(len(case.judged.observers), 'node is', 'nodes are')} reachable"
-        return "warn", [statement("nodes-answering", said)]
-    if len(open_) > 1:
-        return _several(case, open_)
-    if open_:
-        tone, clauses = incident_clauses(view, now, case.judged, open_[0], case.gone)
-        if _harmed(case):
+        text = f"{counted(len(case.judged.observers), 'node is', 'nodes are')} reachable"
+        return "warn", [statement("nodes-answering", text)]
+    if len(open_incidents) > 1:
+        return _describe_several_incidents(case, open_incidents)
+    if open_incidents:
+        tone, clauses = incident_clauses(view, now, case.judged, open_incidents[0], case.gone)
+        if _has_keys_at_risk(case):
             tone = "bad"
-        return tone, _meaning_first(case, clauses)
-    return _standing(case)
+        return tone, _add_replica_statement(case, clauses)
+    return _describe_steady_state(case)
 
 
-def _given_up(judged: Agreement) -> tuple[tuple[NodeId, ...], ...]:
+def _one_sided_split(judged: Agreement) -> tuple[tuple[NodeId, ...], ...]:
     """Return the sides of a split in which a running node is marked dead but still trusts its peers."""
     alone = [side[0] for side in judged.parted if len(side) == 1]
     dead = any(judged.state(name) is MemberState.DEAD for name in alone if name in judged.doubts)
@@ -136,8 +139,8 @@ def _given_up(judged: Agreement) -> tuple[tuple[NodeId, ...], ...]:
 # --- no open incident ----------------------------------------------------------------------------
 
 
-def _nobody(case: Case, alarm: Finding) -> tuple[Tone, list[Finding]]:
-    """No node reports: the cluster is starting, or gone."""
+def _describe_no_reports(case: Case, alarm: Finding) -> tuple[Tone, list[Finding]]:
+    """Describe a cluster in which no node reports, because it is either starting or down."""
     nodes = case.view.nodes.values()
     if not nodes:
         text = "No node has reported yet"
@@ -146,8 +149,8 @@ def _nobody(case: Case, alarm: Finding) -> tuple[Tone, list[Finding]]:
     starting = sum(1 for n in nodes if n.process == "starting" or n.process == "running")
     if not newest:
         count = f"{len(nodes)} nodes are" if len(nodes) != 1 else "1 node is"
-        word = "starting" if starting else "known, but no report has arrived"
-        return "plain", [restate(alarm, f"{count} {word}", f"{count} {word}")]
+        state = "starting" if starting else "known, but no report has arrived"
+        return "plain", [restate(alarm, f"{count} {state}", f"{count} {state}")]
     age = duration(case.now - newest)
     return "bad", [
         restate(
@@ -181,19 +184,23 @@ def describe_startup(case: Case) -> Finding | None:
         if is_live(n, case.now) and (len(nodes) == 1 or any(
             b.state is MemberState.ALIVE for b in n.beliefs.values()))
     ]  # fmt: skip
-    one = len(rings(case.view, case.judged)) <= 1 or tables_apart(case.view, case.judged)
-    complete = len(met) == len(nodes) and case.judged.all and one
+    rings_agree = len(rings(case.view, case.judged)) <= 1 or tables_apart(case.view, case.judged)
+    complete = len(met) == len(nodes) and case.judged.all and rings_agree
     if complete or case.now - first > FRESH_US:
         return None
-    return _come_so_far(case, nodes, met)
+    return _describe_join_progress(case, nodes, met)
 
 
-def _come_so_far(case: Case, nodes: list[NodeView], met: list[NodeView]) -> Finding | None:
-    """The progress of nodes that start together; `met`: those of them that know another."""
+def _describe_join_progress(
+    case: Case, nodes: list[NodeView], met: list[NodeView]
+) -> Finding | None:
+    """Describe the progress of a cluster's startup. `met` lists the nodes that have discovered a
+    peer.
+    """
     if not met:
-        said = f"{len(nodes)} nodes are up and discovering each other"
-        said = said if len(nodes) > 1 else "1 node is up"
-        return statement("nodes-starting", said, subcode="searching")
+        text = f"{len(nodes)} nodes are up and discovering each other"
+        text = text if len(nodes) > 1 else "1 node is up"
+        return statement("nodes-starting", text, subcode="searching")
     if len(met) < len(nodes):
         missing = [n.name for n in nodes if n not in met]
         return statement(
@@ -203,12 +210,12 @@ def _come_so_far(case: Case, nodes: list[NodeView], met: list[NodeView]) -> Find
             subcode="joining",
             nodes=missing,
         )
-    strangers = any(
+    has_unknown_peers = any(
         other.name != n.name and other.name not in n.beliefs for n in met for other in nodes
     )
-    if not case.judged.all and not strangers:
+    if not case.judged.all and not has_unknown_peers:
         return None
-    if strangers:
+    if has_unknown_peers:
         return statement(
             "nodes-starting",
             f"{len(nodes)} nodes have joined; every member is known to {case.judged.agreeing} of them",
@@ -241,17 +248,19 @@ def describe_absent(case: Case) -> Finding | None:
     if not missing or case.now - first < COMING_US:
         return None
     count = len(case.judged.observers)
-    who = f"{joined(missing)} {'has' if len(missing) == 1 else 'have'} not rejoined"
+    text = f"{joined(missing)} {'has' if len(missing) == 1 else 'have'} not rejoined"
     return statement(
         "nodes-not-back",
-        f"{who}; {count} of {count + len(missing)} nodes {'is' if count == 1 else 'are'} up",
-        who,
+        f"{text}; {count} of {count + len(missing)} nodes {'is' if count == 1 else 'are'} up",
+        text,
         nodes=missing,
     )
 
 
-def _standing(case: Case) -> tuple[Tone, list[Finding]]:
-    """No incident is open: agreement, transfers, silent nodes, or the incident that just ended."""
+def _describe_steady_state(case: Case) -> tuple[Tone, list[Finding]]:
+    """Describe a cluster without an open incident: its agreement, transfers, silent nodes or latest
+    recovery.
+    """
     view, judged, now = case.view, case.judged, case.now
     last = view.incidents[-1] if view.incidents else None
     filling = [node for node in view.nodes.values() if node.filling and is_live(node, now)]
@@ -263,28 +272,28 @@ def _standing(case: Case) -> tuple[Tone, list[Finding]]:
     owners, rates = describe_replicas(case), rates_clause(case.view, case.now)
     filling = [node for node in filling if node.name not in without_copies(view)]
     if not judged.all:
-        return "warn", present(*_disagreement(case), owners, rates)
+        return "warn", present(*_describe_disagreement(case), owners, rates)
     if failing := case.alarm("http-fails"):
-        return "bad", present(_failing(case, failing), owners, rates)
-    agree = _agree(case)
-    cut = _cut(case)
+        return "bad", present(_with_available_nodes(case, failing), owners, rates)
+    agree = _describe_agreement(case)
+    cut = _describe_link_fault(case)
     if cut:
         return "warn", present(cut, agree, owners, rates)
     if filling and not any(refuses(view, name) for name in silent):
         clause = filling_clause(filling)
-        whole = all(serves(view.nodes[name], judged) for name in _members(case))
-        return "warn", present(agree, clause, rates) if whole else present(
+        all_serving = all(serves(view.nodes[name], judged) for name in _ring_members(case))
+        return "warn", present(agree, clause, rates) if all_serving else present(
             agree, clause, owners, rates
         )
     if silent:
         tone, clause = silent_clause(view, now, judged, silent)
         return tone, present(clause, owners, rates)
-    if last is not None and _is_news(case, last):
-        _, clauses = incident_clauses(view, now, judged, _main_news(view, last), case.gone)
+    if last is not None and _is_latest_event(case, last):
+        _, clauses = incident_clauses(view, now, judged, _main_incident(view, last), case.gone)
         return "good", present(*clauses, owners, rates)
     lacking = lacking_replicas(case)
-    short = lacking.wanted - lacking.have if lacking is not None else 0
-    tone: Tone = "good" if short <= 0 else "warn" if short == 1 else "bad"
+    missing = lacking.wanted - lacking.have if lacking is not None else 0
+    tone: Tone = "good" if missing <= 0 else "warn" if missing == 1 else "bad"
     return tone, present(agree, owners, _no_spare(case), rates)
 
 
@@ -297,15 +306,15 @@ def _no_spare(case: Case) -> Finding | None:
     return statement("no-failure-margin", "Any failure would break the quorum")
 
 
-def _is_news(case: Case, last: Incident) -> bool:
-    """Whether the end of a failure is still the latest thing that happened."""
+def _is_latest_event(case: Case, last: Incident) -> bool:
+    """Return whether an incident ended recently and no membership change has happened since."""
     if not last.ended or not 0 <= case.now - last.ended < RECOVERED_US:
         return False
     live = [case.view.nodes[name] for name in case.judged.observers]
     return all(b.since <= last.ended for n in live for b in n.beliefs.values())
 
 
-def _main_news(view: ClusterView, last: Incident) -> Incident:
+def _main_incident(view: ClusterView, last: Incident) -> Incident:
     """Choose among overlapping incidents: the last injected fault, or else the one with the most hints.
 
     An isolated node marks its peers as dead, which opens incidents that end together with its own.
@@ -322,7 +331,7 @@ def _main_news(view: ClusterView, last: Incident) -> Incident:
     )
 
 
-def _failing(case: Case, alarm: Finding) -> Finding:
+def _with_available_nodes(case: Case, alarm: Finding) -> Finding:
     """Return the alarm about failing HTTP APIs, with the nodes that clients can use instead."""
     rest = [name for name in case.judged.observers if name not in alarm.nodes]
     if not rest:
@@ -331,8 +340,10 @@ def _failing(case: Case, alarm: Finding) -> Finding:
     return restate(alarm, f"{alarm.summary}; {others}", alarm.short)
 
 
-def _started_lately(case: Case) -> list[NodeId]:
-    """Nodes that joined a running cluster, or were restarted before anybody missed them."""
+def _recently_started(case: Case) -> list[NodeId]:
+    """Return the nodes that recently joined a running cluster, or that restarted before their
+    absence was detected.
+    """
     live = [case.view.nodes[name] for name in case.judged.observers]
     first = min((n.started_at for n in live if n.started_at), default=0)
     failed = {incident.subject for incident in case.view.incidents}
@@ -343,14 +354,16 @@ def _started_lately(case: Case) -> list[NodeId]:
     ]  # fmt: skip
 
 
-def _agree(case: Case) -> Finding:
+def _describe_agreement(case: Case) -> Finding:
     live = len(case.judged.observers)
     away = [
         (n.name, case.judged.state(n.name)) for n in case.view.nodes.values()
         if not is_live(n, case.now)
     ]  # fmt: skip
-    off = [name for name, state in away if state is MemberState.REMOVED]
-    left = [name for name, state in away if state is MemberState.LEFT and _lately(case, name)]
+    removed = [name for name, state in away if state is MemberState.REMOVED]
+    left = [
+        name for name, state in away if state is MemberState.LEFT and _changed_recently(case, name)
+    ]
     if live == 1 and len(case.view.nodes) == 1:
         return lone_node_clause(case.view, case.judged.observers[0])
     nodes = "1 node is up" if live == 1 else f"{live} nodes agree on membership"
@@ -364,32 +377,34 @@ def _agree(case: Case) -> Finding:
 
     if left:
         return after(f"{with_verb(left, 'has', 'have')} left", "node-left", left)
-    new = _started_lately(case)
+    new = _recently_started(case)
     external = engine_info(case.view) is not None
-    if new and not off:
+    if new and not removed:
         started = f"{with_verb(new, 'has', 'have')} just started"
         return after(begun(case.view, new, case.now) if external else started, "node-started", new)
-    if off:
-        return after(f"{with_verb(off, 'was', 'were')} removed from the ring", "node-removed", off)
+    if removed:
+        return after(
+            f"{with_verb(removed, 'was', 'were')} removed from the ring", "node-removed", removed
+        )
     if architecture_of(case.view) != "masterless":
         return agreed(case.view, case.now, case.judged) or statement("nodes-agree", nodes)
     complete = not external and sample is None and live > 1 and not case.gone
     return statement("nodes-agree", nodes, f"{live} equal nodes, no master" if complete else "")
 
 
-def _lately(case: Case, name: NodeId) -> bool:
-    """Whether the belief about a node changed a short time ago."""
+def _changed_recently(case: Case, name: NodeId) -> bool:
+    """Return whether any node's opinion of the named node changed within the last `FRESH_US`."""
     beliefs = [n.beliefs[name] for n in case.view.nodes.values() if name in n.beliefs]
     return case.now - max((b.since for b in beliefs), default=0) < FRESH_US
 
 
-def _members(case: Case) -> list[NodeId]:
-    """Members of the ring that the view knows."""
+def _ring_members(case: Case) -> list[NodeId]:
+    """Return the members of the ring that are present in the cluster view."""
     ring = common_ring(case.view.nodes, case.now)
     return [name for name in ring.members if name in case.view.nodes] if ring else []
 
 
-def _cut(case: Case) -> Finding | None:
+def _describe_link_fault(case: Case) -> Finding | None:
     """Return the injected link fault that has not caused a suspicion yet."""
     faults = [f for f in case.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
     if not faults:
@@ -398,21 +413,21 @@ def _cut(case: Case) -> Finding | None:
     age = duration(case.now - fault.at)
     if fault.kind == "partition":
         side = [name for name in case.view.nodes if name not in fault.peers]
-        what = f"{listed(side)} cannot reach {listed(fault.peers)}"
+        text = f"{listed(side)} cannot reach {listed(fault.peers)}"
     elif {f.subject for f in faults if f.kind == "loss"} >= case.view.nodes.keys():
-        what = "Packets are being lost between all nodes"
+        text = "Packets are being lost between all nodes"
     else:
-        what = fault_text(fault.kind, fault.subject, fault.peers)
+        text = fault_text(fault.kind, fault.subject, fault.peers)
     return statement(
         "links-cut",
-        f"{what} ({age}); no node is suspected yet",
-        what,
+        f"{text} ({age}); no node is suspected yet",
+        text,
         subcode=fault.kind,
     )
 
 
-def _disagreement(case: Case) -> list[Finding]:
-    """The views differ though nothing has failed: news is on its way."""
+def _describe_disagreement(case: Case) -> list[Finding]:
+    """Describe membership views that differ only because an update is still spreading."""
     judged = case.judged
     subject = max(
         (s for s in judged.subjects.values() if s.since),
@@ -424,38 +439,40 @@ def _disagreement(case: Case) -> list[Finding]:
     if subject is None or subject.newest is None:
         return [agreeing]
     age = duration(case.now - subject.since)
-    what = belief_text(subject.name, subject.newest.state)
-    late = f"{with_verb(subject.late, 'has', 'have')} not learned that {what}"
+    change = belief_text(subject.name, subject.newest.state)
+    late = f"{with_verb(subject.late, 'has', 'have')} not learned that {change}"
     nodes = [*subject.late, subject.name]
     return [agreeing, statement("news-spreading", f"{late} ({age})", late, nodes=nodes)]
 
 
-# --- what it means for the data ------------------------------------------------------------------
+# --- effect on the data --------------------------------------------------------------------------
 
 
 def lacking_replicas(case: Case) -> Shortfall | None:
     return shortfall(case.view.nodes, case.judged, case.now)
 
 
-def _least(case: Case) -> int:
+def _min_available_replicas(case: Case) -> int:
     """Return the lowest number of available replicas of any partition."""
     lacking = lacking_replicas(case)
     return lacking.have if lacking is not None else len(case.counts) - 1
 
 
-def _harmed(case: Case) -> bool:
+def _has_keys_at_risk(case: Case) -> bool:
     """Return whether some replicated keys have at most one available replica."""
     lacking = lacking_replicas(case)
     return lacking is not None and lacking.have <= 1 < lacking.wanted
 
 
-def _meaning_first(case: Case, statements: list[Finding]) -> list[Finding]:
+def _add_replica_statement(case: Case, statements: list[Finding]) -> list[Finding]:
     """Add the available replicas: first if keys are at risk, otherwise before the waiting hints."""
-    if _harmed(case):
+    if _has_keys_at_risk(case):
         return present(describe_replicas(case), *statements)
-    hints = [each for each in statements if each.code == "hints-waiting"]
+    hints = [finding for finding in statements if finding.code == "hints-waiting"]
     return present(
-        *(each for each in statements if each not in hints), describe_replicas(case), *hints
+        *(finding for finding in statements if finding not in hints),
+        describe_replicas(case),
+        *hints,
     )
 
 
@@ -471,17 +488,15 @@ def describe_replicas(case: Case) -> Finding | None:
         return _all_replicas(ring)
     count, least, wanted = lacking
     share = share_of_keys(ring, count)
-    one = count == 1 and not ring.slots
+    is_single = count == 1 and not ring.slots
     if least == 0:
-        text = f"{capitalized(share)} {'has' if one else 'have'} no reachable {_holder(ring)}"
+        text = f"{capitalized(share)} {'has' if is_single else 'have'} no reachable {_holder(ring)}"
         return statement("replicas-reduced", text, subcode="none-left")
     one_missing = least == wanted - 1
     if one_missing and count == ring.partitions:
         text = f"Every key still has {least} of {wanted} {_holder(ring)}s"
     else:
-        text = (
-            f"{capitalized(share)} {'has' if one else 'have'} {least} of {wanted} {_holder(ring)}s"
-        )
+        text = f"{capitalized(share)} {'has' if is_single else 'have'} {least} of {wanted} {_holder(ring)}s"
         text += "" if one_missing else " left"
     short = f"Writes still succeed with {least} of {wanted} replicas"
     return statement(
@@ -524,32 +539,34 @@ def _writes_succeed(case: Case, replicas: int) -> bool:
     return measured and 0 < quorum <= replicas and not case.judged.parted
 
 
-# --- more than one thing is wrong ----------------------------------------------------------------
+# --- several incidents at once -------------------------------------------------------------------
 
 
-def _several(case: Case, incidents: list[Incident]) -> tuple[Tone, list[Finding]]:
+def _describe_several_incidents(
+    case: Case, incidents: list[Incident]
+) -> tuple[Tone, list[Finding]]:
     now = case.now
-    again = [i.subject for i in incidents if is_gone_again(case.view, i, case.gone)]
+    down_again = [i.subject for i in incidents if is_gone_again(case.view, i, case.gone)]
     # Only outdated gossip marks these nodes as dead.
-    heard = {
+    still_running = {
         i.subject for i in incidents
-        if (by := case.judged.doubts.get(i.subject)) is not None
-        and (not by or (i.stage("dead").began and not case.judged.parted))
+        if (accusers := case.judged.doubts.get(i.subject)) is not None
+        and (not accusers or (i.stage("dead").began and not case.judged.parted))
     }  # fmt: skip
     away = [
         i for i in incidents
-        if i.subject in again or (not i.stage("back").ended and i.subject not in heard)
+        if i.subject in down_again or (not i.stage("back").ended and i.subject not in still_running)
     ]  # fmt: skip
     by_state: dict[str, list[NodeId]] = {}
-    for each in incidents:
-        state = "down again" if each.subject in again else word_of(each)
-        by_state.setdefault(state, []).append(each.subject)
+    for incident in incidents:
+        state = "down again" if incident.subject in down_again else word_of(incident)
+        by_state.setdefault(state, []).append(incident.subject)
     short = "; ".join(
         f"{with_verb(names, 'is', 'are')} {state}" for state, names in by_state.items()
     )
     unseen = [i.subject for i in away if found_silent(case.view, i)]
-    returned = _returned(now, [i for i in incidents if i not in away])
-    text = f"{_away(now, away, again, unseen)}{returned and f'; {returned}'}"
+    returned = _describe_rejoins(now, [i for i in incidents if i not in away])
+    text = f"{_describe_downtimes(now, away, down_again, unseen)}{returned and f'; {returned}'}"
     core, subcode = (f"{len(away)} nodes are down" if len(away) > 1 else text), "away"
     if not away:
         core = text = returned
@@ -561,22 +578,24 @@ def _several(case: Case, incidents: list[Incident]) -> tuple[Tone, list[Finding]
     elif case.judged.parted and all(i.subject in case.judged.observers for i in away):
         short, subcode = cannot_reach(case.judged.parted), "split"
         core = text = f"{short} ({duration(now - min(i.began for i in away))})"
-    tone: Tone = "bad" if _least(case) <= 1 or len(away) > 1 else "warn"
+    tone: Tone = "bad" if _min_available_replicas(case) <= 1 or len(away) > 1 else "warn"
     subjects = [i.subject for i in incidents]
     first = statement("several-failed", core, short, subcode=subcode, nodes=subjects)
-    clauses = present(replace(first, summary=text), _hints(case))
-    return tone, _meaning_first(case, clauses)
+    clauses = present(replace(first, summary=text), _describe_waiting_hints(case))
+    return tone, _add_replica_statement(case, clauses)
 
 
-def _away(now: int, away: list[Incident], again: list[NodeId], unseen: list[NodeId]) -> str:
+def _describe_downtimes(
+    now: int, away: list[Incident], again: list[NodeId], unseen: list[NodeId]
+) -> str:
     """Describe how long each node has been down. The `unseen` nodes were down at the first poll."""
     if len(away) == 1:
-        (one,) = away
-        if one.subject in again:
-            return f"{one.subject} is down again"
+        (incident,) = away
+        if incident.subject in again:
+            return f"{incident.subject} is down again"
         if unseen:
-            return f"{one.subject} is down"
-        return f"{one.subject} has been down for {duration(now - one.began)}"
+            return f"{incident.subject} is down"
+        return f"{incident.subject} has been down for {duration(now - incident.began)}"
     ages = [
         f"{i.subject} again"
         if i.subject in again
@@ -588,7 +607,7 @@ def _away(now: int, away: list[Incident], again: list[NodeId], unseen: list[Node
     return f"{len(away)} nodes are down: {', '.join(ages)}" if away else ""
 
 
-def _returned(now: int, back: list[Incident]) -> str:
+def _describe_rejoins(now: int, back: list[Incident]) -> str:
     """Describe when each node rejoined."""
     ended = {i.subject: i.stage("back").ended for i in back}
     ages = [
@@ -598,7 +617,7 @@ def _returned(now: int, back: list[Incident]) -> str:
     return "; ".join(ages)
 
 
-def _hints(case: Case) -> Finding | None:
+def _describe_waiting_hints(case: Case) -> Finding | None:
     nodes = case.view.nodes
     total = sum(d.count for name in case.judged.observers for d in nodes[name].hints)
     return hints_waiting(total)

@@ -53,7 +53,7 @@ def identity(finding: Finding) -> tuple[object, ...]:
 
 def present(*candidates: Finding | None) -> list[Finding]:
     """Return the candidates that are not None."""
-    return [each for each in candidates if each is not None]
+    return [candidate for candidate in candidates if candidate is not None]
 
 
 def long_text(finding: Finding) -> str:

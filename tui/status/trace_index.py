@@ -86,7 +86,9 @@ _KEYED: Final = (OperationFinished, SiblingsKept, ReadRepaired, HintStored)
 
 
 def accused(payload: Payload) -> NodeId | None:
-    """The member that a fact accuses, or None."""
+    """Return the member that a fact reports as unresponsive, suspect or dead, or None for any other
+    fact.
+    """
     match payload:
         case ProbeMissed(target=target):
             return target
@@ -129,7 +131,7 @@ class TraceIndex:
             yield from reversed(part.openers.get(kind, ()))
 
     def accusations(self) -> Iterator[Fact]:
-        """Yield the facts that accuse a member, newest first."""
+        """Yield the facts that report a member as unresponsive, suspect or dead, newest first."""
         for part in reversed(self._parts):
             yield from reversed(part.accusing)
 
@@ -142,48 +144,48 @@ class TraceIndex:
         return sum(len(part.facts) for part in self._parts)
 
     def fact(self, name: FactId) -> Fact | None:
-        """The fact with this id, if it is kept."""
+        """Return the fact with the given ID, or None if it is not in the trace."""
         for part in reversed(self._parts):
-            found = part.by_id.get(name)
-            if found is not None:
-                return found
+            match = part.by_id.get(name)
+            if match is not None:
+                return match
         return None
 
     def causes(self, fact: Fact) -> list[Fact]:
         """Return the causes of a fact, including the departure of a message that arrived."""
         parts = self._parts[::-1]
-        found = [cause for name in fact.causes if (cause := self.fact(name)) is not None]
+        related = [cause for name in fact.causes if (cause := self.fact(name)) is not None]
         match fact.payload:
             case MessageReceived(sender=sender, sender_epoch=epoch, number=number):
-                sent = _first((p.sendings for p in parts), (sender, epoch, number))
+                sent = _lookup_first((p.sendings for p in parts), (sender, epoch, number))
             case OperationFinished(number=number):
-                begun = _first((p.begins for p in parts), (fact.node, fact.epoch, number))
-                sent = None if found else begun
+                start = _lookup_first((p.begins for p in parts), (fact.node, fact.epoch, number))
+                sent = None if related else start
             case _:
                 sent = None
-        if sent is not None and sent not in found:
-            found.append(sent)
-        return found
+        if sent is not None and sent not in related:
+            related.append(sent)
+        return related
 
     def effects(self, fact: Fact) -> list[Fact]:
         """Return the effects of a fact, including a message's arrival and an operation's result."""
         parts = self._parts[::-1]
         name = fact.id
-        found = [each for part in self._parts for each in part.effects.get(name, ())]
+        related = [effect for part in self._parts for effect in part.effects.get(name, ())]
         match fact.payload:
             case MessageSent(number=number):
-                other = _first((p.arrivals for p in parts), (fact.node, fact.epoch, number))
+                other = _lookup_first((p.arrivals for p in parts), (fact.node, fact.epoch, number))
             case OperationStarted(number=number):
-                other = _first((p.ends for p in parts), (fact.node, fact.epoch, number))
+                other = _lookup_first((p.ends for p in parts), (fact.node, fact.epoch, number))
             case _:
                 other = None
-        if other is not None and other not in found:
-            found.append(other)
-        return found
+        if other is not None and other not in related:
+            related.append(other)
+        return related
 
 
-def _first(tables: Iterator[dict[MessageId, Fact]], name: MessageId) -> Fact | None:
+def _lookup_first(tables: Iterator[dict[MessageId, Fact]], name: MessageId) -> Fact | None:
     for table in tables:
-        if (found := table.get(name)) is not None:
-            return found
+        if (fact := table.get(name)) is not None:
+            return fact
     return None

@@ -19,7 +19,8 @@ from tui.view.format import joined
 from tui.view.model import ClusterView
 
 STARTUP_US: Final = 5 * SECOND
-"""Time that founders have to start and to copy the master before they are reported."""
+"""Microseconds that founders have to start and to copy the master's data before an alarm is raised.
+"""
 
 
 class _Electorate(NamedTuple):
@@ -47,7 +48,9 @@ class _Electorate(NamedTuple):
 
 
 def _electorate(view: ClusterView, judged: Agreement) -> _Electorate | None:
-    """Return None if no node reports its founders, or if only a sample of the nodes is watched."""
+    """Group the founders by whether they can vote. Return None if no node reports its founders, or
+    if only a sample of the nodes is watched.
+    """
     reports = {
         name: state for name in judged.observers if (state := view.nodes[name].voting) is not None
     }
