@@ -1,4 +1,4 @@
-"""The cleanup process: whatever it was told of does not outlive the lab, and nothing else is touched."""
+"""Tests that the cleanup process removes registered processes and directories, and nothing else."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_registered_processes_and_directories_are_gone_after_the_lab_is_killed(
             env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[2])},
         )
         if lab.returncode != -signal.SIGKILL:
-            sleeper.kill()  # else its context waits for it for ever
+            sleeper.kill()  # Otherwise, the context manager would wait forever.
             raise AssertionError(lab.stderr.decode())
         assert wait_dead(sleeper) == -signal.SIGKILL
     wait_gone(directory)
@@ -66,12 +66,12 @@ def test_a_stopped_process_is_killed_too() -> None:
         assert close_and_reap(cleanup, sleeper) == -signal.SIGKILL
 
 
-def test_a_forgotten_process_is_left_alone() -> None:
+def test_unregistered_process_is_not_killed() -> None:
     with subprocess.Popen(SLEEPER) as sleeper:
         cleanup = CleanupProcess()
         cleanup.register(sleeper.pid)
         cleanup.forget(sleeper.pid)
-        cleanup.close()  # returns when the guard has ended, so it has done all it will do
+        cleanup.close()  # `close` returns after the cleanup process has exited.
         assert sleeper.poll() is None
         sleeper.kill()
 
@@ -86,7 +86,7 @@ def test_ctrl_c_and_hangup_do_not_end_the_cleanup() -> None:
         assert close_and_reap(cleanup, sleeper) == -signal.SIGKILL
 
 
-def test_a_cleanup_process_that_was_killed_leaves_no_directory_behind(tmp_path: Path) -> None:
+def test_close_removes_directories_if_the_cleanup_process_was_killed(tmp_path: Path) -> None:
     cleanup = CleanupProcess()
     cleanup.directory(tmp_path / "data")
     (tmp_path / "data" / "n1").mkdir(parents=True)
@@ -96,7 +96,7 @@ def test_a_cleanup_process_that_was_killed_leaves_no_directory_behind(tmp_path: 
 
 
 def wait_gone(path: Path) -> None:
-    """The guard removes a directory after the last process is dead: poll to a deadline."""
+    """Poll until the directory is removed, which happens after the last process exits."""
     import time
 
     deadline = time.monotonic() + 20

@@ -1,4 +1,4 @@
-"""The quiz's operations as the judge is told them: what is kept, what is forgotten, what it finds."""
+"""Tests of the workload's operation history and of the checks that run on it."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from cluster.lab.quiz_load import LoadHistory
 from tests.lab.test_workload import Board, made, until
 
 
-async def test_a_load_that_lost_nothing_is_judged_to_have_lost_nothing() -> None:
+async def test_history_without_losses_reports_none() -> None:
     board = Board()
     workload = made(board, [], keys_max=40, kept_max=10_000)
     workload.start()
@@ -28,7 +28,7 @@ async def test_a_load_that_lost_nothing_is_judged_to_have_lost_nothing() -> None
     assert any(operation.saw for operation in evidence.operations)
 
 
-async def test_what_the_audit_finds_missing_the_judge_calls_lost() -> None:
+async def test_keys_missing_in_the_audit_are_reported_as_lost() -> None:
     board = Board()
     workload = made(board, [], kept_max=10_000)
     workload.start()
@@ -44,7 +44,7 @@ async def test_what_the_audit_finds_missing_the_judge_calls_lost() -> None:
     assert [(n.key, n.value) for n in found.nowhere] == [(hidden, "junk")]
 
 
-async def test_refusals_fail_and_outcomes_nobody_knows_are_maybes() -> None:
+async def test_rejections_count_as_failed_and_unknown_outcomes_as_maybe() -> None:
     board = Board()
     board.broken = {"n1": "refused", "n2": "maybe", "n3": "refused"}
     workload = made(board, [], kept_max=10_000)
@@ -59,9 +59,7 @@ async def test_refusals_fail_and_outcomes_nobody_knows_are_maybes() -> None:
     assert measure(workload.history.to_run_history(siblings=True, until=0)).availability == 0
 
 
-async def test_a_write_that_one_node_took_in_silence_and_another_acknowledged_may_happen_again() -> (
-    None
-):
+async def test_write_retried_after_an_unknown_outcome_is_marked_as_repeatable() -> None:
     board = Board()
     board.broken = {"n2": "maybe"}
     workload = made(board, [], kept_max=10_000, avoid_us=0)
@@ -76,7 +74,7 @@ async def test_a_write_that_one_node_took_in_silence_and_another_acknowledged_ma
     assert {str(operation.node) for operation in written} == {"n1", "n3"}
 
 
-async def test_nothing_is_kept_unless_asked_and_the_live_figures_are_there() -> None:
+async def test_totals_are_counted_without_keeping_operations_by_default() -> None:
     board = Board()
     workload = made(board, [])
     workload.start()
@@ -87,7 +85,7 @@ async def test_nothing_is_kept_unless_asked_and_the_live_figures_are_there() -> 
     assert workload.history.running.total.ok >= 30
 
 
-def test_past_its_bound_the_oldest_are_forgotten_and_nobody_is_accused_for_it() -> None:
+def test_evicting_old_operations_causes_no_false_violations() -> None:
     log = LoadHistory(0, kept_max=2)
     for at, value in ((10, b"a"), (20, b"b"), (30, b"c")):
         log.end(log.ask("write", "k", at, value), "ok", at + 5)
@@ -99,7 +97,7 @@ def test_past_its_bound_the_oldest_are_forgotten_and_nobody_is_accused_for_it() 
     assert log.running.total.ok == 4
 
 
-def test_what_is_under_way_is_told_as_a_maybe_and_makes_a_screen_see_the_outage() -> None:
+def test_pending_operation_is_a_maybe_and_counts_toward_the_outage() -> None:
     log = LoadHistory(0, kept_max=10)
     first = log.ask("write", "k", 10, b"a")
     assert (first.outcome, first.ended) == ("maybe", 0)

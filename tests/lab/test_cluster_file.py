@@ -1,4 +1,4 @@
-"""A directory remembers what its cluster was founded as."""
+"""Tests that a lab directory records the architecture that its cluster was created with."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from tests.runtime.failures import raises_kind
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
-def test_a_new_directory_takes_what_is_wanted_and_keeps_it(tmp_path: Path) -> None:
+def test_new_directory_stores_the_requested_architecture(tmp_path: Path) -> None:
     wanted = founding_architecture("majority", (N1, N2, N3))
     assert architecture_of_directory(tmp_path, wanted) == wanted
     assert architecture_of_directory(tmp_path, wanted) == wanted
 
 
-def test_more_nodes_on_a_later_start_do_not_become_voters(tmp_path: Path) -> None:
+def test_nodes_added_on_a_later_start_do_not_become_voters(tmp_path: Path) -> None:
     founded = architecture_of_directory(tmp_path, founding_architecture("majority", (N1, N2)))
     assert (
         architecture_of_directory(tmp_path, founding_architecture("majority", (N1, N2, N3)))
@@ -30,13 +30,13 @@ def test_more_nodes_on_a_later_start_do_not_become_voters(tmp_path: Path) -> Non
     assert founded.founders == ("n1", "n2")
 
 
-def test_another_architecture_on_the_same_disks_is_refused_by_name(tmp_path: Path) -> None:
+def test_different_architecture_is_rejected(tmp_path: Path) -> None:
     architecture_of_directory(tmp_path, founding_architecture("failover", (N1, N2)))
     with raises_kind(LabError, "other-architecture", "failover", "masterless", "--architecture"):
         architecture_of_directory(tmp_path, founding_architecture("masterless", (N1, N2)))
 
 
-def test_disks_from_before_there_were_architectures_are_masterless(tmp_path: Path) -> None:
+def test_directory_without_an_architecture_file_is_masterless(tmp_path: Path) -> None:
     (tmp_path / "n1").mkdir()
     (tmp_path / "n1" / "data.mdb").write_bytes(b"")
     assert (
@@ -47,7 +47,7 @@ def test_disks_from_before_there_were_architectures_are_masterless(tmp_path: Pat
         architecture_of_directory(tmp_path, founding_architecture("single", (N1,)))
 
 
-def test_a_damaged_word_is_no_word(tmp_path: Path) -> None:
+def test_corrupt_architecture_file_is_rejected(tmp_path: Path) -> None:
     architecture_of_directory(tmp_path, founding_architecture("single", (N1,)))
     (tmp_path / "architecture.json").write_bytes(b'{"kind": "gossip"}')
     with pytest.raises(LabError, match="damaged"):

@@ -1,4 +1,4 @@
-"""Nodes that the fork server starts are children like any other, and need it no more once they run."""
+"""Tests that forked nodes are ordinary child processes that don't depend on the fork server."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
 
 
 def command_line(pid: int) -> str:
-    """As `ps` shows it."""
+    """Return a process's command line as `ps` shows it."""
     return Path(f"/proc/{pid}/cmdline").read_bytes().rstrip(b"\0").decode()
 
 
 @pytest.mark.skipif(not can_fork(), reason="this system does not hand orphans to whom we want")
-async def test_a_forked_node_is_our_child_and_outlives_the_server(tmp_path: Path) -> None:
+async def test_forked_node_is_a_child_process_and_outlives_the_server(tmp_path: Path) -> None:
     server = ForkServer(node_environment())
     registered: list[int] = []
     running: list[NodeProcess] = []

@@ -1,4 +1,4 @@
-"""Before the audit: the lab waits until no live node keeps hints."""
+"""Tests that the lab waits for hint delivery before an audit."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ async def test_the_audit_waits_for_the_last_hint(monkeypatch: pytest.MonkeyPatch
     assert asked.count(Address("n2:1")) == 3
 
 
-async def test_it_does_not_wait_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_wait_for_hints_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     show = Demo(DemoOptions(nodes=1), lambda _: None)
     monkeypatch.setattr(cluster, "HINTS_WITHIN_NS", 100_000_000)
     monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.present)
-    show.lab.nodes.new().window = Address("127.0.0.1:1")  # nobody is there
+    show.lab.nodes.new().window = Address("127.0.0.1:1")  # Nothing listens on this port.
     assert not await show.lab.wait_for_hint_delivery()

@@ -1,4 +1,4 @@
-"""Overlapping cuts are acts that heal one by one; both ends of a lossy link lose what it loses."""
+"""Tests of overlapping link cuts and of packet loss in the lab."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ N1, N2, N3, N4, N5 = (NodeId(f"n{i}") for i in range(1, 6))
 ALL = (N1, N2, N3, N4)
 
 
-def test_an_isolated_node_is_cut_from_everyone_and_everyone_from_it() -> None:
+def test_isolation_cuts_both_directions() -> None:
     cuts = LinkCuts()
     cuts.add(LinkCut("isolate", frozenset((N2,))))
     assert cuts.severed(N2, ALL) == {N1, N3, N4}
@@ -41,14 +41,14 @@ def test_a_node_added_during_a_partition_is_on_the_larger_side() -> None:
     assert cuts.severed(N5, (*ALL, N5)) == {N1}
 
 
-def test_one_cut_link_leaves_all_others() -> None:
+def test_cutting_one_link_does_not_affect_other_links() -> None:
     cuts = LinkCuts()
     cuts.add(LinkCut("cut", frozenset((N1,)), frozenset((N2,))))
     assert cuts.severed(N1, ALL) == {N2}
     assert cuts.severed(N3, ALL) == frozenset()
 
 
-def test_the_same_cut_is_not_made_twice_and_cuts_are_bounded() -> None:
+def test_cuts_are_deduplicated_and_bounded() -> None:
     cuts = LinkCuts()
     assert cuts.add(LinkCut("isolate", frozenset((N1,))))
     assert not cuts.add(LinkCut("isolate", frozenset((N1,))))
@@ -58,13 +58,13 @@ def test_the_same_cut_is_not_made_twice_and_cuts_are_bounded() -> None:
 
 
 @pytest.mark.parametrize("percent", [0, 1, 20, 50, LOST_PERCENT_MAX])
-def test_what_passes_both_ends_of_a_lossy_link_is_what_is_not_lost(percent: int) -> None:
+def test_loss_at_both_ends_adds_up_to_the_requested_percentage(percent: int) -> None:
     each = loss_at_each_end(percent)
     assert 0 <= each < 1
     assert (1 - each) ** 2 == pytest.approx(1 - percent / 100)
 
 
-async def test_who_heals_lossy_links_is_told_what_ends_the_loss(tmp_path: Path) -> None:
+async def test_heal_on_lossy_links_names_the_command_that_ends_the_loss(tmp_path: Path) -> None:
     links = LabLinks(LabNodes(tmp_path), LabFacts(lambda _fact: None), UndoStack())
     with raises_kind(LabError, "not-cut"):
         await links.heal()

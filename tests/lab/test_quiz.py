@@ -1,4 +1,4 @@
-"""The quiz: one seed, one sequence; a bounded number of keys."""
+"""Tests of the quiz workload's script, ledger and audit."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from random import Random
 from cluster.lab.quiz_load import AnswerLedger, Audit, QuizScript
 
 
-def test_the_same_seed_asks_the_same_questions() -> None:
+def test_same_seed_gives_the_same_sequence() -> None:
     one, two = QuizScript(Random(7), 400), QuizScript(Random(7), 400)
     assert [one.next() for _ in range(900)] == [two.next() for _ in range(900)]
 
 
-def test_every_key_is_new_until_the_show_begins_again() -> None:
+def test_keys_repeat_only_after_the_key_limit() -> None:
     quiz = QuizScript(Random(1), 400)
     first = [quiz.next() for _ in range(400)]
     assert len({answer.key for answer in first}) == 400
@@ -22,7 +22,7 @@ def test_every_key_is_new_until_the_show_begins_again() -> None:
     assert all(answer.again for answer in second)
 
 
-def test_an_answer_of_unknown_outcome_may_be_there_and_an_acknowledged_one_must() -> None:
+def test_ledger_accepts_acknowledged_values_and_those_with_unknown_outcomes() -> None:
     ledger = AnswerLedger()
     ledger.attempted("k", b"A")
     ledger.acknowledged("k", b"A")
@@ -37,6 +37,6 @@ def test_an_answer_of_unknown_outcome_may_be_there_and_an_acknowledged_one_must(
     assert ledger.keys() == ["k"]
 
 
-def test_an_audit_names_what_is_unreadable() -> None:
+def test_audit_lists_unreadable_keys() -> None:
     assert Audit(3, (), ()).unreadable == ()
     assert Audit(3, ("a",), ("b",)).unreadable == ("a", "b")

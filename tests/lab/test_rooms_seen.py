@@ -1,4 +1,4 @@
-"""The screens' rooms are those that nodes name when they are asked: same homes, same tokens."""
+"""Tests that the view has the same room hosts and tokens that the nodes report on request."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ N3 = NodeId("n3")
 
 
 def settled(on: Stage) -> bool:
-    """Each room runs once, and at home."""
+    """Return whether each room runs once, on its home node."""
     found = check_rooms(on.view, now())
     rooms = on.view.rooms.by_name
     homes = {name: home_of(on.view, name, now()) for name in rooms}
@@ -35,7 +35,7 @@ def settled(on: Stage) -> bool:
 
 
 def seen(on: Stage) -> dict[str, tuple[str, int]]:
-    """Of each room, who runs it under which token, as folded from facts."""
+    """Return the node and token of each room, as folded from facts."""
     return {
         name: (room.places[0].node, room.places[0].token.number)
         for name, room in on.view.rooms.by_name.items()
@@ -43,14 +43,14 @@ def seen(on: Stage) -> dict[str, tuple[str, int]]:
 
 
 async def told(on: Stage) -> dict[str, tuple[str, int]]:
-    """The same, as a node finds by asking all others now."""
+    """Return the node and token of each room, as a node reports after querying its peers."""
     window = next(iter(on.lab.http_addresses_by_node().values()))
     _, _, body = await asyncio.to_thread(send_request, window, "GET", "/rooms")
     rows = json.loads(body)["rooms"]
     return {row["room"]: (row["node"], row["token"]["number"]) for row in rows}
 
 
-async def test_the_picture_follows_the_rooms_of_a_node_that_dies_and_comes_back() -> None:
+async def test_view_tracks_rooms_when_their_node_dies_and_restarts() -> None:
     async with stage(5, answers_per_s=20) as on:
         players = RoomPlayers(
             RoomsOptions(rooms=ROOMS, answers_per_s=40), Random(5), on.lab.addresses, on.lab.cluster

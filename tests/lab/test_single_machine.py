@@ -1,4 +1,4 @@
-"""A cluster of one node keeps what one node can keep."""
+"""Tests of the replica count of a single-node cluster."""
 
 from __future__ import annotations
 
@@ -10,9 +10,7 @@ from cluster.membership.members import Address, NodeId
 
 
 @pytest.mark.parametrize(("nodes", "copies"), [(1, 1), (2, 3), (3, 3), (5, 3)])
-def test_one_node_is_told_to_keep_one_copy_so_that_it_confirms_its_writes_alone(
-    nodes: int, copies: int
-) -> None:
+def test_only_a_single_node_cluster_uses_one_replica(nodes: int, copies: int) -> None:
     here = Address("127.0.0.1:1")
     start = NodeStart(
         NodeId("n1"), "data", "lab", "demo", here, here, replicas=replicas_for(nodes)

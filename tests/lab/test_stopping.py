@@ -1,4 +1,4 @@
-"""Stopping a lab: what ends it, what does not, and what starts no more once it has ended."""
+"""Tests of stopping a lab."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from cluster.lab.lab_facts import LabError, LabFacts
 from tests.runtime.failures import raises_kind
 
 
-async def test_a_hangup_that_nohup_ignores_stays_ignored() -> None:
+async def test_sighup_stays_ignored_under_nohup() -> None:
     before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
     try:
         with stop_requests():
@@ -21,7 +21,7 @@ async def test_a_hangup_that_nohup_ignores_stays_ignored() -> None:
         signal.signal(signal.SIGHUP, before)
 
 
-async def test_a_lab_that_was_stopped_starts_nothing_any_more() -> None:
+async def test_stopped_lab_cannot_be_started() -> None:
     lab = Lab(LabOptions(nodes=1), LabFacts(lambda _fact: None))
     await lab.stop()
     with raises_kind(LabError, "lab-stopped"):

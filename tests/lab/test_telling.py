@@ -1,4 +1,4 @@
-"""The lab's orders to its nodes about links: none is forgotten when acts overlap or a node is silent."""
+"""Tests that link commands are not lost when actions overlap or a node is unresponsive."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ N1, N3 = NodeId("n1"), NodeId("n3")
 
 
 class Told:
-    """Three nodes, and from whom each is cut off by what it was told."""
+    """Three fake nodes that record the link cuts that they receive."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.cuts: dict[str, set[str]] = {}
@@ -41,7 +41,9 @@ class Told:
         (held.difference_update if kind == "heal" else held.update)(peers)
 
 
-async def test_links_healed_while_they_are_cut_are_whole(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_heal_during_a_pending_cut_restores_all_links(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     told = Told(monkeypatch)
     cutting = asyncio.create_task(told.links.isolate(N3))
     await asyncio.sleep(0)
@@ -50,7 +52,7 @@ async def test_links_healed_while_they_are_cut_are_whole(monkeypatch: pytest.Mon
     assert not any(told.cuts.values())
 
 
-async def test_a_link_that_one_end_keeps_cut_is_not_called_whole(
+async def test_heal_fails_if_one_end_does_not_respond(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     told = Told(monkeypatch)

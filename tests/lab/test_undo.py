@@ -1,4 +1,4 @@
-"""Undo walks back through what still can be taken back."""
+"""Tests of the lab's undo stack."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ def inverse(label: str, *, applies: bool = True) -> UndoStep:
     return UndoStep(label, apply, lambda: applies)
 
 
-async def test_the_latest_act_is_taken_back_first() -> None:
+async def test_latest_action_is_undone_first() -> None:
     history = UndoStack()
     history.push(inverse("start n1 again"))
     history.push(inverse("resume n2"))
@@ -24,14 +24,14 @@ async def test_the_latest_act_is_taken_back_first() -> None:
     assert history.label() == ""
 
 
-def test_what_no_longer_makes_sense_is_passed_over() -> None:
+def test_inapplicable_step_is_skipped() -> None:
     history = UndoStack()
     history.push(inverse("start n1 again"))
     history.push(inverse("resume n2", applies=False))
     assert history.label() == "start n1 again"
 
 
-def test_the_oldest_is_forgotten_past_the_bound() -> None:
+def test_oldest_step_is_dropped_at_the_limit() -> None:
     history = UndoStack()
     for number in range(UNDO_MAX + 3):
         history.push(inverse(str(number)))

@@ -1,4 +1,4 @@
-"""The workload against nodes made of dictionaries: what it counts, retries and finds missing."""
+"""Tests of the workload's counts, retries and audit against in-memory fake nodes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def address(name: str) -> NodeAddresses:
 
 
 class Board:
-    """A cluster that is one dictionary behind several nodes, each of which can be broken."""
+    """A fake cluster of one shared dictionary and several nodes that can each fail."""
 
     def __init__(self) -> None:
         self.values: dict[str, bytes] = {}
@@ -77,7 +77,7 @@ async def test_every_acknowledged_answer_is_readable_when_nothing_was_lost() -> 
     assert audit.unreadable == ()
 
 
-async def test_the_audit_names_exactly_the_lost_and_the_changed_answers() -> None:
+async def test_audit_lists_exactly_the_lost_and_changed_answers() -> None:
     board = Board()
     workload = made(board, [])
     workload.start()
@@ -92,12 +92,12 @@ async def test_the_audit_names_exactly_the_lost_and_the_changed_answers() -> Non
     assert audit.unanswered == ()
 
 
-async def test_a_failing_node_is_passed_over_and_tried_last_for_a_while() -> None:
+async def test_failing_node_is_temporarily_avoided() -> None:
     board = Board()
     board.broken["n2"] = "refused"
     workload = made(board, [], avoid_us=60_000_000)
     workload.start()
-    # A busy machine lets many players start before the first of them is refused.
+    # On a busy machine, many players start before the first rejection.
     await until(lambda: workload.acknowledged >= 3 * workload.options.in_flight_max)
     await workload.stop()
     assert workload.failed == 0
@@ -105,7 +105,7 @@ async def test_a_failing_node_is_passed_over_and_tried_last_for_a_while() -> Non
     assert "n2" not in board.tried[-workload.options.in_flight_max :]
 
 
-async def test_a_machine_that_stood_still_does_not_fail_what_fell_due_meanwhile() -> None:
+async def test_process_stall_does_not_fail_overdue_operations() -> None:
     workload = made(Board(), [])
     workload.start()
     for many in (50, 100, 150):
@@ -116,7 +116,7 @@ async def test_a_machine_that_stood_still_does_not_fail_what_fell_due_meanwhile(
     assert workload.failed == 0
 
 
-async def test_an_outcome_nobody_knows_is_a_maybe_and_a_refusal_by_all_a_failure() -> None:
+async def test_unknown_outcome_is_a_maybe_and_rejection_by_all_nodes_is_a_failure() -> None:
     board = Board()
     board.broken = {"n1": "refused", "n2": "maybe", "n3": "refused"}
     workload = made(board, [])
@@ -129,7 +129,7 @@ async def test_an_outcome_nobody_knows_is_a_maybe_and_a_refusal_by_all_a_failure
     assert workload.acknowledged == 0
 
 
-async def test_when_the_show_begins_again_answers_replace_what_was_read() -> None:
+async def test_repeated_key_is_written_with_the_context_of_a_read() -> None:
     board = Board()
     workload = made(board, [], keys_max=40)
     workload.start()
@@ -143,7 +143,7 @@ async def test_when_the_show_begins_again_answers_replace_what_was_read() -> Non
     assert board.contexts[-1] == {"n1.1.1": 1}
 
 
-async def test_the_counts_add_up() -> None:
+async def test_reported_counts_are_consistent() -> None:
     board, facts = Board(), list[Fact]()
     workload = made(board, facts)
     workload.start()

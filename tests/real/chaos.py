@@ -1,8 +1,7 @@
-"""A chaos run's parts: the schedule that a seed draws, and counters that must come out exact.
+"""A seeded fault schedule and a counter workload for chaos runs.
 
-A schedule is data and is printed whole before anything happens, so that a failure can be told and
-run again. One fault at a time: the promise that nothing acknowledged is lost holds while fewer
-than W disks are gone, and a second fault before the first is mended would take it away.
+The schedule is printed before the run, so that a failure can be reproduced. Faults never overlap,
+because acknowledged writes are guaranteed to survive only while fewer than W disks are lost.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from cluster.store.crdt import CounterAdd, typed
 
 Kind = Literal["kill", "pause", "cut", "partition", "isolate", "wipe"]
 LASTS_S: Final[dict[Kind, tuple[float, float]]] = {
-    "kill": (1.0, 11.0),  # past evict_after: the ring goes on without it, now and then
+    "kill": (1.0, 11.0),  # Sometimes exceeds evict_after, so the node is evicted.
     "pause": (0.5, 6.0),
     "cut": (2.0, 6.0),
     "partition": (2.0, 11.0),
@@ -34,7 +33,7 @@ PATIENCE_S: Final = 1.5
 
 
 class Act(Struct, frozen=True):
-    """One fault: to whom, for how long."""
+    """One fault with its targets and duration."""
 
     kind: Kind
     whom: tuple[NodeId, ...]
@@ -45,7 +44,7 @@ class Act(Struct, frozen=True):
 
 
 def schedule(random: Random, names: Sequence[NodeId], acts: int) -> list[Act]:
-    """Faults of every kind in a random order, again and again."""
+    """Return repeated rounds of every kind of fault, in random order."""
     drawn: list[Act] = []
     while len(drawn) < acts:
         kinds = list(LASTS_S)
@@ -58,10 +57,10 @@ def schedule(random: Random, names: Sequence[NodeId], acts: int) -> list[Act]:
 
 
 class Counting:
-    """Players that press buttons: each press adds one to a counter, through any node, once.
+    """A workload that increments counters through any node.
 
-    An addition is not asked again when nobody knows whether it landed, so a counter must end
-    between what was acknowledged and that plus what may have been.
+    An increment with an unknown outcome is not retried. A counter must therefore end between the
+    number of acknowledged increments and that number plus the unknown ones.
     """
 
     def __init__(self, cluster: str, per_s: float, random: Random) -> None:
@@ -75,7 +74,7 @@ class Counting:
         self._presses: set[asyncio.Task[None]] = set()
 
     async def run(self, doors: Sequence[NodeAddresses]) -> None:
-        """Until cancelled."""
+        """Send increments until cancelled."""
         while True:
             door = doors[self._random.randrange(len(doors))]
             press = asyncio.create_task(self._press(door, self._random.randrange(COUNTERS)))
@@ -84,12 +83,12 @@ class Counting:
             await asyncio.sleep(self._period_s)
 
     async def settle(self) -> None:
-        """Wait for what is under way."""
+        """Wait for the requests in flight."""
         while self._presses:
             await asyncio.wait(self._presses)
 
     async def close(self) -> None:
-        """Hang up everywhere."""
+        """Close all connections."""
         for press in self._presses:
             press.cancel()
         await asyncio.gather(*self._presses, return_exceptions=True)
@@ -97,7 +96,7 @@ class Counting:
             await client.close()
 
     async def read(self, door: NodeAddresses, which: int) -> int:
-        """What a counter holds, as R replicas say."""
+        """Read a counter with a quorum of R replicas."""
         answer = await self._client(door).get(_key(which))
         assert isinstance(answer, ReadResponse), f"{door.name} does not read {which}: {answer}"
         found = typed(answer.versions)

@@ -1,7 +1,7 @@
-"""A disk that stands still: writes wait for fsync, and other programs share the disk.
+"""Detection of disk stalls during availability tests.
 
-A write outage during such a stall is the machine's, not the cluster's, so it is measured beside
-every availability test: a thread that does nothing but fsync a small file.
+Writes wait for fsync, and other programs share the disk. A write outage during a stall is not the
+cluster's fault, so a thread measures stalls by repeatedly syncing a small file.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ STALL_US = 150_000
 
 
 class DiskWatch:
-    """Runs from `start` to `stop`."""
+    """A thread that records slow fsync calls between `start` and `stop`."""
 
     def __init__(self) -> None:
         self.stalls: list[tuple[int, int]] = []
@@ -33,7 +33,7 @@ class DiskWatch:
         self._thread.join()
 
     def stalled(self, begin: int, end: int) -> bool:
-        """Whether the disk stood still at some time in between."""
+        """Return whether the disk stalled during the interval."""
         return any(a < end and b > begin for a, b in self.stalls)
 
     def _run(self) -> None:

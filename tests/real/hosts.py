@@ -1,7 +1,6 @@
-"""Hosts of a test's own, and a cluster on them: network namespaces on one bridge, whose packets the kernel
-drops on demand.
+"""Test hosts in network namespaces on one bridge, with packet drops in the kernel.
 
-Nothing leaves them: the bridge is in a namespace too, and has no way out. Needs root, `ip` and `nft`.
+The bridge is also in a namespace, so no traffic leaves the test. Requires root, `ip` and `nft`.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ def run(*command: str) -> None:
 
 
 class Hosts:
-    """Machines h1, h2... at 10.99.0.1, 10.99.0.2..., and a bridge from which a test reaches them all."""
+    """Hosts h1, h2... at 10.99.0.1, 10.99.0.2..., and a bridge from which a test can reach them."""
 
     def __init__(self, count: int) -> None:
         self._prefix = f"ml{os.getpid()}"
@@ -95,7 +94,7 @@ class Hosts:
             )
 
     def container(self, host: int, ports: dict[int, int]) -> str:
-        """A namespace behind a host, whose ports lead into it as `docker run -p` maps them."""
+        """Create a namespace behind a host, with ports mapped as by `docker run -p`."""
         outer, inner = self.names[host], f"{self.names[host]}-in"
         self._inner.append(inner)
         run("ip", "netns", "add", inner)
@@ -134,21 +133,21 @@ class Hosts:
         return inner
 
     def move(self, host: int, address: str) -> None:
-        """A host has another address from now on."""
+        """Change the address of a host."""
         name, old = self.names[host], self.addresses[host]
         self.addresses[host] = address
         run("ip", "-n", name, "address", "delete", f"{old}/24", "dev", "eth0")
         run("ip", "-n", name, "address", "add", f"{address}/24", "dev", "eth0")
 
     def name(self, **hosts: str) -> None:
-        """What names stand for on every host, as from a name service. Programs started later know them."""
+        """Set the name resolution on every host, including for programs that start later."""
         text = "".join(f"{address} {name}\n" for name, address in hosts.items())
         for namespace in self.names:
             Path("/etc/netns", namespace).mkdir(parents=True, exist_ok=True)
             Path("/etc/netns", namespace, "hosts").write_text(text, "utf-8")
 
     def partition(self, *groups: tuple[int, ...]) -> None:
-        """Packets between hosts of different groups vanish, without a word to either end."""
+        """Silently drop packets between hosts of different groups."""
         for group in groups:
             others = [self.addresses[h] for each in groups if each is not group for h in each]
             for host in group:
@@ -158,12 +157,12 @@ class Hosts:
                 run("ip", "netns", "exec", self.names[host], "nft", rules)
 
     def heal(self) -> None:
-        """All packets arrive again."""
+        """Stop dropping packets."""
         for name in self.names:
             run("ip", "netns", "exec", name, "nft", "table ip cut; delete table ip cut")
 
     def enter_hub(self) -> None:
-        """From now on this thread's sockets are in the bridge's namespace: they reach every host."""
+        """Move this thread to the bridge's namespace, from which it can reach every host."""
         with Path("/run/netns", self.hub).open() as namespace:
             libc = ctypes.CDLL(None, use_errno=True)
             if libc.setns(namespace.fileno(), CLONE_NEWNET) != 0:
@@ -175,7 +174,7 @@ class Hosts:
         def entered() -> T:
             return asyncio.run(work())
 
-        # Only the thread that asks for it moves; this one ends with the pool.
+        # Only the calling thread changes its namespace, and this thread exits with the pool.
         with ThreadPoolExecutor(1, initializer=self.enter_hub) as pool:
             return pool.submit(entered).result()
 
@@ -183,11 +182,11 @@ class Hosts:
 STARTED_WITHIN_S: Final = 90.0
 """On a busy machine a node takes half a minute to start."""
 READS: Final = 30
-"""Of a key whose owners are still being filled; one a second."""
+"""Maximum reads, one per second, of a key whose owners are still receiving partitions."""
 
 
 class Clients:
-    """Clients of every node of a cluster, which remember what was acknowledged."""
+    """Clients for every node of a cluster, with a record of the acknowledged writes."""
 
     def __init__(self, windows: list[Address]) -> None:
         self.windows = windows
@@ -203,7 +202,7 @@ class Clients:
             await client.close()
 
     async def alive(self) -> list[int]:
-        """How many members each node holds alive; 0 when it does not answer."""
+        """Return the number of live members in each node's view, or 0 if the node doesn't respond."""
 
         async def count(client: HttpApiClient) -> int:
             try:
@@ -215,7 +214,7 @@ class Clients:
         return list(await asyncio.gather(*map(count, self.clients)))
 
     async def whole(self) -> bool:
-        """Every node holds all alive, and writes to all three owners pass through each."""
+        """Return whether every node sees all members alive and can write to all three owners."""
         if await self.alive() != [len(self.windows)] * len(self.windows):
             return False
         written = [
@@ -244,7 +243,7 @@ class Clients:
             await asyncio.sleep(0.1)
 
     async def lost(self) -> list[str]:
-        """Acknowledged writes that cannot be read, once the owners have filled each other's gaps."""
+        """Return the acknowledged writes that are unreadable after the replicas have been repaired."""
         missing = list(self.acknowledged)
         for _ in range(READS):
             replies = {key: await self.clients[0].get(key) for key in missing}
@@ -256,7 +255,7 @@ class Clients:
 
 
 class HostedCluster(Clients):
-    """A node on each host, and clients that write at all of them."""
+    """A node on each host, and clients that write to every node."""
 
     def __init__(self, hosts: Hosts, data: Path, profile: str) -> None:
         super().__init__([Address(f"{address}:7500") for address in hosts.addresses])
@@ -265,7 +264,7 @@ class HostedCluster(Clients):
         self._profile = profile
 
     def program(self, host: int) -> tuple[str, ...]:
-        """What runs a host's node, without the node's arguments."""
+        """The command that runs a host's node, without the node's arguments."""
         return (sys.executable, "-m", "cluster")
 
     def start(self, host: int, *options: str, where: str = "") -> subprocess.Popen[bytes]:
@@ -282,7 +281,7 @@ class HostedCluster(Clients):
 
 
 async def until_whole(cluster: Clients, within_s: float) -> float:
-    """How long it took."""
+    """Wait until the cluster is fully connected, and return the elapsed seconds."""
     began = monotonic()
     while not await cluster.whole():
         seen = await cluster.alive()

@@ -1,7 +1,7 @@
-"""Plays `systemctl` for services on the hosts of a test, which run no systemd.
+"""A stand-in for `systemctl` on test hosts, which don't run systemd.
 
-`enable --now`, `restart`, `stop` and `disable` of one unit in /etc/systemd/system, which is read as systemd reads
-it. All services run as root, and nobody restarts those that fail.
+It supports `enable --now`, `restart`, `stop` and `disable` for one unit in /etc/systemd/system. All
+services run as root, and a failed service is not restarted.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ def stop(name: str) -> None:
 
 
 def running(process: Path) -> str:
-    """Its command line; empty once it has ended, also while nobody has collected its exit status."""
+    """Return a process's command line, which is empty after it exits, even as a zombie."""
     try:
         return (process / "cmdline").read_text()
     except OSError:

@@ -1,4 +1,4 @@
-"""Real nodes that are found elsewhere than they listen, by names that move, and over IPv6."""
+"""Tests of real nodes with mapped ports, changing host names and IPv6."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def ended(*nodes: Popen[bytes]) -> Generator[None]:
 
 
 @needs_hosts
-def test_a_node_in_a_container_with_mapped_ports_is_a_member_like_any_other(tmp_path: Path) -> None:
+def test_node_behind_mapped_ports_is_a_normal_member(tmp_path: Path) -> None:
     async def play() -> None:
         async with cluster:
             await until_whole(cluster, STARTED_WITHIN_S)
@@ -65,7 +65,7 @@ def test_a_node_in_a_container_with_mapped_ports_is_a_member_like_any_other(tmp_
 
 
 @needs_hosts
-def test_names_may_be_unknown_at_first_and_stand_for_other_addresses_later(tmp_path: Path) -> None:
+def test_host_names_can_resolve_late_and_change_their_addresses(tmp_path: Path) -> None:
     def told(**more: str) -> None:
         hosts.name(**{f"h{n}": address for n, address in enumerate(hosts.addresses, 1)}, **more)
 
@@ -92,7 +92,7 @@ def test_names_may_be_unknown_at_first_and_stand_for_other_addresses_later(tmp_p
 
 
 @pytest.mark.skipif(not socket.has_ipv6, reason="NOT TESTED: no IPv6 here")
-def test_a_whole_cluster_on_ipv6(tmp_path: Path) -> None:
+def test_cluster_runs_on_ipv6(tmp_path: Path) -> None:
     async def play() -> None:
         async with Clients(windows) as cluster:
             await until_whole(cluster, STARTED_WITHIN_S)

@@ -1,4 +1,4 @@
-"""Every architecture on real processes: it starts, serves the quiz, and breaks where it must."""
+"""Tests that every architecture starts, serves and fails as expected on real processes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ FIXED: tuple[ArchitectureName, ...] = ("single", "primary")
 
 
 @pytest.mark.parametrize("kind", FIXED)
-async def test_a_node_that_joins_later_asks_the_same_master(kind: ArchitectureName) -> None:
+async def test_late_joiner_uses_the_same_master(kind: ArchitectureName) -> None:
     async with stage(nodes=3, architecture=kind) as show:
         await show.lab.add()
         await show.until(lambda: len(masters(show)) == 4, "the fourth knows a master")
@@ -26,12 +26,14 @@ async def test_a_node_that_joins_later_asks_the_same_master(kind: ArchitectureNa
 
 
 @pytest.mark.parametrize("kind", FIXED)
-async def test_without_its_fixed_master_nothing_is_acknowledged(kind: ArchitectureName) -> None:
+async def test_no_write_is_acknowledged_while_the_fixed_master_is_down(
+    kind: ArchitectureName,
+) -> None:
     async with stage(nodes=3, architecture=kind) as show:
         await show.lab.kill(N1)
         before = show.quiz.acknowledged
         await show.until(lambda: show.quiz.failed + show.quiz.maybe > 60, "sixty failures")
-        assert show.quiz.acknowledged - before <= 1  # one may have been on its way back
+        assert show.quiz.acknowledged - before <= 1  # One response might be in flight.
         assert len(show.lab.nodes.running()) == 2
         await show.lab.undo()
         await show.answers(20)
@@ -39,7 +41,7 @@ async def test_without_its_fixed_master_nothing_is_acknowledged(kind: Architectu
         assert not (await show.quiz.audit(50)).unreadable
 
 
-async def test_failover_hands_over_and_majority_elects_when_the_master_dies() -> None:
+async def test_failover_and_majority_replace_a_dead_master() -> None:
     kinds: tuple[ArchitectureName, ...] = ("failover", "majority")
     for kind in kinds:
         async with stage(nodes=3, architecture=kind) as show:
@@ -58,12 +60,12 @@ async def test_failover_hands_over_and_majority_elects_when_the_master_dies() ->
 
 
 def live_masters(show: Stage, gone: NodeId) -> dict[NodeId, NodeId]:
-    """Whom those follow that were not killed; a node that knows nobody follows the dead."""
+    """Return the master of each surviving node, or the killed node if it knows none."""
     rules = {name: node.rule.master for name, node in show.view.nodes.items() if name != gone}
     return {name: master or gone for name, master in rules.items()}
 
 
 def masters(show: Stage) -> dict[NodeId, NodeId]:
-    """Whom each node takes for the master, of those that know one."""
+    """Return the master of each node that knows one."""
     rules = {name: node.rule.master for name, node in show.view.nodes.items()}
     return {name: master for name, master in rules.items() if master}

@@ -1,8 +1,8 @@
-"""Three minutes of chaos on real processes: one fault at a time, under load, and nothing is lost.
+"""A three-minute chaos test on real processes, with one fault at a time under load.
 
     MASTERLESS_CHAOS_SEED=7 MASTERLESS_CHAOS_S=180 pytest -m slow -s tests/real/test_chaos.py
 
-The seed draws the faults and the load; the nodes' own timing is the machine's.
+The seed determines the faults and the load, but not the timing of the nodes.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ MENDED_WITHIN_S = 90.0
 NODES = [NodeId(f"n{i}") for i in range(1, 6)]
 
 
-async def test_three_minutes_of_chaos_cost_no_acknowledged_answer() -> None:
+async def test_chaos_loses_no_acknowledged_answer() -> None:
     random = Random(SEED)
     acts = schedule(random, NODES, ACTS_MAX)
     print(f"\nchaos: seed {SEED}, {LASTING_S:.0f} s, 5 nodes; the schedule:")
@@ -53,7 +53,7 @@ async def test_three_minutes_of_chaos_cost_no_acknowledged_answer() -> None:
 
 
 async def _hurt(on: Stage, acts: list[Act]) -> None:
-    """Fault, wait, heal, wait until all is well, again."""
+    """Inject each fault in turn, heal it, and wait for recovery."""
     began = monotonic()
     for act in acts:
         if monotonic() - began >= LASTING_S:
@@ -98,7 +98,7 @@ async def _end(on: Stage, act: Act) -> None:
 
 
 async def _whole(on: Stage, after: str, since: int) -> None:
-    """One view, no hint waits, every partition filled, trees compared since then and equal."""
+    """Wait for one view, no hints, no transfers, and hash trees found equal after `since`."""
     await on.until(on.all_alive, f"after {after}: everyone agrees", MENDED_WITHIN_S)
     await on.until(lambda: on.hints() == 0, f"after {after}: hints drain", MENDED_WITHIN_S)
     await on.until(lambda: on.filling() == 0, f"after {after}: places are filled", MENDED_WITHIN_S)
@@ -109,7 +109,7 @@ async def _whole(on: Stage, after: str, since: int) -> None:
 
 
 async def _unequal(on: Stage, since: int) -> list[str]:
-    """Pairs whose hash trees were not found equal since then, as each says itself."""
+    """Return the pairs of nodes that have not reported equal hash trees after `since`."""
     found: list[str] = []
     for name, window in on.lab.http_addresses_by_node().items():
         async with HttpApiClient(window) as client:
@@ -145,7 +145,7 @@ async def _judge(on: Stage, counting: Counting) -> None:
 
 
 async def _hints(on: Stage) -> int:
-    """Writes kept for others, as each node says when asked."""
+    """Query every node, and return the total number of hints."""
     kept = 0
     for window in on.lab.http_addresses_by_node().values():
         async with HttpApiClient(window) as client:

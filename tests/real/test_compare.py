@@ -1,4 +1,4 @@
-"""`compare --real`: the same plan, clients and judge on processes, and nothing left behind."""
+"""Tests of `compare --real`, which runs the comparison on real processes."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ async def row(order: ComparisonOrder) -> ArchitectureResult:
     return found
 
 
-async def test_a_real_single_master_that_is_killed_takes_everything_with_it() -> None:
+async def test_killing_the_single_master_causes_a_total_outage() -> None:
     found = await row(ComparisonOrder("kill-master", 1, "single", SHORT_US))
     assert found.during.ok == 0
     assert found.during.tried > 40
@@ -46,7 +46,7 @@ async def test_a_real_single_master_that_is_killed_takes_everything_with_it() ->
     assert found.messages > 100
 
 
-async def test_a_real_split_makes_two_masters_of_failover_and_loses_what_one_acknowledged() -> None:
+async def test_partition_gives_failover_two_masters_and_loses_writes() -> None:
     found = await row(ComparisonOrder("split-2-3", 1, "failover"))
     assert found.measures.lost_count > 0
     assert found.measures.dual_master_us > SECOND
@@ -54,7 +54,7 @@ async def test_a_real_split_makes_two_masters_of_failover_and_loses_what_one_ack
 
 
 @pytest.mark.parametrize("architecture", ["majority", "masterless"])
-async def test_a_real_split_costs_majority_its_answers_and_neither_of_them_a_write(
+async def test_partition_loses_no_writes_and_blocks_the_minority_only_under_majority(
     architecture: ArchitectureName,
 ) -> None:
     found = await row(ComparisonOrder("split-2-3", 1, architecture))
@@ -63,7 +63,7 @@ async def test_a_real_split_costs_majority_its_answers_and_neither_of_them_a_wri
     assert len(mute) == (2 if architecture == "majority" else 0)
 
 
-async def test_what_cannot_be_done_to_processes_ends_it_in_a_sentence() -> None:
+async def test_plan_with_an_unknown_node_is_rejected() -> None:
     planned = plan("kill-one", 1, SHORT_US)
     bad = replace(planned, episodes=(Episode(1, "kill", 0, SECOND, "n9"),))
     with raises_kind(LabError, "unknown-node", "n9"):
@@ -83,7 +83,7 @@ def test_an_interrupt_leaves_no_process_and_no_directory(tmp_path: Path) -> None
     )
     until = time.monotonic() + 30
     while not list(tmp_path.glob("masterless-*/n5/*")) and time.monotonic() < until:
-        time.sleep(0.05)  # its five processes are coming up
+        time.sleep(0.05)  # Wait for the five processes to start.
     process.send_signal(signal.SIGINT)
     _, told = process.communicate(timeout=30)
     assert process.returncode == 130

@@ -1,4 +1,4 @@
-"""Real processes, real faults: what a newcomer is shown, as assertions."""
+"""Tests of the demo's fault scenarios on real processes."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ N2, N4 = NodeId("n2"), NodeId("n4")
 
 
 async def recovered(on: Stage) -> None:
-    """Everyone agrees, no hint waits, every partition is filled."""
+    """Wait until all nodes agree, and no hints or transfers remain."""
     await on.until(on.all_alive, "everyone agrees again", 60)
     await on.until(lambda: on.hints() == 0, "hints drain to zero", 60)
     await on.until(lambda: on.filling() == 0, "every partition is filled", 60)
 
 
 async def nothing_lost(on: Stage) -> None:
-    """Every acknowledged answer can be read, once what stand-ins keep is home.
+    """Check that every acknowledged answer is readable after all hints are delivered.
 
-    The players went on until now: on a busy machine an owner may have been late for one of the last
-    answers, and two owners that do not have it yet are a quorum too.
+    On a busy machine, an owner can miss one of the last answers, and two owners that lack the
+    answer are also a quorum.
     """
     await on.quiz.pause()
     assert await on.lab.wait_for_hint_delivery(), "hints drain to zero"
@@ -32,7 +32,7 @@ async def nothing_lost(on: Stage) -> None:
     assert audit.asked == on.quiz.acknowledged >= 40
 
 
-async def test_a_killed_node_costs_no_acknowledged_answer_and_everyone_agrees_again() -> None:
+async def test_killed_node_loses_no_acknowledged_answer_and_the_cluster_converges() -> None:
     async with stage() as on:
         await on.lab.kill(N4)
         await on.until(lambda: on.state(N4) is MemberState.DEAD and on.agree(), "n4 is dead to all")
@@ -45,7 +45,7 @@ async def test_a_killed_node_costs_no_acknowledged_answer_and_everyone_agrees_ag
         await nothing_lost(on)
 
 
-async def test_a_pause_of_two_seconds_declares_nobody_dead() -> None:
+async def test_two_second_pause_does_not_mark_the_node_as_dead() -> None:
     async with stage() as on:
         await on.lab.pause(N2)
         paused_at = on.view.at
@@ -84,7 +84,7 @@ async def test_a_partition_heals_without_losing_an_acknowledged_answer() -> None
 
 
 @pytest.mark.slow
-async def test_an_added_node_takes_its_share_and_loses_nothing() -> None:
+async def test_added_node_receives_its_partitions_without_data_loss() -> None:
     async with stage(3) as on:
         await on.lab.add()
         await on.until(on.all_alive, "all four agree")

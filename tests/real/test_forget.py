@@ -1,4 +1,4 @@
-"""A real node is lost for good: the others forget it, and its old disk is refused when it turns up again."""
+"""Tests that a forgotten node is removed and that its old data directory is rejected."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ N1, N4 = NodeId("n1"), NodeId("n4")
 
 
 @pytest.mark.slow
-async def test_a_forgotten_node_leaves_the_screen_and_returns_only_as_new() -> None:
+async def test_forgotten_node_is_removed_and_can_rejoin_only_with_an_empty_disk() -> None:
     async with stage(4) as play, HttpApiClient(play.lab.http_addresses_by_node()[N1]) as n1:
         with pytest.raises(HttpApiError, match="n4") as rejected:
             await n1.forget(N4)

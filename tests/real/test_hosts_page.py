@@ -1,4 +1,4 @@
-"""The page about several hosts, played with its own files and commands on hosts of the test's own."""
+"""Tests that run the files and commands of the deployment page on test hosts."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ PAGE = (ROOT / "docs/operations/deploy.md").read_text("utf-8")
 PROGRAMS = ("openssl", "curl", "useradd", "unshare", "hostname")
 CUT_S = 15.0
 WHOLE_WITHIN_S = 30.0
-"""On a busy machine."""
+"""Seconds allowed for recovery on a busy machine."""
 
 ON_HOST = """\
 #!/bin/sh
@@ -40,7 +40,7 @@ exec ip netns exec {prefix}${{host#n}} unshare --uts sh -c '
 
 
 def block(start: str, language: str = "sh") -> str:
-    """The page's block that begins with these words."""
+    """Return the page's code block that begins with `start`."""
     found = re.findall(
         rf"^```{language}\n({re.escape(start)}.*?)^```$", PAGE, re.MULTILINE | re.DOTALL
     )
@@ -49,13 +49,13 @@ def block(start: str, language: str = "sh") -> str:
 
 
 class PageHosts:
-    """Hosts n1, n2... that have what the page takes for granted: the names of all, and the program."""
+    """Hosts n1, n2... with the page's prerequisites: name resolution and the program."""
 
     def __init__(self, hosts: Hosts, path: Path) -> None:
         self.hosts = hosts
         self.names = [f"n{number}" for number in range(1, len(hosts.names) + 1)]
         self.here = path / "here"
-        """The folder in which the page's commands are given."""
+        """The working directory of the page's commands."""
         self._files = path / "files"
         self._programs = path / "programs"
         self.here.mkdir()
@@ -85,7 +85,7 @@ class PageHosts:
         (self._programs / name).chmod(0o755)
 
     def run(self, host: str, commands: str) -> str:
-        """Give commands of the page on a host."""
+        """Run commands from the page on a host."""
         done = subprocess.run(
             (self._programs / "ssh", host, commands),
             cwd=self.here,
@@ -102,7 +102,7 @@ class PageHosts:
         os.kill(int((self._files / host / "var/lib/masterless.pid").read_text()), signal.SIGKILL)
 
     def said(self) -> str:
-        """What the nodes said, but for the line that they begin with."""
+        """Return the output of the nodes, without their start-up lines."""
         logs = self._files.glob("*/var/lib/masterless.log")
         lines = (line for log in logs for line in log.read_text().splitlines())
         return "\n".join(line for line in lines if not line.startswith("{"))
@@ -129,7 +129,7 @@ def page_hosts(count: int, path: Path) -> Generator[PageHosts]:
 @pytest.mark.skipif(
     not all(map(which, PROGRAMS)), reason=f"NOT TESTED: the page needs {', '.join(PROGRAMS)}"
 )
-def test_five_hosts_set_up_by_the_page_lose_nothing_when_one_dies_and_two_are_cut_off(
+def test_documented_deployment_survives_a_crash_and_a_partition(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def on(host: str, commands: str) -> str:
@@ -173,7 +173,7 @@ def test_five_hosts_set_up_by_the_page_lose_nothing_when_one_dies_and_two_are_cu
 
 
 def options(command: str) -> NodeOptions:
-    """What a node makes of a command line."""
+    """Parse a node's command line."""
     parser = ArgumentParser(exit_on_error=False)
     add_arguments(parser)
     program, _, words = command.partition(" node ")
@@ -181,7 +181,7 @@ def options(command: str) -> NodeOptions:
     return options_from_args(parser.parse_args(words.split()))
 
 
-def test_nodes_understand_what_compose_and_kubernetes_start_them_with() -> None:
+def test_compose_and_kubernetes_commands_are_valid() -> None:
     compose = yaml.safe_load(block("name: masterless", "yaml"))
     assert len(compose["services"]) == 3
     for name, service in compose["services"].items():

@@ -1,4 +1,4 @@
-"""The lab's acts on real processes: each does what it says, and can be taken back."""
+"""Tests of the lab's actions and their undo on real processes."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
 class Rig:
-    """A lab of two nodes and what it said."""
+    """A lab of two nodes and the facts that it emitted."""
 
     def __init__(self) -> None:
         self.facts: list[Fact] = []
         self.lab = Lab(LabOptions(nodes=2), LabFacts(self.facts.append))
 
     def seen(self, name: NodeId) -> list[str]:
-        """What became of a process, and what was done to it, in order."""
+        """Return a node's process states and faults, in order."""
         said: list[str] = []
         for fact in self.facts:
             payload = fact.payload
@@ -46,7 +46,7 @@ class Rig:
 
 @pytest.fixture
 async def rig() -> AsyncGenerator[Rig]:
-    """Started."""
+    """Yield a started lab."""
     made = Rig()
     await made.lab.start()
     yield made
@@ -54,7 +54,7 @@ async def rig() -> AsyncGenerator[Rig]:
 
 
 @pytest.mark.slow
-async def test_undo_brings_a_killed_node_back_as_itself(rig: Rig) -> None:
+async def test_undo_restarts_a_killed_node_with_the_same_identity(rig: Rig) -> None:
     slot = rig.lab.nodes.get(N2)
     before = rig.lab.nodes.process(N2).ready
     assert str(before.pid) in await rig.lab.kill(N2)
@@ -80,7 +80,7 @@ async def test_undo_brings_a_killed_node_back_as_itself(rig: Rig) -> None:
 
 
 @pytest.mark.slow
-async def test_acts_that_make_no_sense_say_what_to_do(rig: Rig) -> None:
+async def test_invalid_actions_raise_classified_errors(rig: Rig) -> None:
     await rig.lab.kill(N2)
     with raises_kind(LabError, "not-running", N2):
         await rig.lab.kill(N2)
@@ -97,7 +97,7 @@ async def test_acts_that_make_no_sense_say_what_to_do(rig: Rig) -> None:
 
 
 @pytest.mark.slow
-async def test_a_node_whose_ports_were_taken_comes_back_on_others(rig: Rig) -> None:
+async def test_node_restarts_on_new_ports_if_its_ports_are_taken(rig: Rig) -> None:
     before = rig.lab.nodes.process(N2).ready
     await rig.lab.kill(N2)
     host, _, port = before.window.rpartition(":")
@@ -112,7 +112,7 @@ async def test_a_node_whose_ports_were_taken_comes_back_on_others(rig: Rig) -> N
 
 
 @pytest.mark.slow
-async def test_an_end_that_nobody_ordered_is_seen(rig: Rig) -> None:
+async def test_unexpected_exit_is_detected(rig: Rig) -> None:
     slot = rig.lab.nodes.get(N2)
     os.kill(rig.lab.nodes.process(N2).pid, signal.SIGKILL)
     await slot.gone.wait()
@@ -121,7 +121,7 @@ async def test_an_end_that_nobody_ordered_is_seen(rig: Rig) -> None:
 
 
 @pytest.mark.slow
-async def test_an_isolated_node_is_given_up_and_undo_brings_it_back() -> None:
+async def test_isolated_node_is_declared_dead_and_undo_reconnects_it() -> None:
     async with stage(3) as on:
         await on.lab.links.isolate(N3)
         await on.until(
@@ -138,7 +138,7 @@ async def test_an_isolated_node_is_given_up_and_undo_brings_it_back() -> None:
 
 
 @pytest.mark.slow
-async def test_a_show_can_be_stopped_before_while_and_after_it_starts() -> None:
+async def test_demo_can_be_stopped_before_during_and_after_startup() -> None:
     facts: list[Fact] = []
     show = Demo(DemoOptions(nodes=3), facts.append)
     await show.stop()
@@ -164,7 +164,7 @@ async def test_a_show_can_be_stopped_before_while_and_after_it_starts() -> None:
 
 
 @pytest.mark.slow
-async def test_a_show_reads_every_answer_back_after_something_was_mended() -> None:
+async def test_demo_audits_every_answer_after_a_recovery() -> None:
     audited = asyncio.Event()
     enough = asyncio.Event()
     counts: list[WorkloadCounted] = []

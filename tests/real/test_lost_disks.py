@@ -1,4 +1,4 @@
-"""Real nodes whose disks are not mounted: while they run, and when they start again after a power cut."""
+"""Tests of real nodes whose disks are unmounted at run time and after a power failure."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def found(on: Stage) -> int:
         return sum([(await client.get(key)).status == 200 for key in KEYS])
 
 
-async def test_keys_return_with_the_disks_that_were_not_mounted() -> None:
+async def test_keys_are_readable_again_after_the_disks_are_remounted() -> None:
     async with stage(3) as on:
         async with HttpApiClient(on.lab.http_addresses_by_node()[N1]) as client:
             assert {(await client.put(key, b"v")).status for key in KEYS} == {201}

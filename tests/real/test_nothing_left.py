@@ -1,4 +1,4 @@
-"""However the parent ends, nothing of it is left: no process, no port, no directory."""
+"""Tests that no process, port or directory remains after the parent exits in any way."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
 
 @contextmanager
 def up(tmp: Path, *words: str) -> Generator[tuple[subprocess.Popen[bytes], list[dict[str, Any]]]]:
-    """`masterless up` with its temporary files under `tmp`, and its ready lines."""
+    """Run `masterless up` with temporary files in `tmp`, and yield it with its ready lines."""
     hangup = signal.signal(signal.SIGHUP, signal.SIG_DFL)  # the tests may run under nohup
     try:
         process = subprocess.Popen(
@@ -44,7 +44,7 @@ def up(tmp: Path, *words: str) -> Generator[tuple[subprocess.Popen[bytes], list[
 
 
 def is_gone(pid: int) -> bool:
-    """Dead, or a zombie that nobody has collected yet."""
+    """Return whether the process has exited. A zombie counts as exited."""
     try:
         state = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
     except (FileNotFoundError, ProcessLookupError):
@@ -74,7 +74,7 @@ def assert_nothing_left(nodes: list[dict[str, Any]], tmp: Path) -> None:
     assert left == []
 
 
-def test_sigkill_of_the_parent_leaves_nothing_not_even_a_paused_node(tmp_path: Path) -> None:
+def test_sigkill_of_the_parent_cleans_up_even_a_paused_node(tmp_path: Path) -> None:
     with up(tmp_path) as (process, nodes):
         assert [path.name.startswith("masterless-") for path in tmp_path.iterdir()] == [True]
         os.kill(nodes[1]["pid"], signal.SIGSTOP)
@@ -92,7 +92,7 @@ def test_a_signal_stops_everything(number: signal.Signals, tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-def test_the_end_of_standard_input_stops_everything_with_stdin_guard(tmp_path: Path) -> None:
+def test_stdin_guard_stops_everything_at_end_of_input(tmp_path: Path) -> None:
     with up(tmp_path, "--stdin-guard") as (process, nodes):
         assert process.stdin is not None
         process.stdin.close()
@@ -101,7 +101,7 @@ def test_the_end_of_standard_input_stops_everything_with_stdin_guard(tmp_path: P
 
 
 @pytest.mark.slow
-def test_disks_that_were_given_a_place_stay_and_hold_what_was_written(tmp_path: Path) -> None:
+def test_specified_data_directory_is_kept_with_its_data(tmp_path: Path) -> None:
     data = tmp_path / "my data"
     with up(tmp_path, "--data", str(data)) as (process, nodes):
         put = [*COMMAND, "kv", "put", "hello", "world", "--at", nodes[0]["window"]]
@@ -123,7 +123,7 @@ def test_disks_that_were_given_a_place_stay_and_hold_what_was_written(tmp_path: 
 
 
 @pytest.mark.slow
-def test_a_second_owner_of_a_disk_is_refused_in_one_sentence(tmp_path: Path) -> None:
+def test_data_directory_in_use_is_rejected_with_one_line(tmp_path: Path) -> None:
     data = str(tmp_path / "data")
     with up(tmp_path, "--data", data):
         second = [*COMMAND, "up", "5", "--data", data]
@@ -133,6 +133,6 @@ def test_a_second_owner_of_a_disk_is_refused_in_one_sentence(tmp_path: Path) -> 
         owner = (Path(data) / "n1" / "lock").read_text()
         assert f" {owner}." in refused.stderr
         assert len(refused.stderr.splitlines()) == 1
-        # Nothing was started on the disks that were free.
+        # No node was started in the unused directories.
         disks = sorted(path.name for path in Path(data).iterdir() if path.is_dir())
         assert disks == ["n1", "n2", "n3"]

@@ -1,6 +1,6 @@
-"""Partitions by the kernel: packets vanish, as in a switch or a firewall, and no connection ends.
+"""Tests of partitions in which the kernel drops packets and no connection is closed.
 
-The product's own `cut` leaves TCP's timers alone; these do not.
+Unlike the built-in `cut` fault, these partitions affect TCP's retransmission timers.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ MINORITY, MAJORITY = (0, 1), (2, 3, 4)
 
 
 @pytest.mark.parametrize("profile", ["demo", "lan"])
-def test_a_partition_is_over_soon_after_the_network_is_whole(profile: str, tmp_path: Path) -> None:
+def test_cluster_recovers_soon_after_the_network_heals(profile: str, tmp_path: Path) -> None:
     async def play() -> None:
         async with cluster:
             await until_whole(cluster, STARTED_WITHIN_S)

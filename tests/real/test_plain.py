@@ -1,4 +1,4 @@
-"""The demonstration as lines of text: what a pipe, a log or a screen reader gets."""
+"""Tests of the demo's plain text output, which is meant for pipes, logs and screen readers."""
 
 from __future__ import annotations
 

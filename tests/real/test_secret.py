@@ -1,4 +1,4 @@
-"""The secret of a running cluster is changed while one node sleeps, and nothing written is lost."""
+"""Tests of rotating the cluster secret while one node is paused."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ OLD, NEW, OTHER = ("old " * 8, "new " * 8, "another " * 4)
 
 
 class RunningNode:
-    """A node with a secret's file of its own, as each host has."""
+    """A node with its own secret file, as on a separate host."""
 
     def __init__(self, path: Path, name: str, secret: str, seeds: tuple[str, ...]) -> None:
         self.secret = path / f"{name}.secret"
@@ -66,7 +66,9 @@ def until(condition: Callable[[], bool]) -> None:
         sleep(0.05)
 
 
-def test_a_secret_is_changed_while_a_node_sleeps_and_strangers_stay_out(tmp_path: Path) -> None:
+def test_secret_rotates_while_a_node_is_paused_and_other_secrets_are_rejected(
+    tmp_path: Path,
+) -> None:
     nodes: list[RunningNode] = []
     try:
         for name in ("n1", "n2", "n3"):
@@ -82,7 +84,7 @@ def test_a_secret_is_changed_while_a_node_sleeps_and_strangers_stay_out(tmp_path
         for lines in (f"{OLD}\n{NEW}\n", f"{NEW}\n{OLD}\n"):
             for node in (n1, n2):
                 node.secret.write_text(lines)
-            sleep(0.6)  # they look each pulse
+            sleep(0.6)  # Nodes check the file on each pulse.
         until(lambda: n1.ask("/kv/meanwhile", b"2")[0] in (200, 201))
         os.kill(n3.process.pid, signal.SIGCONT)
         until(lambda: all(node.alive() == names for node in nodes))

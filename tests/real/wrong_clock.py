@@ -1,6 +1,6 @@
-"""A node on a computer whose date is wrong: `python -m tests.real.wrong_clock FILE` and a node's arguments.
+"""Runs a node with a skewed clock: `python -m tests.real.wrong_clock FILE NODE_ARGUMENTS...`.
 
-FILE says by how many seconds, and may change at any time. The node ends with who started it.
+FILE contains the offset in seconds, and can change at any time. The node exits with its parent.
 """
 
 from __future__ import annotations

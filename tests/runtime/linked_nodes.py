@@ -1,4 +1,4 @@
-"""Two or more sets of links on real sockets, with somebody who notes what they report."""
+"""Transports on real sockets that record their events, for tests."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def ping(sender: NodeId, number: int, *, cluster: str = "test") -> Packet:
 
 
 class Exchange:
-    """One node's sockets; it notes everything that a driver would be told."""
+    """One node's sockets, with a record of every event that a driver would receive."""
 
     def __init__(
         self, name: str, address: Address, ring: Keyring | None = None, *, compound: bool = True
@@ -37,7 +37,7 @@ class Exchange:
         self.lost: list[tuple[Address, LossReason]] = []
         self.chunks: list[FramedStream] = []
         self.reader: FrameReader | None = None
-        """Of clients' connections; None: they are too many."""
+        """Handler for client connections. None means that there are too many."""
         self.faults = TransportFaults(Random(1))
         greeting = Hello(address, answers=True, compound=compound)
         hello = Packet("test", self.name, 1, 0, 0, traced=False, body=greeting)
@@ -45,7 +45,7 @@ class Exchange:
         self.datagrams = Datagrams(self, self.faults, ring)
         self.server: asyncio.Server | None = None
 
-    # --- what a driver does --------------------------------------------------------------------
+    # --- Driver interface ----------------------------------------------------------------------
 
     def arrived(self, packets: list[Received]) -> None:
         assert all(each.size > 0 for each in packets)
@@ -68,7 +68,7 @@ class Exchange:
         self.chunks.append(stream)
         return self.reader
 
-    # --- what tests do -------------------------------------------------------------------------
+    # --- Test interface ------------------------------------------------------------------------
 
     def send(self, other: Exchange, number: int) -> None:
         self.links.send(other.name, other.address, ping(self.name, number))
@@ -91,9 +91,10 @@ class Exchange:
 async def exchanges(
     *names: str, rings: dict[str, Keyring] | None = None, compound: bool = True
 ) -> AsyncGenerator[list[Exchange]]:
-    """Started exchanges, in the order of their addresses. `rings`: the secrets of those that have some.
+    """Yield started exchanges in address order.
 
-    `compound`: whether they take `Compound`, as the present release does.
+    `rings` has the keyring of each node that uses one. `compound` sets whether the nodes accept
+    `Compound` packets.
     """
     loop = asyncio.get_running_loop()
     pairs = sorted(
@@ -112,7 +113,7 @@ async def exchanges(
     finally:
         for each in made:
             await each.close()
-        await asyncio.sleep(0.01)  # the transports say goodbye in the loop's next turns
+        await asyncio.sleep(0.01)  # The transports close in the next iterations of the loop.
 
 
 async def raw(address: Address) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:

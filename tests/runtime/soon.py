@@ -1,4 +1,4 @@
-"""Waiting for something to be so, with a deadline; never for time to pass."""
+"""Polling for a condition with a deadline."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ DEADLINE_S = 60.0
 
 
 async def soon(is_so: Callable[[], object], what: str = "it") -> None:
-    """Return as soon as it is so; fail after the deadline."""
+    """Return as soon as the condition holds, or fail at the deadline."""
     deadline = monotonic() + DEADLINE_S
     while not is_so():
         if monotonic() > deadline:

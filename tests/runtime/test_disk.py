@@ -1,4 +1,4 @@
-"""The disk: what is promised is there after a kill, and what was refused never was."""
+"""Tests of the disk store: durability, write failures, ownership and corruption."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def disk(tmp_path: Path) -> Iterator[Disk]:
     made.store.close()
 
 
-async def test_a_write_is_read_at_once_and_durable_later(disk: Disk) -> None:
+async def test_write_is_readable_immediately_and_durable_later(disk: Disk) -> None:
     disk.start()
     disk.store.persist(1, (put(b"k"), PutMeta("memory", b"blob")))
     assert disk.store.load(3, b"k") == record(b"v")
@@ -101,7 +101,7 @@ async def test_a_write_is_read_at_once_and_durable_later(disk: Disk) -> None:
     assert disk.store.keys(3) == 1
 
 
-async def test_writes_that_queue_up_during_a_commit_share_the_next(disk: Disk) -> None:
+async def test_writes_queued_during_a_commit_share_the_next_commit(disk: Disk) -> None:
     disk.start()
     for token in range(1, 101):
         disk.store.persist(token, (put(b"k%d" % token),))
@@ -109,7 +109,7 @@ async def test_writes_that_queue_up_during_a_commit_share_the_next(disk: Disk) -
     assert disk.persisted == [1, 100]
 
 
-async def test_after_a_crowded_commit_more_writes_gather_for_the_next(disk: Disk) -> None:
+async def test_commit_after_a_large_batch_is_delayed_to_gather_more_writes(disk: Disk) -> None:
     waiting: list[tuple[float, Callable[[], None]]] = []
     disk.start(later=lambda after_s, run: waiting.append((after_s, run)))
     for token in range(1, 6):
@@ -122,11 +122,11 @@ async def test_after_a_crowded_commit_more_writes_gather_for_the_next(disk: Disk
     assert disk.persisted == [1, 5]
     commit()
     await soon(lambda: disk.persisted == [1, 5, 8])
-    await disk.write(9)  # three are no crowd
+    await disk.write(9)  # Three writes are not a large batch.
     assert len(waiting) == 1
 
 
-async def test_reads_show_the_last_write_whether_it_is_kept_in_memory_or_not(
+async def test_read_returns_the_last_write_with_or_without_the_cache(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(store_module, "CACHE_RECORDS_MAX", 2)
@@ -139,7 +139,7 @@ async def test_reads_show_the_last_write_whether_it_is_kept_in_memory_or_not(
     assert disk.store.keys(3) == 5
 
 
-async def test_a_token_without_writes_waits_for_those_before_it(disk: Disk) -> None:
+async def test_token_without_writes_waits_for_earlier_tokens(disk: Disk) -> None:
     disk.start()
     disk.store.persist(1, (put(b"k"),))
     disk.store.persist(2, ())
@@ -163,7 +163,7 @@ async def test_the_last_write_of_a_key_wins_within_and_across_commits(disk: Disk
     assert disk.store.keys(3) == 1
 
 
-async def test_a_disk_that_starts_empty_shows_and_keeps_only_what_comes_after(disk: Disk) -> None:
+async def test_drop_all_keeps_only_later_writes(disk: Disk) -> None:
     disk.start()
     await disk.write(1, put(b"old"), PutHint(N2, 3, b"old", 7), PutMeta("left", b"drained"))
     disk.reopen()
@@ -213,7 +213,7 @@ async def test_a_scan_visits_every_key_once_whatever_its_length(
     assert disk.store.keys(3) == len(keys) - 1
 
 
-async def test_a_scan_ends_also_where_an_empty_key_was_stored(disk: Disk) -> None:
+async def test_scan_terminates_with_a_stored_empty_key(disk: Disk) -> None:
     disk.start()
     await disk.write(1, put(b""), put(b"a"), put(b"b"))
     seen: list[bytes] = []
@@ -225,14 +225,14 @@ async def test_a_scan_ends_also_where_an_empty_key_was_stored(disk: Disk) -> Non
     assert sorted(seen) == [b"a", b"b"]
 
 
-async def test_a_scan_gives_at_least_one_record_however_small_the_page(disk: Disk) -> None:
+async def test_scan_returns_at_least_one_record_for_any_page_size(disk: Disk) -> None:
     disk.start()
     await disk.write(1, put(b"a", b"x" * 500_000))
     assert len(disk.store.scan(3, b"", 1)) == 1
     assert disk.store.scan(5, b"", 1) == []
 
 
-async def test_what_the_disk_refused_is_undone_and_later_writes_are_taken_again(
+async def test_failed_write_is_rolled_back_and_later_writes_succeed(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     disk.start()
@@ -244,7 +244,7 @@ async def test_what_the_disk_refused_is_undone_and_later_writes_are_taken_again(
 
     monkeypatch.setattr(Store, "_write", full)
     disk.store.persist(2, (put(b"k", b"new"), put(b"fresh"), PutMeta("m", b"x")))
-    disk.store.persist(3, (DropRecord(3, b"k"),))  # built on what is about to fail
+    disk.store.persist(3, (DropRecord(3, b"k"),))  # Depends on the write that will fail.
     assert disk.store.keys(3) == 1
     await soon(lambda: len(disk.refused) == 2)
     assert [token for token, _ in disk.refused] == [2, 3]
@@ -259,7 +259,7 @@ async def test_what_the_disk_refused_is_undone_and_later_writes_are_taken_again(
     assert disk.persisted == [1, 4]
 
 
-async def test_a_disk_that_is_really_full_refuses_and_recovers(disk: Disk) -> None:
+async def test_full_disk_rejects_writes_and_recovers(disk: Disk) -> None:
     disk.start()
     await disk.write(1, put(b"k", b"old"))
     with no_room(disk):
@@ -271,7 +271,7 @@ async def test_a_disk_that_is_really_full_refuses_and_recovers(disk: Disk) -> No
     assert disk.store.load(3, b"k") == record(b"new")
 
 
-async def test_a_disk_counts_as_full_until_there_is_space_whatever_small_still_fits(
+async def test_disk_stays_full_until_it_has_space_even_if_small_writes_succeed(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     disk.start()
@@ -294,7 +294,7 @@ async def test_a_disk_counts_as_full_until_there_is_space_whatever_small_still_f
     assert disk.store.trouble == ""
 
 
-async def test_nothing_is_written_to_a_directory_that_is_gone_until_it_is_back(
+async def test_writes_are_rejected_while_the_directory_is_missing(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     disk.start()
@@ -318,7 +318,7 @@ async def test_nothing_is_written_to_a_directory_that_is_gone_until_it_is_back(
     assert disk.store.load(3, b"k") == record(b"newer")
 
 
-async def test_a_disk_that_refused_a_write_is_asked_again_though_nobody_writes(
+async def test_failed_disk_is_probed_again_without_new_writes(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     disk.start()
@@ -333,7 +333,7 @@ async def test_a_disk_that_refused_a_write_is_asked_again_though_nobody_writes(
     await soon(lambda: not (disk.path / "probe").exists())
 
 
-async def test_a_disk_that_refused_a_write_is_well_again_once_it_takes_one_as_large_or_after_a_quiet_time(
+async def test_disk_error_clears_after_an_equally_large_write_or_a_quiet_period(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     disk.start()
@@ -355,7 +355,7 @@ async def test_a_disk_that_refused_a_write_is_well_again_once_it_takes_one_as_la
     assert disk.store.trouble == ""
 
 
-async def test_a_full_map_grows_and_nobody_notices(
+async def test_full_lmdb_map_grows_transparently(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(store_module, "MAP_BYTES", 262_144)
@@ -391,10 +391,10 @@ asyncio.run(main())
     store.close()
 
 
-# --- whose directory -------------------------------------------------------------------------------
+# --- Directory ownership ---------------------------------------------------------------------------
 
 
-async def test_the_count_of_commits_rises_and_never_falls_while_one_is_under_way(
+async def test_commit_count_is_monotonic(
     disk: Disk,
 ) -> None:
     disk.start()
@@ -410,7 +410,7 @@ async def test_the_count_of_commits_rises_and_never_falls_while_one_is_under_way
     assert disk.store.commits == counts[-1], "a restart tells it from an older copy"
 
 
-def test_a_directory_known_as_an_older_copy_is_refused_until_somebody_decides(
+def test_stale_directory_is_rejected_until_it_is_explicitly_accepted(
     tmp_path: Path,
 ) -> None:
     store = Store(tmp_path, "n1", "test", 64)
@@ -431,7 +431,7 @@ def test_epochs_rise_from_boot_to_boot(tmp_path: Path) -> None:
     assert epochs == sorted(set(epochs))
 
 
-def test_who_had_a_later_life_elsewhere_begins_after_it_next_time(tmp_path: Path) -> None:
+def test_raised_epoch_persists_across_a_restart(tmp_path: Path) -> None:
     store = Store(tmp_path, "n1", "test", 64)
     later = store.epoch + 30 * 86_400_000
     store.raise_epoch(later)
@@ -441,14 +441,14 @@ def test_who_had_a_later_life_elsewhere_begins_after_it_next_time(tmp_path: Path
     again.close()
 
 
-def test_a_node_wiped_and_started_again_within_a_second_begins_a_later_life(
+def test_node_wiped_and_restarted_within_a_second_gets_a_higher_epoch(
     tmp_path: Path,
 ) -> None:
     before = clock.wall_ms()
     store = Store(tmp_path / "lost", "n1", "test", 64)
     store.close()
     while clock.wall_ms() == store.epoch:
-        pass  # less than a millisecond: no process starts in that
+        pass  # Waits less than a millisecond, which is faster than any process start.
     again = Store(tmp_path / "new", "n1", "test", 64)
     again.close()
     assert before <= store.epoch < again.epoch < before + 60_000
@@ -468,7 +468,7 @@ def test_the_epoch_is_on_disk_before_it_is_used(tmp_path: Path) -> None:
         ("n1", "test", 128, "other-partitions", "--partitions 64"),
     ],
 )
-def test_a_directory_of_somebody_else_is_refused(
+def test_directory_with_a_different_identity_is_rejected(
     tmp_path: Path, name: str, cluster: str, partitions: int, kind: str, datum: str
 ) -> None:
     Store(tmp_path, "n1", "test", 64).close()
@@ -477,7 +477,7 @@ def test_a_directory_of_somebody_else_is_refused(
     Store(tmp_path, "n1", "test", 64).close()
 
 
-def test_a_directory_in_use_is_refused_and_says_by_whom(tmp_path: Path) -> None:
+def test_directory_in_use_is_rejected_with_the_pid_of_its_owner(tmp_path: Path) -> None:
     store = Store(tmp_path, "n1", "test", 64)
     with raises_kind(StoreError, "directory-in-use", os.getpid()):
         Store(tmp_path, "n1", "test", 64)
@@ -486,7 +486,7 @@ def test_a_directory_in_use_is_refused_and_says_by_whom(tmp_path: Path) -> None:
     assert describe_lock_conflict(tmp_path) == describe_lock_conflict(tmp_path / "new") == ""
 
 
-def test_a_path_that_cannot_be_a_directory_is_one_sentence(tmp_path: Path) -> None:
+def test_path_that_is_not_a_directory_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("x")
     with raises_kind(StoreError, "not-a-directory"):
         Store(tmp_path / "file", "n1", "test", 64)
@@ -494,14 +494,14 @@ def test_a_path_that_cannot_be_a_directory_is_one_sentence(tmp_path: Path) -> No
         Store(tmp_path / "file" / "n1", "n1", "test", 64)
 
 
-def test_a_damaged_identity_is_one_sentence(tmp_path: Path) -> None:
+def test_corrupt_identity_file_is_rejected(tmp_path: Path) -> None:
     Store(tmp_path, "n1", "test", 64).close()
     (tmp_path / "node.json").write_text("{")
     with pytest.raises(StoreError, match="damaged"):
         Store(tmp_path, "n1", "test", 64)
 
 
-def test_a_damaged_store_is_one_sentence(tmp_path: Path) -> None:
+def test_corrupt_store_is_rejected(tmp_path: Path) -> None:
     Store(tmp_path, "n1", "test", 64).close()
     (tmp_path / "data.mdb").write_bytes(b"junk" * 4_096)
     with raises_kind(StoreError, "store-damaged"):
@@ -509,7 +509,7 @@ def test_a_damaged_store_is_one_sentence(tmp_path: Path) -> None:
 
 
 def filled(path: Path) -> bytes:
-    """What a store's file looks like with a few thousand records in it."""
+    """Return the content of a store file that has a few thousand records."""
     Store(path, "n1", "test", 64).close()
     env = lmdb.Environment(str(path), max_dbs=3, map_size=2**26)
     database = env.open_db(b"records")
@@ -521,9 +521,7 @@ def filled(path: Path) -> bytes:
 
 
 @pytest.mark.parametrize("part", [0.1, 0.5, 0.9])
-def test_a_truncated_store_is_one_sentence_and_not_the_silent_end_of_the_process(
-    tmp_path: Path, part: float
-) -> None:
+def test_truncated_store_is_rejected_without_a_crash(tmp_path: Path, part: float) -> None:
     whole = filled(tmp_path)
     (tmp_path / "data.mdb").write_bytes(whole[: int(len(whole) * part)])
     with raises_kind(StoreError, "store-damaged"):
@@ -531,7 +529,7 @@ def test_a_truncated_store_is_one_sentence_and_not_the_silent_end_of_the_process
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_a_store_with_pages_of_noise_opens_or_says_one_sentence(tmp_path: Path, seed: int) -> None:
+def test_randomly_corrupted_store_opens_or_is_rejected(tmp_path: Path, seed: int) -> None:
     whole = bytearray(filled(tmp_path))
     rng = Random(seed)
     for _ in range(300):
@@ -544,7 +542,7 @@ def test_a_store_with_pages_of_noise_opens_or_says_one_sentence(tmp_path: Path, 
 
 
 def damage(path: Path, table: bytes, value: bytes) -> int:
-    """Change one byte of every row of a table that holds `value`; returns how many there were."""
+    """Change one byte in every row of a table that contains `value`, and return the number of rows."""
     env = lmdb.Environment(str(path), max_dbs=3)
     database = env.open_db(table)
     with env.begin(write=True) as txn:
@@ -557,7 +555,7 @@ def damage(path: Path, table: bytes, value: bytes) -> int:
     return len(rows)
 
 
-async def test_a_damaged_record_reads_as_absent_is_told_once_and_can_be_written_again(
+async def test_corrupt_record_reads_as_absent_is_reported_once_and_can_be_rewritten(
     disk: Disk,
 ) -> None:
     disk.start()
@@ -575,7 +573,7 @@ async def test_a_damaged_record_reads_as_absent_is_told_once_and_can_be_written_
     assert len(disk.store.scan(3, b"", 10_000)) == 3
 
 
-async def test_damaged_pages_are_no_hints_and_no_blobs_and_refuse_writes(disk: Disk) -> None:
+async def test_corrupt_pages_yield_no_hints_or_metadata_and_reject_writes(disk: Disk) -> None:
     disk.start()
     rows = (put(b"%d" % number) for number in range(500))
     await disk.write(1, *rows, PutHint(N2, 3, b"a", 5), PutMeta("m", b"x"))
@@ -589,7 +587,7 @@ async def test_damaged_pages_are_no_hints_and_no_blobs_and_refuse_writes(disk: D
     await soon(lambda: [token for token, _ in disk.refused] == [2])
 
 
-async def test_a_record_kept_in_memory_is_read_anew_once_damage_is_found(disk: Disk) -> None:
+async def test_cached_record_is_reread_after_corruption_is_detected(disk: Disk) -> None:
     disk.start()
     await disk.write(1, put(b"a", b"whole"), put(b"b", b"flipped"))
     file = disk.path / "data.mdb"
@@ -602,10 +600,10 @@ async def test_a_record_kept_in_memory_is_read_anew_once_damage_is_found(disk: D
     assert disk.store.load(3, b"b") is None, "or what heals it would seem to be there already"
 
 
-async def test_a_damaged_page_takes_only_its_own_records(
+async def test_corrupt_page_loses_only_its_own_records(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(store_module, "CACHE_VALUE_BYTES_MAX", -1)  # nothing is kept in memory
+    monkeypatch.setattr(store_module, "CACHE_VALUE_BYTES_MAX", -1)  # Disable the cache.
     disk.start()
     await disk.write(1, *(put(b"%d" % number, b"value %d." % number) for number in range(500)))
     file = disk.path / "data.mdb"
@@ -618,7 +616,7 @@ async def test_a_damaged_page_takes_only_its_own_records(
     assert len(held) > 400
 
 
-async def test_damaged_hints_and_blobs_are_left_out_and_crash_nobody(disk: Disk) -> None:
+async def test_corrupt_hints_and_metadata_are_skipped(disk: Disk) -> None:
     disk.start()
     n2 = NodeId("n2")
     await disk.write(1, PutHint(n2, 3, b"whole", 5), PutHint(n2, 3, b"flipped", 6))
@@ -634,7 +632,7 @@ async def test_damaged_hints_and_blobs_are_left_out_and_crash_nobody(disk: Disk)
     assert disk.store.meta("other") is None
 
 
-def test_a_directory_of_an_older_format_is_refused_with_a_sentence(tmp_path: Path) -> None:
+def test_directory_with_an_older_format_is_rejected(tmp_path: Path) -> None:
     Store(tmp_path, "n1", "test", 64).close()
     identity = tmp_path / "node.json"
     identity.write_bytes(identity.read_bytes().replace(b'"format":2', b'"format":1'))
@@ -642,7 +640,7 @@ def test_a_directory_of_an_older_format_is_refused_with_a_sentence(tmp_path: Pat
         Store(tmp_path, "n1", "test", 64)
 
 
-async def test_the_leaves_of_a_partition_are_pages_of_its_scan(disk: Disk) -> None:
+async def test_leaves_of_a_partition_concatenate_to_its_scan(disk: Disk) -> None:
     disk.start()
     keys = [b"k%d" % i for i in range(200)]
     await disk.write(1, *(put(key) for key in keys[:150]))

@@ -1,4 +1,4 @@
-"""The driver: performs what a machine asks for, in order, and stops at the first defect."""
+"""Tests that the driver performs effects in order and stops at the first defect."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ Script = Callable[[Input, int], list[Effect]]
 
 
 class Puppet:
-    """A machine that notes its inputs and does what the test says."""
+    """A state machine that records its inputs and returns scripted effects."""
 
     def __init__(self, script: Script) -> None:
         self.inputs: list[Input] = []
@@ -74,7 +74,7 @@ class Puppet:
 
 
 class Stage(Driver):
-    """A driver with a puppet on real sockets and a real disk."""
+    """A driver that runs a scripted state machine with real sockets and a real disk."""
 
     puppet: Puppet
     gossip: Address
@@ -99,7 +99,7 @@ def fact(seq: int) -> Fact:
     return Fact(N1, 1, seq, 0, 0, NodeStopped("x"))
 
 
-async def test_an_input_that_arises_from_an_effect_waits_its_turn(tmp_path: Path) -> None:
+async def test_input_caused_by_an_effect_is_queued(tmp_path: Path) -> None:
     depth = 0
 
     def script(event: Input, _now: int) -> list[Effect]:
@@ -108,7 +108,7 @@ async def test_an_input_that_arises_from_an_effect_waits_its_turn(tmp_path: Path
         assert depth == 1
         depth -= 1
         if isinstance(event, ProcessMeasured) and event.lag_us == 0:
-            # Neither can be sent anywhere, which is told back at once.
+            # Neither message can be sent, which the driver reports immediately.
             nowhere = Packet("test", N1, 1, 1, 0, traced=False, body=Ping(1, N1))
             bad = Send(NodeId("x"), Address("nowhere"), "datagram", nowhere)
             return [bad, Emit(fact(1)), bad, Emit(fact(2))]
@@ -144,7 +144,7 @@ async def test_timers_fire_in_order_once_and_never_early(tmp_path: Path) -> None
         assert all(late >= 0 for _, late in fired)
 
 
-async def test_many_cancelled_timers_are_forgotten(tmp_path: Path) -> None:
+async def test_cancelled_timers_do_not_accumulate(tmp_path: Path) -> None:
     async with stage(tmp_path, lambda _event, _now: []) as driver:
         timers = driver._timers
         for number in range(10_000):
@@ -167,7 +167,7 @@ async def test_the_process_is_measured_just_before_each_pulse(tmp_path: Path) ->
         assert measured.lag_us >= 0
 
 
-async def test_what_is_persisted_is_reported_and_readable(tmp_path: Path) -> None:
+async def test_completed_persist_is_reported(tmp_path: Path) -> None:
     def script(event: Input, _now: int) -> list[Effect]:
         return [Persist(7, (PutMeta("m", b"x"),))] if isinstance(event, ProcessMeasured) else []
 
@@ -183,7 +183,7 @@ def answer_with(response: Refusal | Fact | None) -> Script:
     return script
 
 
-async def test_a_request_gets_its_answer(tmp_path: Path) -> None:
+async def test_request_returns_its_response(tmp_path: Path) -> None:
     async with stage(tmp_path, answer_with(REFUSAL)) as driver:
         assert await driver.request(JoinCommand(Address("127.0.0.1:1"))) == REFUSAL
 
@@ -196,7 +196,7 @@ async def test_a_cancelled_request_is_abandoned(tmp_path: Path) -> None:
         await soon(lambda: driver.puppet.of(RequestAbandoned) == [RequestAbandoned(RequestId(1))])
 
 
-async def test_open_requests_end_when_the_node_does(tmp_path: Path) -> None:
+async def test_open_requests_fail_when_the_node_halts(tmp_path: Path) -> None:
     def script(event: Input, _now: int) -> list[Effect]:
         return [Halt("done", failed=False)] if isinstance(event, ProcessMeasured) else []
 
@@ -223,7 +223,7 @@ async def test_open_requests_end_when_the_node_does(tmp_path: Path) -> None:
         (GetRequest(b"k"), "stopped"),
     ],
 )
-async def test_a_change_under_way_when_the_node_ends_is_unknown_and_a_later_one_is_refused(
+async def test_halt_makes_pending_writes_unknown_and_rejects_later_ones(
     tmp_path: Path, request_: Request, told: str
 ) -> None:
     def outcome(answer: object) -> str:
@@ -240,7 +240,7 @@ async def test_a_change_under_way_when_the_node_ends_is_unknown_and_a_later_one_
         assert outcome(await driver.request(request_)) == "stopped"
 
 
-async def test_a_defect_is_told_once_and_nothing_is_handled_after_it(
+async def test_defect_is_logged_once_and_halts_the_driver(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     def script(event: Input, _now: int) -> list[Effect]:
@@ -256,7 +256,7 @@ async def test_a_defect_is_told_once_and_nothing_is_handled_after_it(
         assert caplog.text.count("ZeroDivisionError: half done") == 1
 
 
-async def test_a_fault_is_told_to_the_node_and_so_is_its_end(tmp_path: Path) -> None:
+async def test_node_is_notified_when_a_fault_starts_and_ends(tmp_path: Path) -> None:
     async with stage(tmp_path, lambda _event, _now: []) as driver:
         n2 = NodeId("n2")
         (description,) = driver.fault("cut", (n2,), "both", 0, 0)
@@ -268,7 +268,7 @@ async def test_a_fault_is_told_to_the_node_and_so_is_its_end(tmp_path: Path) -> 
         ]
 
 
-# --- clients on the peer port ----------------------------------------------------------------------
+# --- Clients on the peer port ----------------------------------------------------------------------
 
 
 def call(number: int, *, cluster: str = "") -> bytes:
@@ -290,7 +290,7 @@ async def answers(reader: asyncio.StreamReader, count: int) -> dict[int, Refusal
     return found
 
 
-async def test_calls_on_a_stream_are_answered_under_their_own_numbers(tmp_path: Path) -> None:
+async def test_responses_carry_the_numbers_of_their_calls(tmp_path: Path) -> None:
     async with stage(tmp_path, answer_with(REFUSAL)) as driver:
         host, port = driver.gossip.split(":")
         reader, writer = await asyncio.open_connection(host, int(port))
@@ -300,7 +300,7 @@ async def test_calls_on_a_stream_are_answered_under_their_own_numbers(tmp_path: 
         writer.close()
 
 
-async def test_calls_and_their_answers_share_packets_once_both_ends_take_it(
+async def test_calls_and_responses_are_batched_if_both_ends_support_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     bodies: list[object] = []
@@ -322,7 +322,7 @@ async def test_calls_and_their_answers_share_packets_once_both_ends_take_it(
         await client.close()
 
 
-async def test_a_malformed_call_takes_none_with_it_that_share_its_packet(tmp_path: Path) -> None:
+async def test_malformed_call_does_not_affect_other_calls_in_its_packet(tmp_path: Path) -> None:
     async with stage(tmp_path, answer_with(REFUSAL)) as driver:
         client = PeerClient(driver.gossip, timeout_s=0.2)
         assert await client.get(b"k") == REFUSAL
@@ -334,7 +334,7 @@ async def test_a_malformed_call_takes_none_with_it_that_share_its_packet(tmp_pat
         await client.close()
 
 
-async def test_calls_of_a_caller_that_hangs_up_are_abandoned(tmp_path: Path) -> None:
+async def test_calls_are_abandoned_when_the_client_disconnects(tmp_path: Path) -> None:
     async with stage(tmp_path, lambda _event, _now: []) as driver:
         host, port = driver.gossip.split(":")
         _, writer = await asyncio.open_connection(host, int(port))
@@ -359,7 +359,7 @@ async def test_too_many_open_calls_on_one_connection_are_refused(
         writer.close()
 
 
-async def test_a_node_that_greets_is_a_peer_and_its_packets_are_received(tmp_path: Path) -> None:
+async def test_connection_that_sends_hello_is_a_peer(tmp_path: Path) -> None:
     from cluster.messages import Hello
 
     async with stage(tmp_path, lambda _event, _now: []) as driver:

@@ -1,4 +1,4 @@
-"""The log of facts: everybody reads at their own pace, and nobody misses anything unawares."""
+"""Tests of the fact log: independent observers, resumption and reporting of lost facts."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def fact(seq: int) -> Fact:
 
 
 class FakeNode:
-    """Numbers facts as a node does; a snapshot has the number of the last."""
+    """A fake node that numbers its facts. A snapshot has the number of the last fact."""
 
     def __init__(self, facts_max: int) -> None:
         self.name = N1
@@ -48,7 +48,7 @@ async def test_a_new_observer_gets_a_snapshot_and_then_every_fact() -> None:
     assert [f.seq for f in await observer.read(2)] == [13]
 
 
-async def test_an_observer_that_resumes_gets_just_what_it_missed() -> None:
+async def test_resumed_observer_gets_only_the_missed_facts() -> None:
     node = FakeNode(100)
     node.say(10)
     observer = Observer(node, (EPOCH, 7))
@@ -65,7 +65,7 @@ async def test_resuming_after_the_latest_fact_waits_for_the_next() -> None:
     assert [f.seq for f in await reading] == [11]
 
 
-async def test_an_observer_that_was_too_slow_is_told_how_much_it_lost() -> None:
+async def test_slow_observer_gets_the_number_of_lost_facts() -> None:
     node = FakeNode(8)
     node.say(5)
     observer = Observer(node, (EPOCH, 3))
@@ -86,14 +86,14 @@ async def test_resuming_after_facts_no_longer_kept_starts_with_a_snapshot() -> N
     assert (lost.payload, snapshot.seq) == (FactsLost(28), 30)
 
 
-async def test_resuming_another_life_starts_with_a_snapshot() -> None:
+async def test_resuming_from_another_epoch_starts_with_a_snapshot() -> None:
     node = FakeNode(8)
     node.say(3)
     lost, snapshot = await Observer(node, (EPOCH - 1, 2)).read(100)
     assert (lost.payload, snapshot.seq) == (FactsLost(0), 3)
 
 
-async def test_resuming_after_a_fact_never_said_starts_with_a_snapshot() -> None:
+async def test_resuming_from_an_unknown_position_starts_with_a_snapshot() -> None:
     node = FakeNode(8)
     node.say(3)
     facts = await Observer(node, (EPOCH, 99)).read(100)
@@ -116,7 +116,7 @@ async def test_the_log_is_exact_at_every_size() -> None:
                 assert len(seqs) == 2
 
 
-async def test_an_observer_of_a_node_that_ends_reads_the_last_words_and_then_nothing() -> None:
+async def test_closed_log_returns_its_remaining_facts_and_then_nothing() -> None:
     node = FakeNode(8)
     node.say(1)
     observer = Observer(node, (EPOCH, 0))

@@ -1,4 +1,4 @@
-"""Faults of a transport: a cut is a black hole, loss is seeded, delay keeps the order."""
+"""Tests of transport faults: cuts, seeded packet loss and order-preserving delay."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ N2, N3 = NodeId("n2"), NodeId("n3")
 NOWHERE = Address("")
 
 
-async def test_a_cut_swallows_everything_and_closes_nothing() -> None:
+async def test_cut_drops_all_traffic_and_closes_no_connection() -> None:
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 1)
         b.send(a, 1)
@@ -29,7 +29,7 @@ async def test_a_cut_swallows_everything_and_closes_nothing() -> None:
         a.send_datagram(b, 2)
         b.send(a, 2)
         b.send_datagram(a, 2)
-        await soon(lambda: len(a.rejections) >= 4)  # answers of idle links are swallowed too
+        await soon(lambda: len(a.rejections) >= 4)  # Keep-alive responses are dropped too.
         assert {reason for reason, _ in a.rejections} == {"cut"}
         assert a.numbers == b.numbers == [1]
         assert a.links.stream_count == streams
@@ -51,7 +51,7 @@ async def test_a_cut_may_be_one_way(direction: Direction) -> None:
         assert deaf.numbers == []
 
 
-async def test_a_dial_into_a_cut_hangs_and_is_never_refused(
+async def test_connection_attempt_through_a_cut_times_out(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(transport, "DIAL_TIMEOUT_S", 0.05)
@@ -63,7 +63,7 @@ async def test_a_dial_into_a_cut_hangs_and_is_never_refused(
         assert a.lost == [(b.address, "timeout")]
 
 
-async def test_nobody_hears_a_connection_end_through_a_cut() -> None:
+async def test_disconnect_is_not_noticed_through_a_cut() -> None:
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 1)
         await soon(lambda: b.numbers == [1])
@@ -73,7 +73,7 @@ async def test_nobody_hears_a_connection_end_through_a_cut() -> None:
         assert a.lost == []
 
 
-async def test_delay_holds_up_what_is_sent_and_keeps_its_order() -> None:
+async def test_delay_preserves_order() -> None:
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 0)
         await soon(lambda: b.numbers == [0])
@@ -82,13 +82,13 @@ async def test_delay_holds_up_what_is_sent_and_keeps_its_order() -> None:
         for number in range(1, 6):
             a.send(b, number)
         a.faults.apply(TransportFault("heal"))
-        a.send(b, 6)  # waits behind the others, as bytes of one stream do
+        a.send(b, 6)  # Queued behind the delayed frames, as in a TCP stream.
         await soon(lambda: len(b.numbers) == 7)
         assert b.numbers == list(range(7))
         assert monotonic() - began >= 0.039
 
 
-async def test_what_a_loss_held_up_leaves_soon_after_it_is_healed(
+async def test_frames_delayed_by_loss_are_sent_soon_after_healing(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(transport, "RETRANSMIT_US", 10_000)
@@ -96,7 +96,7 @@ async def test_what_a_loss_held_up_leaves_soon_after_it_is_healed(
         a.send(b, 0)
         await soon(lambda: b.numbers == [0])
         a.faults.apply(TransportFault("loss", fraction=1.0))
-        a.send(b, 1)  # would leave after 12.6 s
+        a.send(b, 1)  # Would be sent after 12.6 s.
         a.faults.apply(TransportFault("heal"))
         a.send(b, 2)
         a.links.faults_changed()
@@ -104,7 +104,7 @@ async def test_what_a_loss_held_up_leaves_soon_after_it_is_healed(
         await soon(lambda: b.numbers == [0, 1, 2, 3])
 
 
-async def test_what_follows_a_lost_frame_goes_with_it() -> None:
+async def test_frames_after_a_lost_frame_are_sent_with_it() -> None:
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 0)
         await soon(lambda: b.numbers == [0])
@@ -130,7 +130,7 @@ async def test_delayed_datagrams_arrive() -> None:
         await soon(lambda: b.numbers == [1])
 
 
-def test_loss_takes_the_asked_share_and_the_same_one_for_the_same_seed() -> None:
+def test_loss_drops_the_requested_fraction_deterministically() -> None:
     lots: list[list[bool]] = []
     for _ in range(2):
         faults = TransportFaults(Random(3))
@@ -147,7 +147,7 @@ def test_loss_only_delays_a_stream() -> None:
     assert faults.delay_for_packet_us(N2, NOWHERE, stream=False) == 0
 
 
-def test_healing_says_what_ended_and_for_whom() -> None:
+def test_heal_returns_the_ended_faults_and_their_peers() -> None:
     faults = TransportFaults(Random(0))
     faults.apply(TransportFault("cut", (N2, N3)))
     faults.apply(TransportFault("loss", fraction=0.5))
@@ -172,7 +172,7 @@ def test_healing_says_what_ended_and_for_whom() -> None:
         TransportFault("cut", tuple(NodeId(f"n{i}") for i in range(2_000))),
     ],
 )
-def test_a_fault_that_makes_no_sense_is_refused(fault: TransportFault) -> None:
+def test_invalid_fault_is_rejected(fault: TransportFault) -> None:
     faults = TransportFaults(Random(0))
     with pytest.raises(FaultError):
         faults.apply(fault)

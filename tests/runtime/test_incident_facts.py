@@ -1,4 +1,4 @@
-"""A node's memory of failures: the facts that matter, bounded, and how many were forgotten."""
+"""Tests of a node's bounded record of the facts that incidents need."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def fact(seq: int, payload: Payload | None = None) -> Fact:
     return Fact(N1, 5, seq, seq * 10, seq * 10, payload or HintsDelivered(N1, seq, 0))
 
 
-def test_what_is_read_is_what_was_said() -> None:
+def test_appended_facts_are_read_back() -> None:
     record = IncidentFacts(10)
     said = [fact(seq) for seq in range(1, 8)]
     for each in said:
@@ -21,13 +21,13 @@ def test_what_is_read_is_what_was_said() -> None:
     assert record.read() == said
 
 
-def test_what_no_incident_needs_is_not_kept() -> None:
+def test_irrelevant_fact_is_not_kept() -> None:
     record = IncidentFacts(10)
     record.append(fact(1, MessageSent(1, N1, "ping", 40)))
     assert record.read() == []
 
 
-def test_the_oldest_are_forgotten_and_counted() -> None:
+def test_oldest_facts_are_dropped_and_counted() -> None:
     record = IncidentFacts(4)
     for seq in range(1, 11):
         record.append(fact(seq))

@@ -1,4 +1,4 @@
-"""Streams between nodes: dialled when needed, shared, and lost with the right evidence."""
+"""Tests of TCP links between nodes: connecting, sharing and reporting their loss."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from tests.runtime.linked_nodes import exchanges, ping, raw
 from tests.runtime.soon import soon
 
 
-async def test_the_first_send_dials_and_the_answer_comes_back_on_the_same_link() -> None:
+async def test_first_send_connects_and_the_reply_uses_the_same_link() -> None:
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 1)
         a.send(b, 2)
@@ -41,7 +41,7 @@ async def test_the_first_send_dials_and_the_answer_comes_back_on_the_same_link()
         assert a.links.stream_count == b.links.stream_count == 1
 
 
-async def test_everything_sent_in_one_turn_of_the_loop_leaves_in_one_write(
+async def test_sends_in_one_loop_iteration_share_one_write(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async with exchanges("n1", "n2") as (a, b):
@@ -63,7 +63,7 @@ async def test_everything_sent_in_one_turn_of_the_loop_leaves_in_one_write(
 
 
 @pytest.mark.parametrize("compound", [True, False])
-async def test_messages_about_copies_share_a_packet_unless_the_peer_is_of_an_older_release(
+async def test_replica_messages_are_batched_only_if_the_peer_supports_it(
     compound: bool,
 ) -> None:
     first, key = ReplicaRead(1, 5, b"k"), b"k"
@@ -90,7 +90,7 @@ async def test_messages_about_copies_share_a_packet_unless_the_peer_is_of_an_old
         assert sent.keys() == {KINDS[type(each)] for each in (first, *said)}
 
 
-async def test_nobody_listening_is_reported_as_refused_once_for_all_that_waited() -> None:
+async def test_refused_connection_is_reported_once_for_all_queued_messages() -> None:
     udp, tcp = addresses.bind_pair("127.0.0.1:0")
     gone = addresses.bound_address(tcp)
     udp.close()
@@ -104,8 +104,8 @@ async def test_nobody_listening_is_reported_as_refused_once_for_all_that_waited(
         await soon(lambda: len(a.lost) == 2)
 
 
-async def test_a_port_that_dials_itself_is_a_refusal() -> None:
-    # On loopback a dial to a free port of the ephemeral range may be given that very port.
+async def test_self_connection_counts_as_refused() -> None:
+    # On loopback, a connection to a free ephemeral port can get that same port as its source.
     async with exchanges("n1") as (a,):
         with socket.socket() as looped:
             looped.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -120,7 +120,7 @@ async def test_a_port_that_dials_itself_is_a_refusal() -> None:
             stream.abort()
 
 
-async def test_the_death_of_a_process_is_closed_and_then_refused() -> None:
+async def test_peer_exit_is_reported_as_closed_and_then_refused() -> None:
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 1)
         await soon(lambda: b.numbers == [1])
@@ -131,7 +131,7 @@ async def test_the_death_of_a_process_is_closed_and_then_refused() -> None:
         assert a.lost == [(b.address, "closed"), (b.address, "refused")]
 
 
-async def test_a_link_that_was_just_made_is_closed_with_all_others() -> None:
+async def test_close_includes_a_newly_established_link() -> None:
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 1)
         await asyncio.sleep(0)
@@ -142,7 +142,7 @@ async def test_a_link_that_was_just_made_is_closed_with_all_others() -> None:
         assert attempt.result().closed
 
 
-async def test_a_link_that_broke_is_made_again() -> None:
+async def test_broken_link_is_reconnected() -> None:
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 1)
         await soon(lambda: b.numbers == [1])
@@ -156,7 +156,7 @@ async def test_a_link_that_broke_is_made_again() -> None:
         assert a.lost == [(b.address, "closed")]
 
 
-async def test_both_may_dial_at_once_and_one_link_is_left(
+async def test_simultaneous_connections_leave_one_link(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(transport, "IDLE_S", 0.05)
@@ -196,7 +196,7 @@ async def test_an_oversized_frame_closes_the_link() -> None:
         assert [reason for reason, _ in a.rejections] == ["oversized"]
 
 
-async def test_a_malformed_frame_is_dropped_and_the_link_goes_on() -> None:
+async def test_malformed_frame_is_dropped_and_the_link_stays_open() -> None:
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 1)
         await soon(lambda: b.numbers == [1])
@@ -214,7 +214,7 @@ async def test_a_malformed_frame_is_dropped_and_the_link_goes_on() -> None:
         (ping(NodeId("n9"), 1, cluster="other"), "foreign", ("n9", "other")),
     ],
 )
-async def test_a_stranger_that_does_not_introduce_itself_is_hung_up_on(
+async def test_peer_without_a_valid_hello_is_disconnected(
     packet: Packet, reason: str, data: tuple[str, ...]
 ) -> None:
     async with exchanges("n1") as (a,):
@@ -227,7 +227,7 @@ async def test_a_stranger_that_does_not_introduce_itself_is_hung_up_on(
         assert a.packets == []
 
 
-async def test_a_silent_stranger_is_hung_up_on(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_silent_connection_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(transport, "IDENTIFY_TIMEOUT_S", 0.05)
     async with exchanges("n1") as (a,):
         reader, writer = await raw(a.address)
@@ -235,7 +235,7 @@ async def test_a_silent_stranger_is_hung_up_on(monkeypatch: pytest.MonkeyPatch) 
         writer.close()
 
 
-async def test_an_address_that_is_none_is_dropped() -> None:
+async def test_message_to_an_invalid_address_is_dropped() -> None:
     async with exchanges("n1") as (a,):
         for nonsense in ("", "n2", "host.example:1", "1.2.3.4:99999", "1.2.3.4:-1", ":1", "::1"):
             a.links.send(NodeId("x"), Address(nonsense), ping(a.name, 1))
@@ -243,8 +243,8 @@ async def test_an_address_that_is_none_is_dropped() -> None:
         assert {reason for reason, _ in a.rejections} == {"unknown"}
 
 
-async def test_a_node_that_was_dialled_elsewhere_than_it_is_known_has_one_link() -> None:
-    """Behind a service's address or a router."""
+async def test_peer_dialled_at_a_different_address_has_one_link() -> None:
+    """This happens behind a service address or a router."""
     async with exchanges("n1", "n2") as (a, b):
         known = Address("192.0.2.7:7400")
         b.links.readdress(known)
@@ -258,7 +258,7 @@ async def test_a_node_that_was_dialled_elsewhere_than_it_is_known_has_one_link()
         assert a.lost == []
 
 
-async def test_a_datagram_for_the_other_family_is_dropped_and_said() -> None:
+async def test_datagram_for_another_address_family_is_dropped_and_reported() -> None:
     async with exchanges("n1") as (a,):
         a.datagrams.send(NodeId("n2"), Address("[::1]:7400"), ping(a.name, 1))
         assert a.rejections == [("family", "[::1]:7400")]
@@ -285,18 +285,18 @@ def test_both_ports_have_the_same_number() -> None:
     tcp.close()
 
 
-# --- links whose packets vanish: no kernel tells, so silence must --------------------------------------
+# --- Links that lose packets silently, which only a timeout can detect ---------------------------------
 
 
 @pytest.fixture
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Answers are due, and missed, in hundredths of a second."""
+    """Shorten the response deadlines to hundredths of a second."""
     monkeypatch.setattr(transport, "KEEPALIVE_INTERVAL_S", 0.02)
     monkeypatch.setattr(transport, "RESPONSE_TIMEOUT_US", 200_000)
 
 
 class SilentPeer:
-    """A peer on a real socket. It says hello once on each link, then nothing."""
+    """A peer on a real socket that sends one hello on each link and nothing else."""
 
     def __init__(self, *, answers: bool) -> None:
         self.links = 0
@@ -323,7 +323,7 @@ class SilentPeer:
 
 
 @pytest.mark.usefixtures("impatient")
-async def test_a_link_that_gives_no_answer_is_closed_and_dialled_again() -> None:
+async def test_unresponsive_link_is_closed_and_reconnected() -> None:
     async with SilentPeer(answers=True) as peer, exchanges("n1") as (a,):
         a.links.send(NodeId("n9"), peer.address, ping(a.name, 1))
         await soon(lambda: peer.links == 1 and a.links.stream_count == 1)
@@ -334,7 +334,7 @@ async def test_a_link_that_gives_no_answer_is_closed_and_dialled_again() -> None
 
 
 @pytest.mark.usefixtures("impatient")
-async def test_a_peer_that_never_promised_answers_keeps_its_link() -> None:
+async def test_peer_without_keepalive_support_keeps_its_link() -> None:
     async with SilentPeer(answers=False) as peer, exchanges("n1") as (a,):
         a.links.send(NodeId("n9"), peer.address, ping(a.name, 1))
         await soon(lambda: peer.links == 1)
@@ -343,7 +343,7 @@ async def test_a_peer_that_never_promised_answers_keeps_its_link() -> None:
 
 
 @pytest.mark.usefixtures("impatient")
-async def test_who_only_listens_keeps_the_link_alive() -> None:
+async def test_receive_only_peer_keeps_the_link_alive() -> None:
     async with exchanges("n1", "n2") as (a, b):
         for number in range(20):
             a.send(b, number)
@@ -353,14 +353,14 @@ async def test_who_only_listens_keeps_the_link_alive() -> None:
         assert a.packets == []
 
 
-async def test_a_datagram_from_the_peer_begins_a_hanging_dial_anew(
+async def test_datagram_from_the_peer_restarts_a_hung_connection_attempt(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(transport, "DIAL_LOST_US", 0)
     async with exchanges("n1", "n2") as (a, b):
         a.faults.apply(TransportFault("cut", (b.name,)))
         a.send(b, 1)
-        await asyncio.sleep(0.01)  # the dial hangs, as one whose first packet was dropped
+        await asyncio.sleep(0.01)  # The attempt hangs as if its first packet was dropped.
         a.faults.apply(TransportFault("heal"))
         b.send_datagram(a, 7)
         await soon(lambda: b.numbers == [1])

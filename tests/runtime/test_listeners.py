@@ -1,4 +1,4 @@
-"""Listeners: bounded queues, and who is told what when one of them does not read."""
+"""Tests of topic subscribers: delivery order, bounded queues and missed counts."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def item(number: int, topic: str = "news", size: int = 1) -> BroadcastItem:
 
 
 class Hall:
-    """Listeners, and what the node was told of how many there are."""
+    """Subscribers, and the subscriber counts that were reported to the node."""
 
     def __init__(self, **bounds: int) -> None:
         self.told: list[tuple[str, int]] = []
@@ -33,7 +33,7 @@ async def numbers(listener: TopicListener) -> list[int]:
     return [each.number for each in items]
 
 
-async def test_everybody_who_listens_to_a_topic_gets_its_messages_in_order() -> None:
+async def test_every_subscriber_gets_the_messages_in_order() -> None:
     hall = Hall()
     a, _ = hall.listeners.open("news")
     b, count = hall.listeners.open("news")
@@ -48,17 +48,17 @@ async def test_everybody_who_listens_to_a_topic_gets_its_messages_in_order() -> 
     assert (await reading)[1] == [item(9, "else")]
 
 
-async def test_a_message_for_one_listener_is_given_to_that_one() -> None:
+async def test_addressed_message_reaches_only_its_subscriber() -> None:
     hall = Hall()
     a, _ = hall.listeners.open("news")
     b, _ = hall.listeners.open("news")
     hall.say(5, to=2)
-    hall.say(6, to=3)  # gone meanwhile
+    hall.say(6, to=3)  # This subscriber no longer exists.
     hall.say(7)
     assert (await numbers(a), await numbers(b)) == ([7], [5, 7])
 
 
-async def test_one_who_does_not_read_loses_the_oldest_and_is_told_how_many() -> None:
+async def test_slow_subscriber_loses_the_oldest_messages_and_gets_their_count() -> None:
     hall = Hall(listener_queue_max=10, listener_patience_us=0)
     slow, _ = hall.listeners.open("news")
     quick, _ = hall.listeners.open("news")
@@ -73,7 +73,7 @@ async def test_one_who_does_not_read_loses_the_oldest_and_is_told_how_many() -> 
     assert await slow.read() == (0, [item(36)])
 
 
-async def test_what_a_node_missed_comes_in_one_go_and_a_listener_that_reads_loses_none() -> None:
+async def test_active_subscriber_loses_nothing_in_a_catch_up_burst() -> None:
     hall = Hall(listener_queue_max=10, kept_max=600)
     listener, _ = hall.listeners.open("news")
     hall.say(*range(300))
@@ -83,10 +83,10 @@ async def test_what_a_node_missed_comes_in_one_go_and_a_listener_that_reads_lose
         found += await numbers(listener)
     assert found == list(range(600))
     hall.say(*range(700))
-    assert (await listener.read())[0] == 100  # what is kept of messages bounds this too
+    assert (await listener.read())[0] == 100  # `kept_max` also bounds a burst.
 
 
-async def test_what_waits_is_bounded_in_bytes_too_and_the_newest_always_stays() -> None:
+async def test_queue_is_bounded_in_bytes_and_keeps_the_newest_message() -> None:
     hall = Hall(listener_bytes_max=100, listener_patience_us=0)
     slow, _ = hall.listeners.open("news")
     for number in range(1, 6):
@@ -95,7 +95,7 @@ async def test_what_waits_is_bounded_in_bytes_too_and_the_newest_always_stays() 
     assert await slow.read() == (5, [item(6, size=1_000)])
 
 
-async def test_the_node_is_told_when_one_ceases_to_listen_and_others_go_on() -> None:
+async def test_unsubscribe_notifies_the_node_and_does_not_affect_others() -> None:
     hall = Hall()
     a, _ = hall.listeners.open("news")
     b, _ = hall.listeners.open("news")
@@ -108,7 +108,7 @@ async def test_the_node_is_told_when_one_ceases_to_listen_and_others_go_on() -> 
     assert hall.told == [("news", 1), ("news", 0)]
 
 
-async def test_the_end_of_the_node_ends_all_reading_after_what_waits() -> None:
+async def test_shutdown_ends_reads_after_the_queued_messages() -> None:
     hall = Hall()
     listener, _ = hall.listeners.open("news")
     idle, _ = hall.listeners.open("news")
@@ -119,4 +119,4 @@ async def test_the_end_of_the_node_ends_all_reading_after_what_waits() -> None:
     assert await reading == (0, [])
     assert await numbers(listener) == [1]
     assert await listener.read() == (0, [])
-    assert hall.told == []  # nobody is left to be told
+    assert hall.told == []  # The node has stopped, so it is not notified.

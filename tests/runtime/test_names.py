@@ -1,4 +1,4 @@
-"""A node's own addresses, and names that stand for other addresses later."""
+"""Tests of a node's advertised addresses and of host name resolution."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ INSIDE, WINDOW = Address("10.0.0.2:7400"), Address("10.0.0.2:7500")
         (INSIDE, ANY6, "", "", ("10.0.0.2:7400", "10.0.0.2:7500")),
     ],
 )
-def test_others_are_told_where_they_reach_a_node(
+def test_advertised_addresses_follow_the_options(
     gossip: Address, window: Address, advertise: str, advertise_window: str, told: tuple[str, str]
 ) -> None:
     found = advertised_names(gossip, window, advertise, advertise_window, ())
@@ -38,7 +38,7 @@ def test_others_are_told_where_they_reach_a_node(
 
 
 class NameService:
-    """What names stand for, as a test wants it."""
+    """A fake resolver that the test controls."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, **hosts: tuple[str, ...]) -> None:
         self.hosts = hosts
@@ -52,7 +52,7 @@ class NameService:
         return tuple(format_address(found, int(port)) for found in self.hosts.get(host, ()))
 
 
-async def test_a_name_that_stands_for_other_addresses_is_news_and_one_that_is_lost_is_none(
+async def test_changed_name_is_reported_and_an_unresolvable_name_is_not(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     service = NameService(monkeypatch, me=("10.0.0.1",), all=("10.0.0.2", "10.0.0.1"))
@@ -74,7 +74,7 @@ async def test_a_name_that_stands_for_other_addresses_is_news_and_one_that_is_lo
     following.cancel()
 
 
-async def test_a_node_waits_for_its_own_name_and_says_so_once(
+async def test_node_waits_for_its_own_name_to_resolve_and_logs_once(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     service = NameService(monkeypatch)
@@ -88,7 +88,7 @@ async def test_a_node_waits_for_its_own_name_and_says_so_once(
     assert len(said) == 1
 
 
-def test_a_node_ends_at_once_while_a_name_service_keeps_silent(
+def test_hung_resolver_does_not_delay_shutdown(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     asked, answered = Event(), Event()
@@ -117,7 +117,7 @@ def test_a_node_ends_at_once_while_a_name_service_keeps_silent(
         answered.set()
 
 
-async def test_the_name_of_a_computer_that_stands_for_loopback_too_is_told_as_its_other_address(
+async def test_non_loopback_address_of_a_host_name_is_preferred(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     NameService(monkeypatch, n1=("127.0.1.1", "10.0.0.1"), n2=("127.0.1.1",), localhost=("::1",))

@@ -1,4 +1,4 @@
-"""A node's log for its operator: lines in a bounded file, warnings on standard error too."""
+"""Tests of the node log: a bounded file, with warnings also on standard error."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from cluster.runtime.node_log import LOG, LineFile
 from tests.runtime.soon import soon
 
 
-def test_a_full_file_is_kept_once_beside_the_new_one(
+def test_full_log_file_is_rotated_with_one_backup(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(node_log, "FILE_BYTES_MAX", 20)
@@ -31,7 +31,7 @@ def test_a_full_file_is_kept_once_beside_the_new_one(
     assert path.read_text() == "again\n"
 
 
-def test_without_its_folder_the_file_costs_its_lines_and_no_more(tmp_path: Path) -> None:
+def test_missing_log_directory_only_loses_lines(tmp_path: Path) -> None:
     folder = tmp_path / "logs"
     folder.mkdir()
     file = LineFile(str(folder / "n1.log"))
@@ -42,7 +42,7 @@ def test_without_its_folder_the_file_costs_its_lines_and_no_more(tmp_path: Path)
         LineFile(str(folder / "n1.log"))
 
 
-def test_what_only_a_person_can_mend_is_printed_and_the_file_has_all(
+def test_warnings_go_to_stderr_and_all_lines_go_to_the_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = tmp_path / "n1.log"
@@ -55,7 +55,7 @@ def test_what_only_a_person_can_mend_is_printed_and_the_file_has_all(
     assert warned[1:] == ["n1", "the secret is wrong"]
 
 
-async def test_a_process_that_may_open_no_more_files_says_so_once_in_a_while(
+async def test_file_descriptor_warning_is_rate_limited(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(node_log, "FILES_EVERY_S", 0.001)

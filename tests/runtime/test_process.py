@@ -1,4 +1,4 @@
-"""A node as a process: wrong calls are one sentence, and ending leaves nothing behind."""
+"""Tests of the node process: start-up errors, signals and shutdown."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ ENDS_S = 5.0
 
 @pytest.fixture(autouse=True)
 def _a_process_to_spare(monkeypatch: pytest.MonkeyPatch) -> Generator[None]:
-    """`run_node` takes the whole process for a node's; this one runs other tests after it."""
+    """Restore the process state that `run_node` changes, because other tests run afterward."""
     monkeypatch.setenv("SSL_CERT_FILE", "")
     monkeypatch.setenv("SSL_CERT_DIR", "")
     yield
@@ -66,7 +66,7 @@ def start_failure(
 
 
 @pytest.mark.parametrize(("options", "code", "datum"), INVALID_OPTIONS)
-def test_a_wrong_call_is_one_sentence_and_exit_2(
+def test_invalid_option_prints_one_line_and_exits_with_2(
     tmp_path: Path,
     capsys: pytest.CaptureFixture[str],
     options: dict[str, Any],
@@ -89,7 +89,7 @@ def test_standard_output_stays_empty_without_json_errors(
 
 
 @pytest.mark.parametrize("taken", ["gossip", "window"])
-def test_a_taken_port_is_one_sentence_and_exit_1(
+def test_port_in_use_prints_one_line_and_exits_with_1(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], taken: str
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:
@@ -100,14 +100,14 @@ def test_a_taken_port_is_one_sentence_and_exit_1(
     assert address in failure.detail
 
 
-def test_a_foreign_address_is_one_sentence_and_exit_1(
+def test_non_local_address_prints_one_line_and_exits_with_1(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     options = NodeOptions("n1", str(tmp_path / "n1"), gossip="192.0.2.1:0", public=True)
     assert start_failure(options, 1, capsys).error == "foreign-address"
 
 
-def test_a_data_path_that_is_a_file_is_one_sentence_and_exit_1(
+def test_data_path_that_is_a_file_prints_one_line_and_exits_with_1(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "n1").write_text("x")
@@ -116,7 +116,7 @@ def test_a_data_path_that_is_a_file_is_one_sentence_and_exit_1(
 
 
 @pytest.mark.parametrize("arguments", [[], ["--name", "n1"], ["--name", "n1", "--bogus"]])
-def test_missing_arguments_are_one_sentence_and_exit_2(arguments: list[str]) -> None:
+def test_missing_arguments_print_one_line_and_exit_with_2(arguments: list[str]) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "cluster", *arguments], capture_output=True, check=False
     )
@@ -125,7 +125,9 @@ def test_missing_arguments_are_one_sentence_and_exit_2(arguments: list[str]) -> 
 
 
 @pytest.mark.real
-def test_a_second_process_in_the_same_directory_is_refused_by_name(tmp_path: Path) -> None:
+def test_second_process_in_a_directory_is_rejected_with_the_pid_of_the_owner(
+    tmp_path: Path,
+) -> None:
     with node(tmp_path) as (first, _):
         done = subprocess.run(command(tmp_path, "--json-errors"), capture_output=True, check=False)
         assert done.returncode == 1
@@ -135,7 +137,7 @@ def test_a_second_process_in_the_same_directory_is_refused_by_name(tmp_path: Pat
 
 @pytest.mark.slow
 @pytest.mark.real
-def test_a_polite_signal_ends_with_0_and_the_same_ports_can_be_had_again(tmp_path: Path) -> None:
+def test_sigterm_exits_with_0_and_frees_the_ports(tmp_path: Path) -> None:
     with node(tmp_path) as (process, ready):
         assert ready["pid"] == process.pid
         process.send_signal(signal.SIGTERM)
@@ -165,7 +167,7 @@ def guarded_run(tmp_path_factory: pytest.TempPathFactory) -> tuple[int, dict[str
 
 
 @pytest.mark.real
-def test_a_guarded_node_ends_when_its_standard_input_does(
+def test_guarded_node_exits_when_stdin_closes(
     guarded_run: tuple[int, dict[str, Any], list[str]],
 ) -> None:
     status, ready, (began, _) = guarded_run
@@ -224,7 +226,7 @@ def _runs(pid: int) -> bool:
         ),
     ],
 )
-def test_a_node_that_is_open_to_others_says_once_what_that_means(
+def test_exposed_node_warns_once_about_missing_authentication(
     capsys: pytest.CaptureFixture[str], options: dict[str, Any], says: list[str]
 ) -> None:
     with node_log("n1", None):
@@ -234,7 +236,7 @@ def test_a_node_that_is_open_to_others_says_once_what_that_means(
     assert said.count("\n") == bool(says)
 
 
-def test_a_ctrl_c_while_the_event_loop_is_made_ends_the_program_before_it_begins() -> None:
+def test_ctrl_c_during_event_loop_creation_prevents_the_start() -> None:
     began: list[bool] = []
 
     async def program() -> None:

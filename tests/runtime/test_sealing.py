@@ -1,4 +1,4 @@
-"""Sealed packets: without the secret nobody hears or says anything; with an old one a node is still understood."""
+"""Tests of packet encryption: authentication, replay protection and secret rotation."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def ring(path: Path, *secrets: bytes) -> Keyring:
 
 
 class Wire:
-    """Datagrams of nodes that are called by number; what was sent can be played again."""
+    """A fake datagram network of numbered nodes that records traffic for replay."""
 
     def __init__(self, *rings: Keyring) -> None:
         self.sent: list[tuple[int, int, bytes]] = []
@@ -72,7 +72,7 @@ class Wire:
             self.taken.append((to, opened))
 
 
-def test_datagrams_arrive_once_though_neither_knew_the_other(tmp_path: Path) -> None:
+def test_datagrams_arrive_exactly_once_without_a_prior_session(tmp_path: Path) -> None:
     secrets = ring(tmp_path / "s", OLD)
     wire = Wire(secrets, secrets)
     for number in range(3):
@@ -85,7 +85,7 @@ def test_datagrams_arrive_once_though_neither_knew_the_other(tmp_path: Path) -> 
     assert len(wire.sent) == 8, "only the first of them was sent twice, after an answer"
 
 
-def test_nothing_that_was_recorded_is_taken_again_also_not_after_a_boot(tmp_path: Path) -> None:
+def test_replayed_datagrams_are_rejected_even_after_a_restart(tmp_path: Path) -> None:
     secrets = ring(tmp_path / "s", OLD)
     wire = Wire(secrets, secrets)
     for number in range(5):
@@ -97,7 +97,7 @@ def test_nothing_that_was_recorded_is_taken_again_also_not_after_a_boot(tmp_path
     wire.boot(1, secrets)
     for each in recorded:
         wire.carry(*each)
-    # What was sent last is sent again to whoever says that it is there anew; nothing else is taken.
+    # Only the last datagram is accepted, because it is resent to a peer that has restarted.
     assert set(wire.taken) <= {(1, b"4")}
     wire.taken.clear()
     wire.say(0, 1, b"to the new boot")
@@ -105,7 +105,7 @@ def test_nothing_that_was_recorded_is_taken_again_also_not_after_a_boot(tmp_path
 
 
 @given(st.permutations(range(1, 40)), st.integers(0, 2**40))
-def test_a_counter_is_new_once_whatever_the_order(order: list[int], base: int) -> None:
+def test_each_counter_is_accepted_once_in_any_order(order: list[int], base: int) -> None:
     session = Session(cipher=None)  # pyrefly: ignore[bad-argument-type]
     assert all(session.is_new(base + counter) for counter in order)
     assert not any(session.is_new(base + counter) for counter in order)
@@ -114,7 +114,7 @@ def test_a_counter_is_new_once_whatever_the_order(order: list[int], base: int) -
     assert session.is_new(base + 40)
 
 
-def test_one_that_slept_through_a_change_of_secrets_is_understood_while_the_old_one_is_known(
+def test_node_with_the_old_secret_is_accepted_while_that_secret_is_listed(
     tmp_path: Path,
 ) -> None:
     here, asleep = tmp_path / "here", tmp_path / "asleep"
@@ -130,7 +130,7 @@ def test_one_that_slept_through_a_change_of_secrets_is_understood_while_the_old_
     assert "other-secret" in wire.refused
 
 
-def test_a_changed_file_is_read_again_and_one_that_cannot_be_used_changes_nothing(
+def test_secret_file_is_reloaded_unless_it_is_invalid(
     tmp_path: Path,
 ) -> None:
     path = tmp_path / "s"
@@ -150,7 +150,7 @@ def test_a_changed_file_is_read_again_and_one_that_cannot_be_used_changes_nothin
     ("content", "kind"),
     [(b"", "no-secret"), (b"# none\n", "no-secret"), (b"1234567890\n", "secret-too-short")],
 )
-def test_a_file_without_a_good_secret_says_how_to_make_one(
+def test_invalid_secret_file_error_explains_how_to_generate_a_secret(
     tmp_path: Path, content: bytes, kind: str
 ) -> None:
     path = tmp_path / "s"
@@ -176,7 +176,7 @@ def pieces(data: bytes, size: int) -> Iterable[bytes]:
 
 
 @pytest.mark.parametrize("size", [1, 7, 100_000_000])
-def test_a_connection_carries_any_bytes_in_any_pieces(tmp_path: Path, size: int) -> None:
+def test_stream_round_trips_in_any_chunk_size(tmp_path: Path, size: int) -> None:
     a, b, there, back = linked(ring(tmp_path / "a", NEW, OLD), ring(tmp_path / "b", OLD))
     for piece in pieces(there[0], size):
         assert not b.open(piece)
@@ -191,7 +191,7 @@ def test_a_connection_carries_any_bytes_in_any_pieces(tmp_path: Path, size: int)
         assert b"".join(other.open(piece) for piece in pieces(sealed, size)) == b"short" + long
 
 
-def test_a_recorded_connection_cannot_be_played_again(tmp_path: Path) -> None:
+def test_recorded_connection_cannot_be_replayed(tmp_path: Path) -> None:
     secrets = ring(tmp_path / "s", OLD)
     a, b, there, back = linked(secrets, secrets)
     b.open(there[0])
@@ -206,7 +206,7 @@ def test_a_recorded_connection_cannot_be_played_again(tmp_path: Path) -> None:
         again.open(recorded)
 
 
-async def test_a_cluster_in_clear_gets_a_secret_in_steps_and_everybody_talks_meanwhile(
+async def test_encryption_can_be_enabled_in_steps_without_an_outage(
     tmp_path: Path,
 ) -> None:
     steps = (None, (b"clear", OLD), (OLD, b"clear"), (OLD,))
@@ -223,7 +223,7 @@ async def test_a_cluster_in_clear_gets_a_secret_in_steps_and_everybody_talks_mea
             await soon(lambda a=a, b=b: sorted(a.numbers) == sorted(b.numbers) == [1, 2])
 
 
-async def test_nodes_of_one_secret_talk_and_others_are_refused_with_a_reason(
+async def test_nodes_with_a_different_secret_are_rejected_with_a_reason(
     tmp_path: Path,
 ) -> None:
     ours, theirs = ring(tmp_path / "a", OLD), ring(tmp_path / "b", NEW)
@@ -249,7 +249,7 @@ async def test_nodes_of_one_secret_talk_and_others_are_refused_with_a_reason(
         assert not n4.packets
 
 
-async def test_a_client_under_an_old_secret_is_hung_up_on_once_that_is_gone(tmp_path: Path) -> None:
+async def test_client_is_disconnected_when_its_secret_is_removed(tmp_path: Path) -> None:
     class Reader:
         """A node's side of a client's connection."""
 
@@ -276,5 +276,5 @@ async def test_a_client_under_an_old_secret_is_hung_up_on_once_that_is_gone(tmp_
         await client.close()
 
 
-def test_a_sealed_datagram_fits_where_one_in_clear_did() -> None:
+def test_datagram_overhead_is_at_most_48_bytes() -> None:
     assert DATAGRAM_OVERHEAD <= 48

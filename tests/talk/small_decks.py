@@ -99,21 +99,21 @@ start n2
 
 
 def read(text: str) -> Deck:
-    """A deck with the measures and pairs that there are."""
+    """Parse a deck with the real measures and pairs."""
     return read_deck(text, "deck.md", measures=MEASURES, pairs=frozenset(PAIRS))
 
 
 async def checked(
     deck: Deck, backend: TalkBackend | None = None, *listeners: PerformanceListener
 ) -> DeckReport:
-    """Plays a deck without an audience."""
+    """Run a deck without a display."""
     return await check(
         deck, backend or SimulatedBackend(1), lambda _slide: None, listeners=listeners
     )
 
 
 async def looked_at(deck: Deck) -> list[tuple[int, int]]:
-    """(slide, step) of each look that somebody who draws the deck takes."""
+    """Return the (slide, step) of each call to the step callback."""
     seen: list[tuple[int, int]] = []
 
     def look(performance: Performance) -> None:

@@ -1,4 +1,4 @@
-"""A deck told to nobody: everything is seen, and whatever is wrong is in the report with how to see it."""
+"""Tests of checking a deck without a display, and of the resulting reports."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def slide(report: DeckReport, number: int) -> SlideReport:
     return next(each for each in report.slides if each.slide.number == number)
 
 
-def test_a_deck_whose_claims_hold_is_told_to_its_end(good: DeckReport) -> None:
+def test_deck_with_true_claims_passes_the_check(good: DeckReport) -> None:
     assert good.code == 0, failure_lines(good, "again")
     assert [each.slide.number for each in good.slides] == [1, 2, 3, 4]
     assert [len(each.judgements) for each in good.slides] == [0, 3, 1, 0]
@@ -44,7 +44,7 @@ def test_a_deck_whose_claims_hold_is_told_to_its_end(good: DeckReport) -> None:
     assert slide(good, 2).took_us < 60 * SECOND
 
 
-def test_whoever_draws_it_sees_each_step_once(good: DeckReport) -> None:
+def test_step_callback_sees_each_step_once(good: DeckReport) -> None:
     seen = asyncio.run(looked_at(read(GOOD)))
     assert seen == [(1, 0), (2, 0), (2, 1), (2, 1), (2, 1), (3, 0), (4, 0)], "a hold is a step too"
 
@@ -55,7 +55,7 @@ def test_equal_seeds_give_equal_reports(good: DeckReport) -> None:
 
 
 @pytest.mark.wording
-def test_what_is_wrong_is_told_with_its_line_its_fact_and_how_to_see_it_again(
+def test_failure_report_has_the_line_the_fact_and_a_reproduction_command(
     bad: DeckReport,
 ) -> None:
     said = "\n".join(failure_lines(bad, "masterless talk deck.md --check --seed 1"))
@@ -82,7 +82,7 @@ def test_the_fact_that_broke_a_claim_is_named() -> None:
     assert "MemberChanged" in said
 
 
-def test_junit_counts_what_machines_count(good: DeckReport, bad: DeckReport) -> None:
+def test_junit_report_counts_tests_failures_and_errors(good: DeckReport, bad: DeckReport) -> None:
     root = Xml.fromstring(as_junit(good))
     assert (root.get("tests"), root.get("failures"), root.get("errors")) == ("6", "0", "0")
     root = Xml.fromstring(as_junit(bad))
@@ -95,7 +95,7 @@ def test_junit_counts_what_machines_count(good: DeckReport, bad: DeckReport) -> 
     assert root.get("tests") == str(len(cases))
 
 
-def test_json_says_all_of_it(bad: DeckReport) -> None:
+def test_json_report_is_complete(bad: DeckReport) -> None:
     document = json.loads(json.dumps(as_json(bad, 7)))
     assert (document["seed"], document["code"], document["held"], document["claims"]) == (
         7,
@@ -108,11 +108,11 @@ def test_json_says_all_of_it(bad: DeckReport) -> None:
     assert [cue["state"] for cue in first["cues"]] == ["failed", "pending"]
 
 
-def test_titles_with_characters_that_xml_refuses_are_carried_without_them() -> None:
+def test_invalid_xml_characters_are_removed() -> None:
     assert sanitize_xml("a\x00b\x1b[1m\ud800\uffffc") == "ab[1mc"
 
 
-def test_questions_and_the_appendix_come_after_the_last_slide_of_the_way() -> None:
+def test_questions_and_appendix_are_checked_after_the_main_sequence() -> None:
     deck = read(
         "one\n<!-- end_slide -->\ntwo\n\n<!--\ntalk:\n  question: 1\n-->\n"
         "<!-- end_slide -->\n<!-- skip_slide -->\nnever\n<!-- end_slide -->\nthree\n"
@@ -120,7 +120,7 @@ def test_questions_and_the_appendix_come_after_the_last_slide_of_the_way() -> No
     assert [deck.slides[place].number for place in slide_order(deck)] == [1, 4, 2]
 
 
-def test_pairs_are_known_before_they_are_played() -> None:
+def test_claimed_pairs_are_listed_before_they_run() -> None:
     deck = read("a\n\n```claim\npair modulo\n```\n<!-- end_slide -->\nb\n")
     assert claimed_experiments(deck) == ["modulo"]
     assert claimed_experiments(deck, 1) == []

@@ -1,6 +1,6 @@
-"""The talk's Elixir: formatted, free of warnings, and its own tests pass, without a network.
+"""Runs the format check, compiler and tests of the talk's Elixir project offline.
 
-Needs `mix` (Debian: elixir); skipped, and said, where it is missing.
+The tests need `mix` (Debian: elixir), and are skipped without it.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ needs_elixir = pytest.mark.skipif(
 @pytest.mark.parametrize(
     "words", [("format", "--check-formatted"), ("test", "--warnings-as-errors")], ids=" ".join
 )
-def test_mix(words: tuple[str, ...], tmp_path: Path) -> None:
+def test_mix_task_succeeds(words: tuple[str, ...], tmp_path: Path) -> None:
     built = (PROJECT / "_build").exists()
     here = {"MIX_BUILD_PATH": str(tmp_path / "build"), "MIX_HOME": str(tmp_path / "home")}
     ran = subprocess.run(

@@ -1,4 +1,4 @@
-"""The page of a talk: every step, every claim with what was measured, no reference to any other file."""
+"""Tests of exporting a talk as a self-contained HTML file."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def _html() -> str:
     return render_page(report, shots, seed=1, notes=True)
 
 
-def test_a_frame_becomes_text_that_stands_where_it_stood() -> None:
+def test_svg_text_keeps_its_cell_positions() -> None:
     frame = Frame(20, 3)
     frame.text(2, 1, "a <b> & c", "suspect", bold=True)
     frame.text(14, 1, "far", "", bg="selected.bg")
@@ -53,7 +53,7 @@ def test_a_frame_becomes_text_that_stands_where_it_stood() -> None:
     assert len(rects) == 2, "the ground, and behind the second text"
 
 
-def test_every_step_has_its_picture_and_every_claim_its_measure(html: str) -> None:
+def test_export_has_every_step_and_every_measured_claim(html: str) -> None:
     report, shots = told()
     assert html.count('<section class="step"') == len(shots) >= 6
     assert len({shot.place for shot in shots}) == 4
@@ -86,7 +86,7 @@ overlay mesh
 
 
 @pytest.mark.wording
-def test_a_film_is_on_the_page_in_moments_and_ends_as_it_ended() -> None:
+def test_animation_is_exported_as_frames_including_the_last() -> None:
     camera, deck = ShotCollector(120, 36), read(FILMS)
     report = asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None, on_step=camera))
     assert "are being played" in camera.shots()[0].frames[0], "no film has been made yet"
@@ -102,7 +102,7 @@ def test_a_film_is_on_the_page_in_moments_and_ends_as_it_ended() -> None:
     assert html.count('<figure class="film">') == 2
 
 
-def test_the_clock_in_the_foot_goes_on_from_step_to_step() -> None:
+def test_footer_clock_advances_across_steps() -> None:
     _, shots = told()
     clocks = [re.findall(r">([0-9]+):([0-9]{2})</text>", shot.frames[-1]) for shot in shots]
     seconds = [int(found[-1][0]) * 60 + int(found[-1][1]) for found in clocks]
@@ -111,19 +111,19 @@ def test_the_clock_in_the_foot_goes_on_from_step_to_step() -> None:
     assert seconds[-1] > 0
 
 
-def test_notes_are_left_away_unless_asked_for() -> None:
+def test_notes_are_omitted_by_default() -> None:
     report, shots = told()
     assert "Say nothing." not in render_page(report, shots, seed=1)
 
 
-def test_nothing_is_asked_of_anybody(html: str) -> None:
+def test_export_has_no_external_references(html: str) -> None:
     without = html.replace('xmlns="http://www.w3.org/2000/svg"', "")
     assert not re.search(r"https?://|src=|url\(|@import|<link", without)
 
 
 @pytest.mark.slow
 @NEEDS_CHROMIUM
-async def test_a_browser_turns_its_pages_with_keys(html: str, tmp_path: Path) -> None:
+async def test_keyboard_navigates_the_export_in_a_browser(html: str, tmp_path: Path) -> None:
     _, shots = told()
     file = tmp_path / "talk.html"
     file.write_text(html, encoding="utf-8")
@@ -148,7 +148,7 @@ async def test_a_browser_turns_its_pages_with_keys(html: str, tmp_path: Path) ->
 
 @pytest.mark.slow
 @NEEDS_CHROMIUM
-async def test_a_browser_plays_a_film_while_it_is_on_and_prints_its_end(tmp_path: Path) -> None:
+async def test_browser_plays_an_animation_and_prints_its_last_frame(tmp_path: Path) -> None:
     camera = ShotCollector(120, 36)
     report = await check(read(FILMS), SimulatedBackend(1), lambda _slide: None, on_step=camera)
     camera.film = broadcast_traces(1, 60)

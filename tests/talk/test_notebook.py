@@ -1,4 +1,4 @@
-"""The talk as a notebook: its words are text, and its Elixir runs on one machine, with nothing but Elixir."""
+"""Tests of exporting a talk as a Livebook notebook that needs only Elixir."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ ENDS_WITHIN_S = 10
 
 @cache
 def road() -> str:
-    """The talk that ships, which nobody has measured here."""
+    """Return the notebook of the bundled talk, without measurements."""
     path = ROOT / "talk" / "slides" / "road.md"
     deck = open_deck(str(path), measures=MEASURES, pairs=frozenset(PAIRS))
     slides = tuple(SlideReport(slide, (), (), 0) for slide in deck.slides)
     return render_notebook(DeckReport(deck, slides, "simulated nodes"), seed=1)
 
 
-def test_words_are_text_and_claims_have_what_was_measured() -> None:
+def test_notebook_has_the_text_and_the_measured_claims() -> None:
     deck = read(GOOD.replace("A short road", "A <short> *road* | x"))
     report = asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None))
     text = render_notebook(report, seed=1, notes=True)
@@ -44,7 +44,7 @@ def test_words_are_text_and_claims_have_what_was_measured() -> None:
     assert all(slide.notes in text for slide in deck.slides)
 
 
-def test_what_a_slide_shows_is_text_and_what_it_is_cut_from_a_cell() -> None:
+def test_excerpt_is_text_and_its_example_is_a_runnable_cell() -> None:
     setup, *sections = road().split("\n## ")
     assert setup.count("  defmodule Quiz") > 10
     heir = next(section for section in sections if "def handle_call({:table" in section)
@@ -55,13 +55,13 @@ def test_what_a_slide_shows_is_text_and_what_it_is_cut_from_a_cell() -> None:
     assert any(section.startswith("Elixir experiments") for section in sections)
 
 
-def test_python_on_a_slide_is_text_too() -> None:
+def test_python_code_is_not_executable() -> None:
     before = road().split("\n\n```python\n")[:-1]
     assert before
     assert all(part.endswith(FORCE_MARKDOWN) for part in before), "Livebook would run it"
 
 
-def test_a_bar_within_a_table_does_not_part_its_cell() -> None:
+def test_pipe_character_in_a_table_cell_is_escaped() -> None:
     deck = read(GOOD.replace("the end", "| a |\n|---|\n| b \\| c |"))
     slides = tuple(SlideReport(slide, (), (), 0) for slide in deck.slides)
     text = render_notebook(DeckReport(deck, slides, "simulated nodes"), seed=1)
@@ -91,7 +91,7 @@ def test_every_cell_runs(tmp_path: Path) -> None:
 
 
 def has_ended(pid: str) -> bool:
-    """Whether a process is gone soon, or only waits for its parent to know."""
+    """Return whether a process soon exits or becomes a zombie."""
     until = monotonic() + ENDS_WITHIN_S
     while monotonic() < until:
         told = subprocess.run(

@@ -1,4 +1,4 @@
-"""A rehearsal, and the same talk told from its recording: the same slides, the same claims, no cluster."""
+"""Tests of recording a rehearsal and replaying the talk from it without a cluster."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def _made(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, DeckReport]:
     return path, asyncio.run(rehearse(read(TWO), path))
 
 
-async def test_the_same_deck_from_its_recording_holds_the_same_claims(
+async def test_replay_holds_the_same_claims(
     made: tuple[Path, DeckReport],
 ) -> None:
     path, told = made
@@ -100,7 +100,7 @@ async def test_the_same_deck_from_its_recording_holds_the_same_claims(
             assert judgement.measured.value == first.value, judgement.text
 
 
-def test_a_rehearsal_tells_of_each_slide_when_it_was_on_and_what_was_done(
+def test_rehearsal_records_the_time_and_actions_of_each_slide(
     made: tuple[Path, DeckReport],
 ) -> None:
     path, told = made
@@ -123,7 +123,7 @@ def test_a_rehearsal_tells_of_each_slide_when_it_was_on_and_what_was_done(
     assert found[4].later > 0, "both worlds began at the same moment"
 
 
-async def test_time_stands_in_front_of_an_act_until_a_cue_asks_for_it(
+async def test_replay_pauses_before_an_action_until_a_cue_requests_it(
     made: tuple[Path, DeckReport],
 ) -> None:
     deck = read(TWO)
@@ -149,9 +149,9 @@ async def test_time_stands_in_front_of_an_act_until_a_cue_asks_for_it(
     await backend.stop()
 
 
-async def test_at_the_walls_pace_it_goes_on_by_itself(made: tuple[Path, DeckReport]) -> None:
+async def test_replay_advances_with_the_wall_clock(made: tuple[Path, DeckReport]) -> None:
     deck = read(TWO)
-    clock = iter(range(0, 10**15, 10**8))  # a tenth of a second passes with every look
+    clock = iter(range(0, 10**15, 10**8))  # Each clock read advances by 0.1 s.
     whole = Recording(made[0])
     backend = RecordedBackend(whole, deck, {}, clock_ns=lambda: next(clock))
     backend.seek(3)
@@ -163,14 +163,14 @@ async def test_at_the_walls_pace_it_goes_on_by_itself(made: tuple[Path, DeckRepo
     await backend.stop()
 
 
-async def test_an_act_plays_on_to_its_end_and_no_further(made: tuple[Path, DeckReport]) -> None:
-    """What it brought about came later, and is counted from the end of its cue."""
-    clock = iter(range(0, 10**15, 2 * 10**8))  # a fifth of a second passes with every look
+async def test_action_replays_exactly_to_its_end(made: tuple[Path, DeckReport]) -> None:
+    """The action's effects occur later, and are counted from the end of its cue."""
+    clock = iter(range(0, 10**15, 2 * 10**8))  # Each clock read advances by 0.2 s.
     whole = Recording(made[0])
     backend = RecordedBackend(whole, read(TWO), {}, clock_ns=lambda: next(clock))
     backend.seek(2)
     (act,) = getattr(backend, "_pending_actions")  # noqa: B009
-    act.done_t = act.t + 1_000  # as long as a real kill takes
+    act.done_t = act.t + 1_000  # The duration of a real kill.
     await backend.perform(Act("kill", ("n3",)), print)
     assert backend.now == act.done_t
     await backend.stop()
@@ -191,12 +191,12 @@ sleep 1s
 """
 
 
-async def test_who_falls_asleep_later_than_at_the_rehearsal_still_comes_to_the_next_act(
+async def test_sleep_that_starts_later_than_rehearsed_still_reaches_the_next_action(
     tmp_path: Path,
 ) -> None:
     deck, path = read(ASLEEP), tmp_path / "asleep.rec"
     assert (await rehearse(deck, path)).code == 0
-    clock = iter(range(0, 10**15, 2 * 10**8))  # with every look a fifth of a second passes
+    clock = iter(range(0, 10**15, 2 * 10**8))  # Each clock read advances by 0.2 s.
     backend = RecordedBackend(Recording(path), deck, {}, clock_ns=lambda: next(clock))
     told = Performance(deck, backend)
     told.go(0)
@@ -211,7 +211,7 @@ async def test_who_falls_asleep_later_than_at_the_rehearsal_still_comes_to_the_n
     await told.stop()
 
 
-async def test_an_edited_deck_finds_its_slides_by_their_titles(
+async def test_edited_deck_matches_slides_by_title(
     made: tuple[Path, DeckReport],
 ) -> None:
     swapped = read(TWO.replace("Words alone\n===", "Other words\n===", 1))
@@ -226,7 +226,7 @@ async def test_an_edited_deck_finds_its_slides_by_their_titles(
     assert all(j.state == "held" for j in report.claims)
 
 
-async def test_a_slide_that_was_added_since_does_not_fail_the_check(
+async def test_slide_added_after_the_rehearsal_does_not_fail_the_check(
     made: tuple[Path, DeckReport],
 ) -> None:
     added = """\
@@ -251,7 +251,7 @@ somebody notices: suspicions >= 1 within 5s of die
     assert [slide.slide.number for slide in report.slides] == [1, 2, 3, 4, 5, 6]
 
 
-async def test_of_several_visits_the_one_in_which_most_was_done_is_shown(tmp_path: Path) -> None:
+async def test_visit_with_the_most_actions_is_replayed(tmp_path: Path) -> None:
     path, deck = tmp_path / "twice.rec", read(GOOD)
     backend = SimulatedBackend(1)
     with Rehearsal(path, deck, backend.now) as rehearsal:
@@ -264,7 +264,7 @@ async def test_of_several_visits_the_one_in_which_most_was_done_is_shown(tmp_pat
     await recorded.stop()
 
 
-async def test_a_rehearsal_that_was_cut_off_is_shown_as_far_as_it_goes(
+async def test_truncated_rehearsal_is_replayed_up_to_its_end(
     made: tuple[Path, DeckReport], tmp_path: Path
 ) -> None:
     path = tmp_path / "cut.rec"
@@ -288,7 +288,7 @@ async def test_a_rehearsal_that_was_cut_off_is_shown_as_far_as_it_goes(
     ],
 )
 @pytest.mark.wording
-def test_a_file_that_is_none_is_refused_with_one_sentence(
+def test_invalid_recording_is_rejected_with_one_line(
     tmp_path: Path, data: bytes, sentence: str
 ) -> None:
     path = tmp_path / "x.rec"
@@ -298,7 +298,7 @@ def test_a_file_that_is_none_is_refused_with_one_sentence(
     assert "\n" not in str(caught.value)
 
 
-def test_what_is_missing_beside_it_or_damaged_is_said(
+def test_missing_or_corrupt_files_are_reported(
     made: tuple[Path, DeckReport], tmp_path: Path
 ) -> None:
     deck = read(TWO)
@@ -312,7 +312,7 @@ def test_what_is_missing_beside_it_or_damaged_is_said(
         open_recording(path, deck)
 
 
-def test_a_recording_of_a_cluster_is_no_rehearsal(
+def test_cluster_recording_is_rejected_as_a_rehearsal(
     made: tuple[Path, DeckReport], tmp_path: Path
 ) -> None:
     from tui.recording.writer import Recorder
@@ -343,7 +343,7 @@ async def test_a_full_disk_ends_the_recording_and_not_the_talk(
     assert not experiment_results_path(rehearsal.path).exists()
 
 
-def test_how_long_slides_and_claims_took_is_told(tmp_path: Path) -> None:
+def test_rehearsal_reports_slide_and_claim_durations(tmp_path: Path) -> None:
     seconds = iter(range(1_000))
     deck = read(GOOD)
 
@@ -361,7 +361,7 @@ def test_how_long_slides_and_claims_took_is_told(tmp_path: Path) -> None:
     assert 0.1 < timing.claims["n3 is missed"] < 20
 
 
-def test_records_of_pairs_stand_beside_the_file(made: tuple[Path, DeckReport]) -> None:
+def test_pair_results_are_stored_beside_the_recording(made: tuple[Path, DeckReport]) -> None:
     assert set(msgspec.json.decode(experiment_results_path(made[0]).read_bytes())) == {"one-token"}
     with Recording(made[0]) as recording:
         assert max(len(note.label) for note in recording.marks if note.kind == KIND) < 200

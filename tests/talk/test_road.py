@@ -1,6 +1,6 @@
-"""The bundled deck: what it must have, that it fits, and that every claim of it holds.
+"""Tests of the bundled deck's structure, duration and claims.
 
-The check plays the whole talk on simulated nodes, as `./demo.sh talk --check` does.
+The check runs the whole talk on simulated nodes, as `./demo.sh talk --check` does.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ PLAN_MAX_S = 45 * 60
 
 
 def road() -> Deck:
-    """It, read as the stage reads it."""
+    """Parse the bundled deck as the stage does."""
     return open_deck(str(BUNDLED_DECK), measures=MEASURES, pairs=frozenset(PAIRS))
 
 
-def test_it_has_the_seven_parts_of_the_talk_of_2018() -> None:
+def test_deck_has_the_seven_parts_of_the_2018_talk() -> None:
     assert road().parts == (
         "Basis of the talk",
         "The starting line",
@@ -44,14 +44,14 @@ def test_it_has_the_seven_parts_of_the_talk_of_2018() -> None:
     assert [slide.stage for slide in road().slides if slide.part] == [1, 2, 3, 4, 5, 6, 7]
 
 
-def test_it_fits_three_quarters_of_an_hour_by_its_own_plan() -> None:
+def test_planned_duration_fits_45_minutes() -> None:
     deck = road()
     walk = [slide for slide in deck.slides if is_in_main_sequence(slide)]
     assert all(slide.seconds for slide in walk)
     assert sum(slide.seconds for slide in walk) <= PLAN_MAX_S == deck.seconds
 
 
-def test_every_slide_says_what_to_say() -> None:
+def test_every_slide_has_notes() -> None:
     assert [s.title for s in road().slides if s.number > 1 and not s.notes] == []
 
 
@@ -66,12 +66,12 @@ def test_every_pair_is_played_somewhere() -> None:
     assert set(claimed_experiments(road())) == set(PAIRS)
 
 
-def test_the_lint_has_nothing_to_say_but_that_a_recording_would_be_good() -> None:
+def test_deck_has_no_lint_warnings_except_for_the_fallback() -> None:
     said = [str(c) for c in lint_warnings(road()) if c.kind != "fallback"]
     assert said == []
 
 
-def test_no_line_of_the_slides_names_a_file_that_is_not_there() -> None:
+def test_every_slide_file_is_included_in_the_deck() -> None:
     parts = sorted(path.name for path in Path(BUNDLED_DECK).parent.glob("*.md"))
     included = {Path(slide.path).name for slide in road().slides}
     assert set(parts) == included

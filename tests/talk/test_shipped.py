@@ -1,4 +1,4 @@
-"""The rehearsal that ships with the project tells the whole talk where no cluster can run."""
+"""Tests that the bundled rehearsal can replay the whole talk without a cluster."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from talk.stage.recorded import open_recording
 
 SLIDES = Path(__file__).resolve().parents[2] / "talk" / "slides"
 ADDED_MAX = 10
-"""Slides that may be newer than the recording; with more of them it is no way out any longer."""
+"""Maximum number of slides that can be missing from the recording."""
 
 
-async def test_every_claim_holds_in_the_recording_that_ships() -> None:
+async def test_every_claim_holds_in_the_bundled_recording() -> None:
     deck = open_deck(str(SLIDES / "road.md"), measures=MEASURES, pairs=frozenset(PAIRS))
     assert deck.fallback == "road.rec"
     recorded = open_recording(SLIDES / deck.fallback, deck, real=False)

@@ -1,4 +1,4 @@
-"""The usual times of slides: kept beside the deck, medians of the newest, damage said in a sentence."""
+"""Tests of the slide timings that are stored beside a deck."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ def deck(folder: Path) -> Deck:
     return Deck("a talk", SLIDES, path=str(folder / "talk.md"))
 
 
-def test_a_deck_that_was_never_told_has_no_pace(tmp_path: Path) -> None:
+def test_unrehearsed_deck_has_no_timings(tmp_path: Path) -> None:
     assert load_timings(deck(tmp_path)) == UNKNOWN
     assert UNKNOWN.median_seconds("One") is None
     assert UNKNOWN.claim_seconds("a claim") == ()
 
 
-def test_what_is_kept_is_known_again_and_the_median_counts(tmp_path: Path) -> None:
+def test_saved_timings_are_loaded_and_give_medians(tmp_path: Path) -> None:
     for seconds in (10.0, 90.0, 20.0):
         path = save_timing(deck(tmp_path), TalkTiming({"One": seconds}, {"a claim": seconds / 10}))
     assert path == tmp_path / "talk.pace.json"
@@ -43,7 +43,7 @@ def test_what_is_kept_is_known_again_and_the_median_counts(tmp_path: Path) -> No
     assert [file.name for file in tmp_path.iterdir()] == ["talk.pace.json"]
 
 
-def test_only_the_newest_are_kept(tmp_path: Path) -> None:
+def test_only_the_newest_timings_are_kept(tmp_path: Path) -> None:
     for number in range(TIMINGS_MAX + 5):
         save_timing(deck(tmp_path), TalkTiming({"One": float(number)}))
     timings = load_timings(deck(tmp_path)).timings
@@ -51,14 +51,14 @@ def test_only_the_newest_are_kept(tmp_path: Path) -> None:
     assert timings[-1].slides == {"One": TIMINGS_MAX + 4.0}
 
 
-def test_two_slides_of_one_title_are_told_apart() -> None:
+def test_slides_with_the_same_title_get_distinct_names() -> None:
     assert slide_names(SLIDES) == ["One", "Two", "One (2)", "(no title)"]
 
 
 @pytest.mark.parametrize(
     "text", ["", "{", "[]", '{"tellings": 3}', '{"tellings": [{"slides": []}]}']
 )
-def test_a_damaged_file_is_named_and_not_written_over(tmp_path: Path, text: str) -> None:
+def test_corrupt_file_is_reported_and_not_overwritten(tmp_path: Path, text: str) -> None:
     path = timings_path(deck(tmp_path))
     path.write_text(text)
     with pytest.raises(TimingError, match=r"talk\.pace\.json"):
@@ -68,7 +68,7 @@ def test_a_damaged_file_is_named_and_not_written_over(tmp_path: Path, text: str)
     assert path.read_text() == text
 
 
-def test_a_folder_that_takes_no_file_is_said(tmp_path: Path) -> None:
+def test_unwritable_directory_is_reported(tmp_path: Path) -> None:
     gone = replace(deck(tmp_path), path=str(tmp_path / "gone" / "talk.md"))
     with pytest.raises(TimingError, match=r"gone.*No such file"):
         save_timing(gone, TalkTiming())

@@ -1,4 +1,4 @@
-"""A pipeline over three real nodes under five times what it can do, in three ways, as facts tell it."""
+"""Tests of a pipeline on three real nodes at five times its capacity, in each overload mode."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def spec(way: Way) -> bytes:
 
 
 class Flooded:
-    """One pipeline as it is seen: folded from what its three nodes report."""
+    """The state of one pipeline, folded from the facts of its three nodes."""
 
     def __init__(self, on: Stage, way: Way) -> None:
         self.on = on
@@ -52,7 +52,7 @@ class Flooded:
         return flow.stages if flow is not None else {}
 
     def over(self) -> bool:
-        """All that arrived has been refused or has come out, and this is said by all three."""
+        """Return whether all three nodes report every item as rejected or completed."""
         rows = [stage.row for stage in self.stages().values()]
         if len(rows) < 3 or any(row.queue or row.waiting for row in rows):
             return False
@@ -72,7 +72,7 @@ class Flooded:
 
 @asynccontextmanager
 async def flooded(way: Way) -> AsyncGenerator[Flooded]:
-    """Such a pipeline on three nodes, when its flood is over and everything has come out."""
+    """Overload a pipeline on three nodes, and yield it after it has drained."""
     on = Stage(3)
     try:
         await on.start()
@@ -92,20 +92,20 @@ async def flooded(way: Way) -> AsyncGenerator[Flooded]:
         await on.close()
 
 
-async def test_without_a_bound_the_queue_grows_for_as_long_as_the_flood_lasts() -> None:
+async def test_unbounded_queue_grows_throughout_the_overload() -> None:
     async with flooded("unbounded") as flood:
-        # 4 s of a thousand a second, of which 200 can be done; a loaded machine may do less.
+        # For 4 s, 1,000 items arrive per second, and at most 200 per second are processed.
         assert max(flood.lengths(1)) > 2_500
         assert flood.stages()[2].row.left == LASTING_US * RATE // SECOND
 
 
-async def test_a_stage_that_sheds_stays_within_its_bound_and_refuses_the_rest() -> None:
+async def test_shedding_stage_stays_within_its_bound_and_rejects_the_rest() -> None:
     async with flooded("shed") as flood:
         assert BOUND // 2 < max(flood.lengths(1)) <= BOUND
         assert flood.stages()[1].row.refused > 2_000
 
 
-async def test_stages_that_ask_hold_what_they_asked_for_and_the_source_waits() -> None:
+async def test_demand_bounds_every_queue_and_makes_the_source_wait() -> None:
     async with flooded("demand") as flood:
         for index in range(3):
             assert max(flood.lengths(index)) <= BOUND

@@ -1,7 +1,8 @@
-"""Quiz rooms under load: hosts ask, players answer, at whatever node serves, and keep the score.
+"""A quiz room workload in which hosts ask questions and players answer through any node.
 
-A player that gets no answer asks again, for an answer to a question is counted once; so each answer
-ends acknowledged, refused, or unknown. `lost` says which acknowledged ones the rooms have forgotten.
+A player retries when it gets no response, because answers are idempotent. Each answer is
+acknowledged, rejected or unknown. `lost` reports the acknowledged answers that the rooms don't
+have.
 """
 
 from __future__ import annotations
@@ -19,11 +20,11 @@ from cluster.messages import Refusal, RoomRequest, RoomResponse
 PLAYERS = 8
 POINTS = 10
 OPENING = 64
-"""Rooms opened at once."""
+"""Number of rooms that are opened concurrently."""
 
 
 class Room:
-    """What its players know of one room."""
+    """The players' record of one room."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -34,7 +35,7 @@ class Room:
 
 
 class Players:
-    """All clients of some rooms."""
+    """The clients of a set of rooms."""
 
     def __init__(
         self, doors: Callable[[], tuple[NodeAddresses, ...]], cluster: str, seed: int
@@ -47,7 +48,7 @@ class Players:
         self.answered = self.failed = 0
         self.latencies: list[float] = []
         self.why: dict[str, int] = {}
-        """Of the calls that failed."""
+        """Errors of the failed calls."""
         self._playing: list[asyncio.Task[None]] = []
         self._stop = False
         self.news = asyncio.Event()
@@ -62,7 +63,7 @@ class Players:
         return client
 
     async def say(self, room: Room, message: dict[str, Any], tries: int = 4) -> Any:
-        """One call, at other nodes if need be; the reply, or the last `Refusal`."""
+        """Make one call with failover, and return the reply or the last `Refusal`."""
         body = json.dumps(message).encode()
         return await self._call(room, RoomRequest(room.name, "call", body, again=True), tries)
 
@@ -79,7 +80,7 @@ class Players:
         return answer
 
     async def open(self, count: int) -> float:
-        """Open so many rooms; returns the seconds it took."""
+        """Open the rooms, and return the elapsed seconds."""
         gate = asyncio.Semaphore(OPENING)
         loop = asyncio.get_running_loop()
         began = loop.time()
@@ -94,14 +95,14 @@ class Players:
         return loop.time() - began
 
     def play(self, actors: int) -> None:
-        """Let so many clients play until `stop`."""
+        """Run the clients until `stop` is called."""
         self._stop = False
         loop = asyncio.get_running_loop()
         shares = [self.rooms[i::actors] for i in range(actors)]
         self._playing = [loop.create_task(self._actor(share)) for share in shares if share]
 
     async def stop(self) -> None:
-        """End the play; what is under way is waited for."""
+        """Stop the clients, and wait for the calls in flight."""
         self._stop = True
         await asyncio.gather(*self._playing)
         self._playing = []
@@ -138,7 +139,7 @@ class Players:
                 await asyncio.sleep(0)
 
     async def lost(self) -> list[str]:
-        """Which acknowledged answers are not there, and which are there too often."""
+        """Return the acknowledged answers that are missing or counted more than once."""
         gate = asyncio.Semaphore(OPENING)
         wrong: list[str] = []
 
@@ -157,7 +158,7 @@ class Players:
         return sorted(wrong)
 
     async def serving_after(self, rooms: list[Room]) -> list[float]:
-        """Ask each of these at once; the seconds until each has answered."""
+        """Call the rooms concurrently, and return the seconds until each responded."""
         loop = asyncio.get_running_loop()
         began = loop.time()
 
@@ -169,6 +170,6 @@ class Players:
         return list(await asyncio.gather(*map(one, rooms)))
 
     async def close(self) -> None:
-        """Hang up."""
+        """Close all connections."""
         for client in self._clients.values():
             await client.close()

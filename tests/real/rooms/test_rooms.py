@@ -1,4 +1,4 @@
-"""Rooms on real processes: killed and drained under load, with every acknowledged answer kept."""
+"""Tests that rooms keep acknowledged answers when real nodes are killed or drained under load."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real"
 
 @asynccontextmanager
 async def show(rooms: int) -> AsyncGenerator[tuple[Stage, Players]]:
-    """Five nodes with rooms in which eight clients play."""
+    """Start five nodes with rooms and eight clients."""
     async with stage(5, answers_per_s=20) as on:
         players = Players(on.lab.addresses, on.lab.cluster, seed=7)
         await players.open(rooms)
@@ -30,7 +30,7 @@ async def show(rooms: int) -> AsyncGenerator[tuple[Stage, Players]]:
 
 
 async def more(players: Players, answers: int) -> None:
-    """Wait until so many more answers are acknowledged."""
+    """Wait until `answers` more answers are acknowledged."""
     wanted = players.answered + answers
     async with asyncio.timeout(60):
         while players.answered < wanted:
@@ -38,7 +38,7 @@ async def more(players: Players, answers: int) -> None:
             await players.news.wait()
 
 
-async def test_the_rooms_of_a_killed_node_serve_again_with_every_answer() -> None:
+async def test_rooms_of_a_killed_node_recover_with_every_answer() -> None:
     async with show(40) as (on, players):
         await more(players, 60)
         await asyncio.gather(*(players.say(room, {"scores": {}}) for room in players.rooms))
@@ -55,7 +55,7 @@ async def test_the_rooms_of_a_killed_node_serve_again_with_every_answer() -> Non
         assert await players.lost() == []
 
 
-async def test_a_rolling_restart_loses_no_answer_and_hardly_a_call() -> None:
+async def test_rolling_restart_loses_no_answer_and_fails_few_calls() -> None:
     async with show(40) as (on, players):
         await more(players, 40)
         for name in on.lab.nodes.names():

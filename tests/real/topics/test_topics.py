@@ -1,4 +1,4 @@
-"""Three hundred subscribers on five real nodes: what one message costs, by node and by subscriber."""
+"""Tests of the cost of one message to 300 subscribers on five real nodes."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ WITHIN_S = 30.0
 
 
 class Hall:
-    """Everybody who listens, and what the nodes say of themselves."""
+    """All subscribers, and the traffic that the nodes report."""
 
     def __init__(self) -> None:
         self.frames: list[tuple[NodeId, dict[str, object]]] = []
@@ -37,7 +37,7 @@ class Hall:
         self.subscribers: dict[NodeId, int] = {}
 
     def forget(self) -> None:
-        """Count from now on."""
+        """Reset the counts."""
         self.frames.clear()
         self.ways.clear()
         self.sent.clear()
@@ -100,7 +100,7 @@ async def hall(lab: Lab) -> AsyncGenerator[Hall]:
             await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def test_one_message_for_300_listeners_is_4_on_the_wire_and_240_the_naive_way() -> None:
+async def test_broadcast_to_300_subscribers_takes_4_messages_instead_of_240() -> None:
     lab = Lab(LabOptions(nodes=NODES), LabFacts(lambda _fact: None))
     try:
         await lab.start()

@@ -1,4 +1,4 @@
-"""Parts of source files, named by how they begin."""
+"""Tests of extracting source excerpts by their first line."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def of(name: str, begins: str) -> list[str]:
     return list(extract_block((QUIZ / name).read_text(), begins))
 
 
-def test_a_clause_ends_with_its_end() -> None:
+def test_elixir_clause_extends_to_its_end_keyword() -> None:
     assert of("room.ex", "def handle_call({:answer") == [
         "def handle_call({:answer, player, choice}, _, answers) do",
         "  {:reply, :got_it, Map.put(answers, player, choice)}",
@@ -51,7 +51,7 @@ def test_a_clause_ends_with_its_end() -> None:
     ]
 
 
-def test_a_call_within_a_function_ends_with_its_bracket() -> None:
+def test_call_extends_to_its_closing_bracket() -> None:
     lines = of("box.ex", "DynamicSupervisor.start_child")
     assert (lines[0], lines[-1]) == ("DynamicSupervisor.start_child(Quiz.Rooms, %{", "})")
 
@@ -63,7 +63,7 @@ def test_a_short_function_ends_with_its_last_indented_line() -> None:
     ]
 
 
-def test_blocks_of_other_languages() -> None:
+def test_python_and_c_blocks_are_extracted() -> None:
     assert extract_block(PYTHON, "@property")[::7] == ("@property", "        pass")
     assert extract_block(PYTHON, "def answers")[-1] == "        pass"
     assert extract_block(PYTHON, "class Room")[-1] == "        pass"
@@ -71,12 +71,12 @@ def test_blocks_of_other_languages() -> None:
     assert extract_block(C, "int two") == ("int two(void) { return 2; }",)
 
 
-def test_blanks_and_tabs_do_not_matter() -> None:
+def test_prefix_match_ignores_spaces_and_tabs() -> None:
     assert extract_block("\tif x:\n\t\ty()\n\tz()\n", "if  x:") == ("if x:", "    y()")
 
 
 @pytest.mark.wording
-def test_a_part_that_is_gone_is_named_with_what_there_is() -> None:
+def test_missing_or_ambiguous_excerpt_error_lists_candidates() -> None:
     with pytest.raises(CutError, match="has no line that begins with “def one_off”; did you mean"):
         of("names.ex", "def one_off")
     with pytest.raises(
@@ -85,11 +85,11 @@ def test_a_part_that_is_gone_is_named_with_what_there_is() -> None:
         of("safe_room.ex", "def handle_call")
 
 
-def test_lines_by_number() -> None:
+def test_lines_are_extracted_by_number() -> None:
     assert extract_lines(C, 3, 5) == ("if (x) {", "    y();", "}")
     with pytest.raises(CutError, match=r"\b10\b.*\b99\b"):
         extract_lines(C, 9, 99)
 
 
-def test_several_parts_stand_apart() -> None:
+def test_excerpts_are_separated_by_a_blank_line() -> None:
     assert join_excerpts([("a", "b"), ("c",)]) == ("a", "b", "", "c")

@@ -1,4 +1,4 @@
-"""`file` blocks: what is on the slide is what stands in the file."""
+"""Tests of `file` blocks, which show excerpts of source files on a slide."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def code(body: str) -> Block:
     return block
 
 
-def test_one_part_and_several() -> None:
+def test_file_block_shows_one_or_several_excerpts() -> None:
     one = code("path: lib/room.ex\ncut: def answer(room")
     assert (one.kind, one.file, shown(one)[0]) == (
         "code",
@@ -42,7 +42,7 @@ def test_one_part_and_several() -> None:
     assert both.language == "elixir"
 
 
-def test_as_presenterm_has_it() -> None:
+def test_presenterm_line_range_syntax_is_accepted() -> None:
     block = code("path: lib/room.ex\nlanguage: elixir\nstart_line: 2\nend_line: 3")
     assert shown(block) == ["def answer(room, player) do", "  {:got_it, room, player}"]
 
@@ -57,13 +57,13 @@ def test_as_presenterm_has_it() -> None:
     ],
 )
 @pytest.mark.wording
-def test_a_part_that_is_gone_is_a_mistake(said: str, line: int, why: str) -> None:
+def test_missing_excerpt_is_an_error(said: str, line: int, why: str) -> None:
     found = mistake(fenced("file", f"path: lib/room.ex\n{said}"), **{"lib/room.ex": ROOM})
     assert found.line == line
     assert why in found.sentence
 
 
-def test_the_path_begins_beside_the_deck(tmp_path: Path) -> None:
+def test_path_is_relative_to_the_deck(tmp_path: Path) -> None:
     (tmp_path / "slides").mkdir()
     (tmp_path / "room.ex").write_text(ROOM)
     deck = tmp_path / "slides" / "deck.md"
@@ -76,6 +76,6 @@ def test_the_path_begins_beside_the_deck(tmp_path: Path) -> None:
     assert len(find_deck_errors(str(deck))) == 1
 
 
-def test_code_in_a_block_that_names_no_file_stays_code() -> None:
+def test_file_block_without_a_path_is_plain_code() -> None:
     (block,) = read(fenced("file", "room.ex")).slides[0].blocks
     assert shown(block) == ["room.ex"]

@@ -1,4 +1,4 @@
-"""The linter complains of a poor slide, on its line, and of no good one."""
+"""Tests that the deck linter warns about flawed slides, with line numbers, and accepts good ones."""
 
 from __future__ import annotations
 
@@ -44,16 +44,16 @@ def complaints(body: str, head: str = HEAD, of_slide: str = OF_SLIDE) -> list[Co
 
 
 def kinds(body: str, head: str = HEAD, of_slide: str = OF_SLIDE) -> set[str]:
-    """The kinds of them, of a slide with a title."""
+    """Return the kinds of the warnings for a slide with a title."""
     titled = body if "===" in body else f"T\n===\n\n{body}"
     return {complaint.kind for complaint in complaints(titled, head, of_slide)}
 
 
-def test_nothing_is_said_against_a_good_slide() -> None:
+def test_good_slide_has_no_warnings() -> None:
     assert complaints(GOOD) == []
 
 
-def test_more_than_eighteen_words_beside_a_picture_are_too_many() -> None:
+def test_more_than_18_words_beside_a_picture_get_a_warning() -> None:
     eighteen = " ".join(["word"] * 18)
     live = fenced("live", "matrix")
     assert kinds(f"{eighteen}\n\n{live}") == set()
@@ -61,12 +61,12 @@ def test_more_than_eighteen_words_beside_a_picture_are_too_many() -> None:
     assert kinds(f"{eighteen} more\n") == set()
 
 
-def test_words_beside_a_whole_picture_have_no_room() -> None:
+def test_words_beside_a_full_slide_picture_get_a_warning() -> None:
     assert "words" in kinds("some\n\n" + fenced("live", "home"))
     assert kinds("T\n===\n\n" + fenced("live", "home")) == set()
 
 
-def test_a_wait_without_a_recording_has_no_way_out() -> None:
+def test_wait_without_a_fallback_recording_gets_a_warning() -> None:
     bare = HEAD.replace("  fallback: x.rec\n", "")
     assert kinds(GOOD) == set()
     assert kinds(GOOD, bare) == {"fallback"}
@@ -76,12 +76,12 @@ def test_a_wait_without_a_recording_has_no_way_out() -> None:
     assert " 2; " in complaint.sentence
 
 
-def test_two_cues_do_not_begin_with_one_slide() -> None:
+def test_second_cue_that_starts_on_enter_is_unreachable() -> None:
     assert kinds(fenced("cue", "hold") + fenced("cue", "on enter\nhold")) == {"unreachable"}
     assert kinds(fenced("cue", "hold") + fenced("cue", "on key\nhold")) == set()
 
 
-def test_a_cue_that_waits_for_a_node_which_nothing_befalls_never_begins() -> None:
+def test_cue_that_waits_for_an_unaffected_node_is_unreachable() -> None:
     waits = fenced("cue", "at suspecting n4 >= 1\nhold")
     assert kinds(waits) == {"unreachable"}
     assert kinds(waits + fenced("cue", "on key\npause n4")) == set()
@@ -89,12 +89,12 @@ def test_a_cue_that_waits_for_a_node_which_nothing_befalls_never_begins() -> Non
     assert kinds(fenced("cue", "at suspecting n4 = 0\nhold")) == set()
 
 
-def test_a_caption_stays_until_something_happens() -> None:
+def test_immediately_replaced_caption_is_unreachable() -> None:
     assert kinds(fenced("cue", 'say "a"\nsay "b"')) == {"unreachable"}
     assert kinds(fenced("cue", 'say "a"\nhold\nsay "b"')) == set()
 
 
-def test_slides_are_planned_and_their_plans_fit_the_talk() -> None:
+def test_slide_plans_must_exist_and_fit_the_duration() -> None:
     assert kinds("x", of_slide="<!-- speaker_note: a -->\n") == {"plan"}
     assert kinds("x", HEAD.replace("  duration: 3min\n", "")) == {"plan"}
     assert kinds("x", HEAD.replace("  intro: 20s\n", "")) == {"plan"}
@@ -102,14 +102,14 @@ def test_slides_are_planned_and_their_plans_fit_the_talk() -> None:
     assert kinds("x", HEAD.replace("3min", "80s")) == set()
 
 
-def test_questions_and_the_appendix_take_no_time_of_the_plan_but_need_their_cluster() -> None:
+def test_question_slides_need_a_cluster_but_no_plan() -> None:
     asked = "<!--\ntalk:\n  question: 5\n-->\n<!-- speaker_note: a -->\n"
     assert kinds(fenced("cue", "start nodes=5\non key\nkill n4"), of_slide=asked) == set()
     assert kinds(fenced("cue", "on key\nkill n4"), of_slide=asked) == {"alone"}
 
 
 @pytest.mark.wording
-def test_notes_that_take_longer_to_say_than_planned_are_named() -> None:
+def test_notes_longer_than_their_plan_are_reported() -> None:
     def said(count: int) -> str:
         note = f"<!-- speaker_note: {'word ' * count}(Space. Wait.) More words. -->\n"
         return speaking_time_summary(
@@ -120,7 +120,7 @@ def test_notes_that_take_longer_to_say_than_planned_are_named() -> None:
     assert said(173).endswith("longer than planned: slide 2 (75 s of 60)")
 
 
-def test_readers_of_notes_press_no_keys() -> None:
+def test_stage_directions_are_stripped_from_notes() -> None:
     notes = (
         "Watch (all of you). (Space: a kill.) It's\ngone.\n\n(Type a digit,\nthen Space.)\n\nNow?"
     )
@@ -128,7 +128,7 @@ def test_readers_of_notes_press_no_keys() -> None:
     assert strip_stage_directions("(Space.)") == ""
 
 
-def test_a_claim_is_decided_by_something_on_its_slide() -> None:
+def test_claim_that_no_cue_decides_gets_a_warning() -> None:
     assert kinds(fenced("claim", "agree: views = 1 within 3s")) == {"undecided"}
     assert kinds(fenced("claim", "agree: views = 1 at end")) == {"undecided"}
     assert kinds(fenced("claim", "agree: views = 1 always")) == set()
@@ -140,7 +140,7 @@ def test_a_claim_is_decided_by_something_on_its_slide() -> None:
     assert kinds(play + fenced("claim", "pair write-one")) == set()
 
 
-def test_a_slide_without_a_note_or_without_anything_is_complained_of() -> None:
+def test_missing_note_and_empty_slide_get_warnings() -> None:
     assert kinds("x", of_slide="<!--\ntalk:\n  plan: 60s\n-->\n") == {"note"}
     assert {complaint.kind for complaint in complaints("")} == {"empty"}
     assert kinds("x\n\n<!-- pause -->\n") == {"empty"}
@@ -150,13 +150,13 @@ def test_a_slide_without_a_note_or_without_anything_is_complained_of() -> None:
     ("written", "meant"),
     [("life", "live"), ("cues", "cue"), ("claims", "claim"), ("elixr", "elixir"), ("elixir", "")],
 )
-def test_a_mistyped_block_is_no_code_without_a_word(written: str, meant: str) -> None:
+def test_misspelled_block_language_gets_a_suggestion(written: str, meant: str) -> None:
     found = complaints(GOOD + fenced(written, "nodes"))
     suggestions = [c.sentence.split()[-1] for c in found if c.kind == "language"]
     assert suggestions == ([f"{meant}?"] if meant else [])
 
 
-def test_complaints_name_the_file_they_are_about() -> None:
+def test_warnings_name_their_source_file() -> None:
     text = HEAD + "a\n<!-- end_slide -->\n<!-- include: more.md -->\n<!-- end_slide -->\nb\n"
     found = lint(read(text, more="\nc\n"))
     notes = [(said.path, said.line) for said in found if said.kind == "note"]
@@ -175,13 +175,13 @@ def test_complaints_name_the_file_they_are_about() -> None:
         ("x\n<!-- end_slide -->\ny", []),
     ],
 )
-def test_what_presenterm_would_refuse_is_complained_of(text: str, lines: list[int]) -> None:
+def test_syntax_that_presenterm_rejects_gets_a_warning(text: str, lines: list[int]) -> None:
     read(text)
     assert [complaint.line for complaint in presenterm_warnings(text, "deck.md")] == lines
 
 
 @pytest.mark.wording
-def test_complaints_have_this_wording() -> None:
+def test_warnings_have_this_wording() -> None:
     bare = HEAD.replace("  fallback: x.rec\n", "")
     text = " ".join(c.sentence for c in complaints(GOOD + fenced("life", "nodes"), bare))
     assert "unknown language “life”; did you mean live?" in text

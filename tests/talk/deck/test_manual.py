@@ -1,4 +1,4 @@
-"""The guide's examples are decks, and the lists hold all there is."""
+"""Tests that the guide's examples are valid decks and that the keyword reference is complete."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ EXAMPLES = re.findall(
 
 
 @pytest.mark.parametrize("text", EXAMPLES)
-def test_every_example_of_the_guide_is_a_deck_that_presenterm_opens(text: str) -> None:
+def test_guide_examples_are_valid_presenterm_decks(text: str) -> None:
     deck = read_deck(text, GUIDE, measures=MEASURES, pairs=frozenset(PAIRS), load=read_deck_text)
     assert deck.slides
     assert presenterm_warnings(text, "guide.md") == []
 
 
-def test_nothing_is_poor_about_the_guides_whole_deck() -> None:
+def test_complete_guide_example_has_no_warnings() -> None:
     deck = read_deck(EXAMPLES[0], "guide.md", measures=MEASURES, pairs=frozenset(PAIRS))
     assert lint(deck) == []
     assert overflowing(deck) == []
@@ -38,7 +38,7 @@ def test_nothing_is_poor_about_the_guides_whole_deck() -> None:
 
 
 @pytest.mark.wording
-def test_the_lists_hold_every_word_and_every_word_is_one_that_is_known() -> None:
+def test_keyword_reference_lists_exactly_the_known_keywords() -> None:
     listed = "\n".join(keyword_reference(MEASURES, {name: pair.do for name, pair in PAIRS.items()}))
     names = (*VERBS, *LIVES, *MEASURES, *PAIRS, *CONTROL_STEPS, *COMMANDS, *TALK_SETTINGS)
     assert [name for name in names if name not in listed] == []

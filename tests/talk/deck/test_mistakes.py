@@ -1,4 +1,4 @@
-"""Every mistake is found on its own line, and the sentence says what to write instead."""
+"""Tests that each deck error is reported with its line number and a suggested fix."""
 
 from __future__ import annotations
 
@@ -176,13 +176,13 @@ CLAIMS = [
 
 @pytest.mark.parametrize(("text", "line", "said"), COMMENTS + MARKDOWN)
 @pytest.mark.wording
-def test_a_mistake_in_the_markdown_is_said_with_its_line(text: str, line: int, said: str) -> None:
+def test_markdown_error_is_reported_with_its_line(text: str, line: int, said: str) -> None:
     found(mistake(text), line, said)
 
 
 @pytest.mark.parametrize(("body", "line", "said"), CUES)
 @pytest.mark.wording
-def test_a_mistake_in_a_cue_is_said_with_its_line(body: str, line: int, said: str) -> None:
+def test_cue_error_is_reported_with_its_line(body: str, line: int, said: str) -> None:
     need = fenced("cue", "start nodes=5 rooms=12") + "\n---\n\n"
     before = need.count("\n")
     found(mistake(need + fenced("cue", body)), before + line, said)
@@ -190,28 +190,28 @@ def test_a_mistake_in_a_cue_is_said_with_its_line(body: str, line: int, said: st
 
 @pytest.mark.parametrize(("body", "line", "said"), LIVE)
 @pytest.mark.wording
-def test_a_mistake_in_a_picture_is_said_with_its_line(body: str, line: int, said: str) -> None:
+def test_picture_error_is_reported_with_its_line(body: str, line: int, said: str) -> None:
     found(mistake(fenced("live", body)), line, said)
 
 
 @pytest.mark.parametrize(("body", "line", "said"), CLAIMS)
 @pytest.mark.wording
-def test_a_mistake_in_a_claim_is_said_with_its_line(body: str, line: int, said: str) -> None:
+def test_claim_error_is_reported_with_its_line(body: str, line: int, said: str) -> None:
     cue = fenced("cue", CUE)
     found(mistake(cue + fenced("claim", body)), cue.count("\n") + line, said)
 
 
 @pytest.mark.wording
-def test_two_cues_of_one_slide_have_two_names() -> None:
+def test_duplicate_cue_name_is_rejected() -> None:
     found(mistake(fenced("cue", CUE) + fenced("cue", "on key as die\nhold")), 7, "two cues")
 
 
 @pytest.mark.wording
-def test_what_a_slide_needs_is_said_once_and_first() -> None:
+def test_start_must_be_the_first_line_of_a_slide() -> None:
     found(mistake(fenced("cue", CUE) + fenced("cue", "start nodes=3")), 8, "must be the first line")
 
 
-def test_every_mistake_of_the_tables_is_found_on_its_line() -> None:
+def test_every_tabulated_error_has_the_right_line() -> None:
     need = fenced("cue", "start nodes=5 rooms=12") + "\n---\n\n"
     cue = fenced("cue", CUE)
     cases = [
@@ -224,7 +224,7 @@ def test_every_mistake_of_the_tables_is_found_on_its_line() -> None:
         assert mistake(prefix + text).line == prefix.count("\n") + line, text
 
 
-def test_an_error_reads_as_path_line_and_sentence() -> None:
+def test_error_is_formatted_as_path_line_and_message() -> None:
     assert str(mistake("x\n<!-- bogus -->")).startswith("deck.md:2: ")
 
 
@@ -232,7 +232,7 @@ def found(error: DeckError, line: int, said: str) -> None:
     assert (error.line, said in error.sentence) == (line, True), str(error)
 
 
-# --- any text --------------------------------------------------------------------------------------
+# --- Arbitrary input -------------------------------------------------------------------------------
 
 PIECES = st.sampled_from(
     [
@@ -252,7 +252,7 @@ PIECES = st.sampled_from(
 
 
 @given(st.lists(PIECES | st.text(max_size=30), max_size=14).map("\n".join))
-def test_no_text_raises_anything_but_a_deck_error(text: str) -> None:
+def test_arbitrary_text_raises_only_deck_errors(text: str) -> None:
     error = tried(text)
     if error is not None:
         assert 1 <= error.line <= text.count("\n") + text.count("\r") + 1
@@ -260,14 +260,14 @@ def test_no_text_raises_anything_but_a_deck_error(text: str) -> None:
 
 
 @pytest.mark.slow
-def test_deep_nesting_is_a_mistake_or_a_deck_but_never_a_crash() -> None:
+def test_deep_nesting_does_not_crash_the_parser() -> None:
     for text in ("<!--\ntalk: " + "[" * 5000 + "\n-->", "> " * 3000 + "x", "- " * 3000 + "x"):
         error = tried(text)
         assert error is None or error.line
 
 
 def tried(text: str) -> DeckError | None:
-    """What is wrong with a text; None: it is a deck."""
+    """Return the error in a text, or None if the text is a valid deck."""
     try:
         deck = read(text)
     except DeckError as error:
@@ -340,7 +340,7 @@ EVERY = [
 ]
 
 
-def test_every_mistake_is_said_and_none_that_only_follows_from_another(tmp_path: Path) -> None:
+def test_all_errors_are_reported_without_follow_on_errors(tmp_path: Path) -> None:
     (tmp_path / "many.md").write_text(MANY)
     (tmp_path / "more.md").write_text(MORE)
     found = find_deck_errors(str(tmp_path / "many.md"), measures=MEASURES, pairs=frozenset())
@@ -349,7 +349,7 @@ def test_every_mistake_is_said_and_none_that_only_follows_from_another(tmp_path:
 
 
 @pytest.mark.wording
-def test_several_mistakes_have_this_wording(tmp_path: Path) -> None:
+def test_multiple_errors_have_this_wording(tmp_path: Path) -> None:
     (tmp_path / "many.md").write_text(MANY)
     (tmp_path / "more.md").write_text(MORE)
     found = find_deck_errors(str(tmp_path / "many.md"), measures=MEASURES, pairs=frozenset())
@@ -357,20 +357,20 @@ def test_several_mistakes_have_this_wording(tmp_path: Path) -> None:
         assert words in error.sentence
 
 
-def test_too_many_slides_are_one_mistake(tmp_path: Path) -> None:
+def test_too_many_slides_give_one_error(tmp_path: Path) -> None:
     slides = "\n<!-- end_slide -->\n\n".join(f"Slide {n}\n===" for n in range(SLIDES_MAX + 20))
     (tmp_path / "many.md").write_text(slides)
     (error,) = find_deck_errors(str(tmp_path / "many.md"))
     assert str(SLIDES_MAX) in error.sentence
 
 
-def test_a_mark_at_the_beginning_of_a_file_is_no_part_of_it(tmp_path: Path) -> None:
+def test_byte_order_mark_is_ignored(tmp_path: Path) -> None:
     (tmp_path / "marked.md").write_text("---\ntitle: It\n---\n\nOne\n===\n", encoding="utf-8-sig")
     assert open_deck(str(tmp_path / "marked.md")).title == "It"
 
 
 @pytest.mark.parametrize("kind", ["binary", "zero", "pipe", "directory", "nothing"])
-def test_what_is_no_deck_is_one_sentence_and_never_waited_for(kind: str, tmp_path: Path) -> None:
+def test_non_text_file_is_rejected_without_blocking(kind: str, tmp_path: Path) -> None:
     path = tmp_path / "deck.md"
     match kind:
         case "binary":
@@ -389,7 +389,7 @@ def test_what_is_no_deck_is_one_sentence_and_never_waited_for(kind: str, tmp_pat
 
 
 @given(st.lists(st.sampled_from(sorted(set(MANY.splitlines()))), max_size=25))
-def test_all_mistakes_begin_with_the_first_and_there_are_none_where_there_is_no_first(
+def test_error_list_is_consistent_with_the_first_error(
     tmp_path_factory: pytest.TempPathFactory, lines: list[str]
 ) -> None:
     path = tmp_path_factory.getbasetemp() / "shuffled.md"

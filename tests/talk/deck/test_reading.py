@@ -1,4 +1,4 @@
-"""Decks are read as they were written: slides, steps, columns, live parts, notes, settings."""
+"""Tests of deck parsing: slides, steps, columns, live blocks, notes and settings."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ Second
 """
 
 
-def test_a_whole_slide_is_read_as_it_is_written() -> None:
+def test_complete_slide_is_parsed() -> None:
     deck = read(WHOLE)
     assert (deck.title, deck.sub_title, deck.author) == ("The road", "to no master", "two speakers")
     assert (deck.seconds, deck.fallback, deck.path) == (2700.0, "rehearsal.rec", "deck.md")
@@ -110,7 +110,7 @@ def test_a_whole_slide_is_read_as_it_is_written() -> None:
     assert slide.notes == "Nobody is in charge.\n\nWait for n7."
 
 
-def test_the_steps_of_a_cue_are_read_in_their_order() -> None:
+def test_cue_steps_are_parsed_in_order() -> None:
     first, second = read(WHOLE).slides[1].cues
     assert first.trigger == Trigger()
     assert (first.alias, second.alias) == ("die", "over")
@@ -131,7 +131,7 @@ def test_the_steps_of_a_cue_are_read_in_their_order() -> None:
     )
 
 
-def test_claims_are_read_with_their_bounds_in_the_measures_unit() -> None:
+def test_claim_bounds_are_converted_to_the_unit_of_the_measure() -> None:
     claims = read(WHOLE).slides[1].claims
     assert claims[0] == DeckClaim(
         "every answer counts",
@@ -148,7 +148,7 @@ def test_claims_are_read_with_their_bounds_in_the_measures_unit() -> None:
 
 
 @pytest.mark.parametrize("name", sorted(VERBS))
-def test_every_verb_can_be_written(name: str) -> None:
+def test_every_verb_is_parsed(name: str) -> None:
     verb = VERBS[name]
     samples = {
         "NODE": ("n1", "n2"),
@@ -171,7 +171,7 @@ def test_every_verb_can_be_written(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(LIVES))
-def test_every_picture_can_be_written(name: str) -> None:
+def test_every_picture_kind_is_parsed(name: str) -> None:
     kind = LIVES[name]
     subjects = {"NAME": "two-masters", "[WAVE]": "calm", "[PICTURE]": "rooms", "[audit]": "audit"}
     subject = subjects.get(kind.takes, "")
@@ -192,14 +192,14 @@ def test_every_picture_can_be_written(name: str) -> None:
         ("at views = 1", Trigger("at", predicate=Predicate("views", (), "=", 1.0, "views = 1"))),
     ],
 )
-def test_a_cue_begins_in_one_of_four_ways(written: str, meant: Trigger) -> None:
+def test_all_four_cue_triggers_are_parsed(written: str, meant: Trigger) -> None:
     for alias in ("", "later"):
         line = f"{written} as {alias}" if alias else written
         (cue,) = read(fenced("cue", f"{line}\nhold")).slides[0].cues
         assert (cue.trigger, cue.alias) == (meant, alias)
 
 
-def test_start_with_a_node_is_a_step_and_start_alone_is_a_need() -> None:
+def test_start_is_a_step_with_a_node_and_a_requirement_without_one() -> None:
     (slide,) = read(fenced("cue", "start\nstart n4")).slides
     assert slide.need == Need(line=2)
     assert slide.cues[0].steps == (Act("start", ("n4",), 3),)
@@ -207,7 +207,7 @@ def test_start_with_a_node_is_a_step_and_start_alone_is_a_need() -> None:
     assert (slide.need, slide.cues) == (Need(nodes=9, line=2), ())
 
 
-def test_items_of_an_incremental_list_come_one_by_one_and_what_follows_after_them() -> None:
+def test_incremental_list_items_get_consecutive_steps() -> None:
     (slide,) = read("<!-- incremental_lists: true -->\nx\n\n1. a\n   - b\n2. c\n\ny\n").slides
     assert [(block.kind, block.step, block.depth, block.number) for block in slide.blocks] == [
         ("text", 0, 0, 0),
@@ -219,7 +219,7 @@ def test_items_of_an_incremental_list_come_one_by_one_and_what_follows_after_the
     assert slide.steps == 4
 
 
-def test_columns_hold_what_stands_in_them() -> None:
+def test_blocks_are_assigned_to_their_columns() -> None:
     text = (
         "above\n<!-- column_layout: [3, 2] -->\n<!-- column: 0 -->\nleft\n"
         "<!-- column: 1 -->\nright\n<!-- reset_layout -->\nbelow\n"
@@ -229,13 +229,13 @@ def test_columns_hold_what_stands_in_them() -> None:
     assert slide.columns == (3, 2)
 
 
-def test_slides_end_at_either_mark_and_an_empty_end_is_none() -> None:
+def test_both_slide_separators_work_and_a_trailing_one_adds_no_slide() -> None:
     deck = read("a\n<!-- end_slide -->\nb\n\n---\n\nc\n<!-- end_slide -->\n\n")
     assert [slide.number for slide in deck.slides] == [1, 2, 3]
     assert [slide.line for slide in deck.slides] == [1, 3, 7]
 
 
-def test_tables_quotations_and_code_keep_what_they_say() -> None:
+def test_tables_quotes_and_code_keep_their_content() -> None:
     text = "| a | *b* |\n|---|---|\n| 1 | 2 |\n\n> said\n\n```python\nx = 1\n```\n# small\n"
     (slide,) = read(text).slides
     table, quote, code, heading = slide.blocks
@@ -245,7 +245,7 @@ def test_tables_quotations_and_code_keep_what_they_say() -> None:
     assert (heading.kind, slide.title) == ("heading", "")
 
 
-def test_titles_stand_over_either_line_and_a_second_is_the_subtitle() -> None:
+def test_setext_headings_become_title_and_subtitle() -> None:
     (slide,) = read("One\n===\nand two\n---\nwords\n").slides
     assert (slide.title, slide.subtitle) == ("One", "and two")
 
@@ -259,13 +259,13 @@ def test_flags_and_settings_of_a_slide_are_kept() -> None:
     assert slide.notes == "one\ntwo"
 
 
-def test_remarks_and_looks_of_presenterm_are_read_past() -> None:
+def test_comments_and_presenterm_styling_are_ignored() -> None:
     text = "<!-- font_size: 2 -->\n<!-- vim: sw=2 -->\n<!--\na remark:\nof two lines\n-->\nx\n"
     (slide,) = read(text).slides
     assert len(slide.blocks) == 1
 
 
-def test_bad_news_may_be_predicted_and_the_picture_taken_away() -> None:
+def test_predicted_claims_and_hide_are_parsed() -> None:
     deck = read(
         fenced("live", "matrix")
         + fenced("cue", "start\non key\nkill n1\nhide")
@@ -281,13 +281,13 @@ def test_bad_news_may_be_predicted_and_the_picture_taken_away() -> None:
     assert slide.alternates_code
 
 
-def test_what_is_included_stands_where_it_is_included() -> None:
+def test_included_file_is_inserted_in_place() -> None:
     deck = read("a\n<!-- include: more.md -->\nb\n", more="c\n<!-- end_slide -->\nd\n")
     said = [[block.lines[0][0][0] for block in slide.blocks] for slide in deck.slides]
     assert said == [["a", "c"], ["d", "b"]]
 
 
-def test_a_mistake_in_what_is_included_names_that_file() -> None:
+def test_error_in_an_included_file_names_that_file() -> None:
     error = mistake("a\n<!-- include: more.md -->\n", more="c\n\n<!-- bogus -->\n")
     assert (error.path, error.line) == ("more.md", 3)
     assert "“deck.md”" in mistake("<!-- include: deck.md -->", deck="x").sentence
@@ -295,14 +295,14 @@ def test_a_mistake_in_what_is_included_names_that_file() -> None:
     assert (both.path, both.line) == ("b.md", 1)
 
 
-def test_nodes_that_were_added_may_be_named_afterwards() -> None:
+def test_added_node_can_be_referenced_later() -> None:
     more = fenced("cue", "on key\nkill n6")
     assert "n6" in mistake(fenced("cue", CUE) + "\n---\n\n" + more).sentence
     deck = read(fenced("cue", CUE + "add") + "\n---\n\n" + more)
     assert len(deck.slides) == 2
 
 
-def test_a_deck_is_opened_from_the_disk_or_says_why_not(tmp_path: pytest.TempPathFactory) -> None:
+def test_open_deck_reports_missing_and_undecodable_files(tmp_path: pytest.TempPathFactory) -> None:
     folder = str(tmp_path)
     with open(f"{folder}/a.md", "w", encoding="utf-8") as file:
         file.write("<!-- include: b.md -->\n")

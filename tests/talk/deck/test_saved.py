@@ -1,4 +1,4 @@
-"""Decks as people save them read like the clean one."""
+"""Tests that decks parse identically across encodings, line endings and Unicode spaces."""
 
 from __future__ import annotations
 
@@ -49,26 +49,26 @@ def opened(folder: Path, data: bytes) -> Deck:
     "encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252"]
 )
 @pytest.mark.parametrize("ends", ["\n", "\r\n", "\r"])
-def test_however_it_was_saved(tmp_path: Path, encoding: str, ends: str) -> None:
+def test_encoding_and_line_endings_do_not_affect_the_deck(
+    tmp_path: Path, encoding: str, ends: str
+) -> None:
     clean = opened(tmp_path, CLEAN.encode())
     assert opened(tmp_path, CLEAN.replace("\n", ends).encode(encoding)) == clean
 
 
 @pytest.mark.parametrize("blank", ["\xa0", "\u202f", " \u200b", "\ufeff "])
-def test_blanks_that_were_copied_along_are_blanks(tmp_path: Path, blank: str) -> None:
+def test_unicode_spaces_are_treated_as_spaces(tmp_path: Path, blank: str) -> None:
     clean = opened(tmp_path, CLEAN.encode())
     assert opened(tmp_path, CLEAN.replace(" ", blank).encode()) == clean
 
 
-def test_words_can_still_be_held_together(tmp_path: Path) -> None:
+def test_nbsp_entity_is_preserved(tmp_path: Path) -> None:
     (block,) = opened(tmp_path, b"10&nbsp;ms\n").slides[0].blocks
     assert block.lines == ((("10\xa0ms", ""),),)
 
 
 @pytest.mark.parametrize("encoding", ["cp1251", "shift-jis", "gb18030"])
-def test_a_code_page_that_cannot_be_told_is_refused_and_not_guessed(
-    tmp_path: Path, encoding: str
-) -> None:
+def test_ambiguous_encoding_is_rejected(tmp_path: Path, encoding: str) -> None:
     said = {"cp1251": "Узел умер", "shift-jis": "ノードが死ぬ", "gb18030": "节点已死亡"}[encoding]
     with pytest.raises(DeckError, match="UTF-8"):
         opened(tmp_path, f"{said}\n".encode(encoding))

@@ -1,4 +1,4 @@
-"""A small deck, and pieces that tests put into it."""
+"""A small deck and helpers that build deck text for tests."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from talk.deck.parser import read_deck
 
 @dataclass(frozen=True)
 class Measure:
-    """As much of a measure as a reader knows."""
+    """The part of a measure that the deck parser uses."""
 
     args: tuple[str, ...] = ()
     unit: str = ""
@@ -38,7 +38,7 @@ wait suspecting n4 >= 1 within 3s
 
 
 def read(text: str, **files: str) -> Deck:
-    """A deck; `files`: what it can include, `more` for `more.md`."""
+    """Parse a deck. `files` has the includable files, for example `more` for `more.md`."""
 
     def load(path: str) -> str:
         name = path.removesuffix(".md")
@@ -50,12 +50,12 @@ def read(text: str, **files: str) -> Deck:
 
 
 def mistake(text: str, **files: str) -> DeckError:
-    """What is wrong with it."""
+    """Return the error that parsing the text raises."""
     with pytest.raises(DeckError) as caught:
         read(text, **files)
     return caught.value
 
 
 def fenced(language: str, body: str) -> str:
-    """A fenced block; its first line inside is the second of the text."""
+    """Return a fenced block, whose body starts on line 2."""
     return f"```{language}\n{body.rstrip()}\n```\n"

@@ -1,4 +1,4 @@
-"""Source text in colours: nothing is added or lost, and every colour can be read."""
+"""Tests that syntax highlighting preserves the text and has enough contrast."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def lines_of(path: Path) -> tuple[str, ...]:
 
 
 @pytest.mark.parametrize("language", ["elixir", "python", "no such language"])
-def test_the_text_stays_as_it_is(language: str) -> None:
+def test_highlighting_preserves_the_text(language: str) -> None:
     for path in FILES.get(language, FILES["elixir"]):
         lines = lines_of(path)
         assert (
@@ -33,7 +33,7 @@ def test_the_text_stays_as_it_is(language: str) -> None:
         )
 
 
-def test_what_differs_has_another_role() -> None:
+def test_different_tokens_get_different_roles() -> None:
     (parts,) = highlighted(("def of(room), do: :got_it",), "elixir")
     roles = dict(parts)
     assert len({roles["def"], roles["room"], roles[":got_it"]}) == 3
@@ -44,7 +44,7 @@ def test_what_differs_has_another_role() -> None:
 
 @pytest.mark.parametrize("depth", FIXED)
 @pytest.mark.parametrize("palette", COLOURED)
-def test_every_word_of_source_can_be_read(palette: Palette, depth: ColourDepth) -> None:
+def test_every_syntax_colour_has_enough_contrast(palette: Palette, depth: ColourDepth) -> None:
     theme = Theme(depth, palette)
     seen = {
         role

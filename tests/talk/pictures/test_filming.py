@@ -1,4 +1,4 @@
-"""A film comes whole from the process beside the stage, and leaves none when it is not wanted."""
+"""Tests of the worker process that computes animations."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ WITHIN_S = 60.0
 
 
 @pytest.mark.real
-async def test_a_film_that_is_no_longer_wanted_leaves_no_process(
+async def test_cancelled_animation_leaves_no_process(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     started: list[WorkerProcess[int, object]] = []
@@ -38,5 +38,5 @@ async def test_a_film_that_is_no_longer_wanted_leaves_no_process(
 
 @pytest.mark.slow
 @pytest.mark.real
-async def test_a_film_comes_whole() -> None:
+async def test_worker_returns_the_complete_animation() -> None:
     assert len(await simulate_pipelines(1)) == 3

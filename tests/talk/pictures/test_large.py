@@ -1,4 +1,4 @@
-"""Pictures for a hall: what is wrong is bright, what stops is seen to stop, every room has its tile."""
+"""Tests of the large pictures for an audience: the matrix, nodes, room tiles and failure stages."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ BRIGHT = ("suspect", "dead", "bad")
 
 
 def on(frame: Frame, ground: str) -> str:
-    """All that is written on this ground, row by row."""
+    """Return the text on this background, row by row."""
     rows = (
         "".join(c if ink_at(i).bg == ground else " " for c, i in zip(chars, inks, strict=True))
         for chars, inks in zip(frame.chars, frame.inks, strict=True)
@@ -57,7 +57,7 @@ def tiles(scene: Scene, width: int = 114, height: int = 18) -> Frame:
 
 
 @pytest.mark.parametrize(("width", "height"), [(62, 32), (74, 9), (50, 6)])
-def test_a_column_of_the_matrix_turns_when_its_node_dies(width: int, height: int) -> None:
+def test_matrix_column_changes_when_its_node_dies(width: int, height: int) -> None:
     calm, fallen_ = beliefs(KILLED - SECOND, width, height), beliefs(DEAD, width, height)
     assert on(calm, "track").count("●") == 20, "five nodes, each of four others"
     assert not [ground for ground in BRIGHT if on(calm, ground)]
@@ -66,7 +66,7 @@ def test_a_column_of_the_matrix_turns_when_its_node_dies(width: int, height: int
     assert "○" in "".join(fallen_.lines()), "the row of n4 says nothing any more"
 
 
-def test_a_cut_cable_is_seen_as_long_as_both_ends_believe_in_each_other() -> None:
+def test_cut_link_is_shown_while_both_ends_consider_each_other_alive() -> None:
     def cut(teller: Teller) -> None:
         teller.say(LAB, START + 3 * SECOND, FaultInjected("cut", NodeId("n1"), (NodeId("n3"),)))
 
@@ -76,7 +76,7 @@ def test_a_cut_cable_is_seen_as_long_as_both_ends_believe_in_each_other() -> Non
     assert any("cut cable" in row for row in frame.lines())
 
 
-def test_who_answers_a_suspicion_is_bright_for_a_moment_and_has_no_number_afterwards() -> None:
+def test_refutation_is_highlighted_briefly_and_leaves_no_number() -> None:
     answered = KILLED + 2_400 * MS
     woken, later = (scene_at(at, paused_story) for at in (answered, answered + 7 * SECOND))
     frames = [paint_beliefs(scene, 62, 32) for scene in (woken, later)]
@@ -87,14 +87,14 @@ def test_who_answers_a_suspicion_is_bright_for_a_moment_and_has_no_number_afterw
     assert not any(figure in on(frames[1], "track") for figure in "123456789")
 
 
-def test_a_moment_of_many_reads_does_not_flatten_what_players_got() -> None:
+def test_spike_does_not_flatten_the_chart_scale() -> None:
     usual = [10.0] * 30
     assert chart_maximum([usual, usual]) == 10.0
     assert chart_maximum([[*usual, 900.0], [None, 0.0]]) == 20.0
     assert chart_maximum([[None], []]) == 1.0
 
 
-def test_a_node_that_died_is_dark_and_the_word_for_it_is_large() -> None:
+def test_dead_node_is_dimmed_and_has_a_large_label() -> None:
     nodes = paint_nodes(scene_at(STARTED - SECOND), 62, 32)
     rooms = tiles(rooms_at(EMPTYING + 9 * SECOND, fallen))
     for frame, said in ((nodes, "dead"), (rooms, "gone")):
@@ -105,13 +105,13 @@ def test_a_node_that_died_is_dark_and_the_word_for_it_is_large() -> None:
         assert any(word[0].rstrip() in row for row in frame.lines())
 
 
-def test_where_squares_would_be_too_small_there_are_none() -> None:
+def test_matrix_is_omitted_if_its_cells_would_be_too_small() -> None:
     assert paint_beliefs(scene_at(DEAD), 62, 5) is None
     assert paint_beliefs(scene_at(DEAD), 22, 32) is None
 
 
 @pytest.mark.wording
-def test_the_curve_of_a_node_that_fell_ends_in_dashes_and_it_has_no_rate() -> None:
+def test_dead_node_has_a_dashed_curve_and_no_rate() -> None:
     for width, height in ((62, 32), (74, 11), (74, 7)):
         frame = paint_nodes(scene_at(STARTED - SECOND), width, height)
         rows = frame.lines()
@@ -133,7 +133,7 @@ def test_every_room_has_one_tile_in_the_colour_of_its_node(width: int, height: i
 
 
 @pytest.mark.wording
-def test_a_room_that_has_just_come_is_white_for_a_moment() -> None:
+def test_newly_opened_room_is_highlighted_briefly() -> None:
     assert not on(tiles(rooms_at(CALM, fallen)), "title")
     assert on(tiles(rooms_at(EMPTYING, fallen)), "title")
     assert "█ has just opened here" in tiles(rooms_at(EMPTYING, fallen)).lines()[-1]
@@ -141,7 +141,7 @@ def test_a_room_that_has_just_come_is_white_for_a_moment() -> None:
 
 
 @pytest.mark.wording
-def test_what_runs_twice_has_two_tiles_with_a_sign_and_a_word() -> None:
+def test_duplicate_room_has_two_marked_tiles_and_a_legend() -> None:
     frame = tiles(rooms_at(TWINS, twins))
     doubled = on(frame, "bad").split()
     assert len(doubled) == 2 * len({*doubled}) > 0
@@ -156,7 +156,7 @@ def failure(at: int, width: int = 114, height: int = 21) -> list[str]:
 
 
 def steps(rows: list[str], *names: str) -> list[int]:
-    """The first row of each, whose names are drawn in large letters."""
+    """Return the first row of each stage, whose name is drawn in large letters."""
     drawn = [[row.rstrip() for row in render_line(name, 60) or []] for name in names]
     return [
         next(y for y in range(len(rows)) if all(map(str.startswith, rows[y : y + 3], name)))
@@ -165,7 +165,7 @@ def steps(rows: list[str], *names: str) -> list[int]:
 
 
 @pytest.mark.wording
-def test_a_failure_is_a_staircase_and_each_step_says_how_long_it_took() -> None:
+def test_failure_stages_form_a_staircase_with_durations() -> None:
     rows = failure(STARTED - SECOND)
     assert rows[0].startswith("n4 killed")
     at = steps(rows, "Silent", "Suspect", "Dead")
@@ -178,7 +178,7 @@ def test_a_failure_is_a_staircase_and_each_step_says_how_long_it_took() -> None:
 
 
 @pytest.mark.wording
-def test_before_anything_fails_its_first_steps_wait_where_they_will_be() -> None:
+def test_stages_keep_their_positions_before_a_failure() -> None:
     calm, fallen_ = failure(KILLED - SECOND), failure(DEAD + SECOND)
     assert calm[0] == "nobody has failed"
     names = ("Silent", "Suspect", "Dead", "Hints")
@@ -187,24 +187,24 @@ def test_before_anything_fails_its_first_steps_wait_where_they_will_be() -> None
 
 
 @pytest.mark.wording
-def test_a_hall_sees_as_many_steps_as_it_can_read() -> None:
+def test_short_picture_omits_stages_to_stay_readable() -> None:
     rows = failure(RECOVERED, 114, 17)
     assert len(steps(rows, "Silent", "Suspect", "Dead", "Hints", "Converged")) == 5
     assert "Re-replicate" not in "".join(rows)
 
 
-def test_a_whole_recovery_has_all_its_steps_or_is_left_to_the_dashboard() -> None:
+def test_recovery_is_drawn_completely_or_not_at_all() -> None:
     assert sum("█" in row for row in failure(RECOVERED, 74, 12)) >= 7
     assert paint_failure(scene_at(RECOVERED), 74, 6) is None
 
 
-def test_a_thousand_rooms_have_no_tiles_here() -> None:
+def test_tiles_are_omitted_for_a_thousand_rooms() -> None:
     assert paint_tiles(rooms_at(CALM, thousand), 114, 18) is None
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("glyphs", ["braille", "block", "ascii"])
-def test_no_size_and_no_set_of_characters_breaks_them(glyphs: str) -> None:
+def test_pictures_render_at_any_size_and_glyph_set(glyphs: str) -> None:
     scenes = [scene_at(KILLED), scene_at(DEAD), rooms_at(EMPTYING, fallen), rooms_at(TWINS, twins)]
     for scene in scenes:
         for width in (40, 44, 62, 74, 114, 200):

@@ -1,4 +1,4 @@
-"""Large letters: what fits is drawn whole, what does not stays ordinary text."""
+"""Tests of large letters and of the fallback to ordinary text."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ TITLE = "The Road to a Masterless Multi-node Distributed System"
 
 
 @pytest.mark.parametrize(("width", "height"), [(114, 27), (74, 16), (46, 60)])
-def test_a_title_keeps_within_its_room(width: int, height: int) -> None:
+def test_title_stays_within_its_area(width: int, height: int) -> None:
     rows = large(TITLE, width, height)
     assert rows is not None
     assert len(rows) <= height
     assert max(map(len, rows)) <= width
 
 
-def test_a_letter_is_what_it_looks_like() -> None:
+def test_letters_have_the_expected_shapes() -> None:
     assert large("Hi", 12, 4) == ["█ █ █", "█▀█ █", "▀ ▀ ▀"]
 
 
-def test_accents_stand_above_their_letters_however_they_were_typed() -> None:
+def test_composed_and_combining_accents_render_alike() -> None:
     plain, marked, typed = (
         render_line("charge", 40),
         render_line("chärge", 40),
@@ -37,28 +37,28 @@ def test_accents_stand_above_their_letters_however_they_were_typed() -> None:
     assert large("Über Größe", 60, 6) is not None
 
 
-def test_letters_are_larger_where_there_is_room_for_that() -> None:
+def test_letters_are_scaled_up_if_they_fit() -> None:
     rows = large("Hi", 12, 10)
     assert rows is not None
     assert rows[0] == "██  ██  ██"
     assert rows[2] == "██████  ██"
 
 
-def test_lines_are_as_even_as_their_number_allows() -> None:
+def test_wrapped_lines_are_balanced() -> None:
     rows = large("one two six ten", 34, 9)
     assert rows is not None
     assert rows.count("") == 1
     assert abs(len(rows[0]) - len(rows[-1])) < 6
 
 
-def test_what_has_no_room_or_no_letter_is_left_to_ordinary_text() -> None:
+def test_oversized_or_unsupported_text_returns_none() -> None:
     assert large(TITLE, 30, 60) is None
     assert large(TITLE, 114, 4) is None
     assert large("μ-services", 114, 30) is None
     assert large("", 114, 30) is None
 
 
-def test_a_sentence_is_written_in_three_rows_or_left_to_ordinary_text() -> None:
+def test_line_is_three_rows_high_or_none() -> None:
     rows = render_line("The process came back. Your answer didn’t.", 114)
     assert rows is not None
     assert len(rows) == ROWS
@@ -67,7 +67,7 @@ def test_a_sentence_is_written_in_three_rows_or_left_to_ordinary_text() -> None:
     assert render_line("μ-services", 114) is None
 
 
-def test_every_sign_of_source_has_two_columns() -> None:
+def test_every_code_character_is_distinct_and_two_columns_wide() -> None:
     signs = printable[:95]
     rows = render_code(signs)
     assert rows is not None

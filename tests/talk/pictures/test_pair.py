@@ -1,4 +1,4 @@
-"""The picture of a do and don't: the sentences, the bars and the claims, whatever the room."""
+"""Tests of the picture of a do/don't pair: its text, bars and claims."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tui.scene import Scene
 from tui.view.model import ClusterView
 
 SHOWN = ("two-masters", "one-token", "per-subscriber")
-"""Quickly played, and unlike each other."""
+"""Pairs that run quickly and differ from each other."""
 SIZES = [(116, 26), (56, 14)]
 
 
@@ -38,13 +38,13 @@ def painted(name: str, width: int, height: int, *, claimed: bool = False) -> str
 @pytest.mark.parametrize("name", SHOWN)
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.wording
-def test_what_was_counted(name: str, width: int, height: int) -> None:
+def test_result_matches_the_golden_frame(name: str, width: int, height: int) -> None:
     frame = paint_pair(PAIRS[name], width, height, record=played(name)[0])
     assert_golden(f"pair-{name}-{width}x{height}", frame)
 
 
 @pytest.mark.wording
-def test_while_it_is_played_each_step_stands_as_soon_as_it_was_said() -> None:
+def test_running_pair_shows_each_step_as_it_is_reported() -> None:
     said = played("two-masters")[1]
     frame = paint_pair(PAIRS["two-masters"], 74, 14, said=said[:5])
     assert_golden("pair-playing-74x14", frame)
@@ -69,7 +69,7 @@ def test_a_large_picture_has_every_number_and_every_claim(name: str) -> None:
 
 
 @pytest.mark.wording
-def test_longer_bars_are_larger_numbers_and_nothing_has_no_bar() -> None:
+def test_bar_length_grows_with_the_value_and_zero_has_no_bar() -> None:
     record = played("two-masters")[0]
     frame = paint_pair(PAIRS["two-masters"], 80, 40, record=record)
     lines = frame.lines()
@@ -102,7 +102,7 @@ def test_claims_that_the_slide_shows_are_not_painted_twice() -> None:
 
 
 @pytest.mark.parametrize(("width", "height", "asked"), [(114, 19, 2), (74, 10, 1), (74, 8, 0)])
-def test_where_the_slide_has_the_claims_the_most_telling_numbers_are_large(
+def test_key_figures_are_large_if_the_slide_shows_the_claims(
     width: int, height: int, asked: int
 ) -> None:
     record = played("two-masters")[0]
@@ -118,7 +118,7 @@ def test_where_the_slide_has_the_claims_the_most_telling_numbers_are_large(
 
 
 @pytest.mark.parametrize("name", SHOWN)
-def test_no_size_is_too_small_and_plain_letters_are_plain(name: str) -> None:
+def test_picture_renders_in_ascii_at_any_size(name: str) -> None:
     record, said = played(name)
     for width, height in ((1, 1), (9, 30), (20, 3), (56, 6), (91, 9), (92, 9), (200, 60)):
         for known in (None, record):
@@ -129,7 +129,7 @@ def test_no_size_is_too_small_and_plain_letters_are_plain(name: str) -> None:
 
 
 @pytest.mark.wording
-def test_the_stage_shows_it() -> None:
+def test_stage_renders_the_pair_picture() -> None:
     record = played("two-masters")[0]
     scene = Scene(view=ClusterView(), now=0)
     text = "\n".join(
@@ -141,7 +141,7 @@ def test_the_stage_shows_it() -> None:
     assert "6 of 6 claims held" in text
 
 
-def test_where_there_are_rows_the_back_row_can_read_all_of_it() -> None:
+def test_tall_picture_uses_large_letters() -> None:
     text = painted("two-masters", 114, 20, claimed=True)
     pair, record = PAIRS["two-masters"], played("two-masters")[0]
     for said in (pair.dont, pair.do, shared_figures(record)[0].name):

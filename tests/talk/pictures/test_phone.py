@@ -1,4 +1,4 @@
-"""The phone says what was promised, and what the last audit found."""
+"""Tests of the phone picture, which shows the result of the last audit."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from talk.pictures.phone import GOT_IT, paint_phone
 
 @pytest.mark.parametrize(("width", "height"), [(114, 28), (74, 18)])
 @pytest.mark.wording
-def test_a_kept_promise_has_its_number(width: int, height: int) -> None:
+def test_phone_shows_the_number_of_audited_answers(width: int, height: int) -> None:
     load = WorkloadCounted(
         acknowledged=5_000, maybe=0, failed=0, unreadable=0, audited=1_000, interval_us=1,
         attempts=1, successes=1,

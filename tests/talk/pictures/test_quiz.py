@@ -1,4 +1,4 @@
-"""The picture of one room written three ways: code that runs, what waits, and where."""
+"""Tests of the picture that compares three implementations of one room."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ QUIZ = simulate_quiz(7)
 
 @pytest.mark.parametrize(("width", "height"), [(116, 26), (74, 14), (56, 14)])
 @pytest.mark.wording
-def test_half_way(width: int, height: int) -> None:
+def test_midpoint_matches_the_golden_frame(width: int, height: int) -> None:
     frame = paint_quiz(QUIZ, QUIZ_ANIMATION_US * 2 // 5, width, height)
     assert_golden(f"quiz-{width}x{height}", frame)
 
 
 @pytest.mark.wording
-def test_each_heart_is_code_that_fits_its_column() -> None:
+def test_each_code_excerpt_fits_its_column() -> None:
     assert len(excerpts()) == len(QUIZ.ways)
     for lines in excerpts():
         assert 5 <= len(lines) <= 11
@@ -34,7 +34,7 @@ def test_each_heart_is_code_that_fits_its_column() -> None:
 
 
 @pytest.mark.wording
-def test_at_the_end_all_three_are_right_and_stay_so() -> None:
+def test_all_three_implementations_end_with_the_right_score() -> None:
     end, later = (
         paint_quiz(QUIZ, us, 74, 14).lines() for us in (QUIZ_ANIMATION_US, 9 * QUIZ_ANIMATION_US)
     )
@@ -52,7 +52,7 @@ def test_points_only_grow() -> None:
 
 
 @pytest.mark.parametrize("glyphs", ["braille", "ascii"])
-def test_no_size_is_too_small(glyphs: str) -> None:
+def test_picture_renders_at_any_size(glyphs: str) -> None:
     for width, height in ((1, 1), (12, 40), (40, 6), (74, 9), (114, 16), (200, 60)):
         for shown_us in (-1, 0, 1, QUIZ_ANIMATION_US // 2, 10**9):
             frame = paint_quiz(QUIZ, shown_us, width, height, glyphs=glyphs)  # type: ignore[arg-type]
@@ -63,7 +63,7 @@ def test_no_size_is_too_small(glyphs: str) -> None:
 
 
 @pytest.mark.wording
-def test_the_stage_shows_it_and_it_moves() -> None:
+def test_stage_animates_the_quiz_picture() -> None:
     live, scene = Live("quiz"), Scene(view=ClusterView(), now=0)
     screening = FilmPlayer(7)
     seen: list[str] = []

@@ -1,4 +1,4 @@
-"""The hall's picture, row by row: whoever kept up and whoever did not see the same one in the end."""
+"""Tests of incremental row updates for the audience page."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ THEME = Theme("truecolor")
 
 
 def drawn(frame: Frame, *rows: int) -> SvgUpdate:
-    """Some rows of a frame, as the stage tells them; none named: all."""
+    """Return an update with the given rows of a frame, or with all rows by default."""
     told = {y: list(runs(frame, y, THEME)) for y in rows or range(frame.height)}
     return SvgUpdate(frame.width, frame.height, background("dark"), "a slide", told)
 
 
-def test_a_message_is_its_length_and_what_it_says() -> None:
+def test_update_is_length_prefixed() -> None:
     frame = Frame(9, 2)
     frame.text(1, 1, "a <b>", "suspect", bold=True)
     bytes_ = encode_update(drawn(frame))
@@ -37,7 +37,7 @@ def test_a_message_is_its_length_and_what_it_says() -> None:
     assert (told.rows[1][0].x, told.rows[1][0].cells, told.rows[1][0].bold) == (1, 5, True)
 
 
-def test_who_kept_up_is_told_what_changed_and_who_did_not_all_that_did() -> None:
+def test_viewer_gets_all_rows_changed_since_its_version() -> None:
     canvas, frame = SvgCanvas(), Frame(10, 3)
     canvas.apply(drawn(frame))
     assert set(update_decoder.decode(canvas.since(0)).rows) == {0, 1, 2}
@@ -49,7 +49,7 @@ def test_who_kept_up_is_told_what_changed_and_who_did_not_all_that_did() -> None
     assert set(update_decoder.decode(canvas.since(1)).rows) == {1, 2}
 
 
-def test_another_size_is_told_whole() -> None:
+def test_resize_sends_every_row() -> None:
     canvas = SvgCanvas()
     canvas.apply(drawn(Frame(10, 3)))
     canvas.apply(drawn(Frame(12, 5)))
@@ -58,7 +58,7 @@ def test_another_size_is_told_whole() -> None:
     assert set(told.rows) == set(range(5))
 
 
-def test_whatever_was_missed_all_see_the_same_in_the_end() -> None:
+def test_viewers_converge_after_missed_updates() -> None:
     draw = Random(7)
     canvas, frame = SvgCanvas(), Frame(20, 8)
     pages: list[tuple[int, dict[int, list[TextRun]]]] = [(0, {}) for _ in range(5)]
@@ -75,7 +75,7 @@ def test_whatever_was_missed_all_see_the_same_in_the_end() -> None:
     assert all(rows == whole for _, rows in pages)
 
 
-def test_rows_and_sizes_that_cannot_be_are_passed_over() -> None:
+def test_invalid_rows_and_sizes_are_ignored() -> None:
     canvas = SvgCanvas()
     canvas.apply(SvgUpdate(4, 1, "#000000", "", {3: [], -1: []}))
     canvas.apply(SvgUpdate(CELLS_MAX + 1, 1, "#000000", "", {}))

@@ -1,4 +1,4 @@
-"""A stage that is only its picture, with the page that shows it."""
+"""A fake stage with its audience page, for tests."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ WITHIN_S = 30.0
 
 
 class Easel:
-    """Something that is painted."""
+    """A fake stage that holds one frame."""
 
     def __init__(self) -> None:
         self.frame = Frame(60, 12)
@@ -26,7 +26,7 @@ class Easel:
         self.paint("nobody is in charge")
 
     def paint(self, text: str, y: int = 3) -> None:
-        """Another picture, with this on it."""
+        """Replace the frame with one that shows this text."""
         frame = self.frame.copy()
         frame.text(2, y, f"{text:<50}", "title")
         self.frame = frame
@@ -34,14 +34,15 @@ class Easel:
 
 @asynccontextmanager
 async def shown(host: str = "127.0.0.1") -> AsyncGenerator[tuple[HallPage, Easel]]:
-    """Its page, told at every tick."""
+    """Serve the audience page, and update it on every tick."""
     easel = Easel()
     page_server = HallPage(easel, host, 0)
     await page_server.start()
 
     async def run() -> None:
         while True:
-            easel.frame = easel.frame.copy()  # as a stage does, also when nothing has changed
+            # A stage creates a new frame even when nothing has changed.
+            easel.frame = easel.frame.copy()
             page_server.changed()
             await asyncio.sleep(1 / 30)
 
@@ -56,20 +57,20 @@ async def shown(host: str = "127.0.0.1") -> AsyncGenerator[tuple[HallPage, Easel
 
 
 def local(page_server: HallPage) -> str:
-    """Its address on this machine, with a slash at the end."""
+    """Return the page's loopback URL, with a trailing slash."""
     return f"http://127.0.0.1:{page_server.address.rsplit(':', 1)[1]}"
 
 
 @asynccontextmanager
 async def looking(session: ClientSession, base: str) -> AsyncGenerator[Onlooker]:
-    """One page. Raises WSServerHandshakeError when it is not let in."""
+    """Connect a viewer. Raises WSServerHandshakeError if the server rejects it."""
     headers = {"Origin": base.removesuffix("/")}
     async with session.ws_connect(f"{base}ws", headers=headers) as line:
         yield Onlooker(line)
 
 
 class Onlooker:
-    """A page without a browser."""
+    """A viewer of the audience page that doesn't need a browser."""
 
     def __init__(self, line: ClientWebSocketResponse) -> None:
         self.line = line
@@ -78,12 +79,12 @@ class Onlooker:
 
     @property
     def text(self) -> str:
-        """What stands there."""
+        """The displayed text."""
         ordered = sorted(self.rows.items(), key=lambda item: int(item[0]))
         return "\n".join(" ".join(str(run[2]) for run in row) for _, row in ordered)
 
     async def until(self, text: str) -> None:
-        """Until this stands there."""
+        """Wait until the text is displayed."""
         async with asyncio.timeout(WITHIN_S):
             while text not in self.text:
                 picture = await self.line.receive_json()
@@ -92,7 +93,7 @@ class Onlooker:
                 self.pictures += 1
 
     async def ends(self) -> None:
-        """Until it is hung up."""
+        """Wait until the server closes the connection."""
         async with asyncio.timeout(WITHIN_S):
             while (await self.line.receive()).type is WSMsgType.TEXT:
                 pass

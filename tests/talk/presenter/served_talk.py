@@ -1,4 +1,4 @@
-"""A small talk on a simulated cluster, and keys that are the performance's own."""
+"""A small talk on a simulated cluster, with presenter controls, for tests."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ Thank you.
 
 
 def small(more: str = "") -> Deck:
-    """A title and three slides; the second hurts a cluster."""
+    """Return a deck with a title and three slides. The second slide injects a fault."""
     text = TEXT.replace("```claim", f"{more}```claim")
     return read_deck(text, "small.md", measures=MEASURES, pairs=frozenset(), load=_nothing)
 
@@ -87,7 +87,7 @@ def _nothing(path: str) -> str:
 
 
 class Hand:
-    """Keys of a stage without a stage."""
+    """The presenter controls of a stage, without the stage."""
 
     def __init__(self, performance: Performance) -> None:
         self.performance = performance
@@ -96,7 +96,7 @@ class Hand:
         self.pressed: list[tuple[PresenterCommand, int]] = []
 
     def press(self, do: PresenterCommand, slide: int = 0) -> None:
-        """As a stage would."""
+        """Apply a key press as a stage does."""
         self.pressed.append((do, slide))
         match do:
             case "next":
@@ -116,7 +116,7 @@ class Hand:
 
 
 class PresentedTalk:
-    """A performance in virtual time, whose wall's clock is the cluster's."""
+    """A performance in virtual time, whose wall clock follows the cluster's clock."""
 
     def __init__(self, pace: TalkTimings = UNKNOWN, deck: Deck | None = None) -> None:
         self.backend = SimulatedBackend(7)
@@ -128,7 +128,7 @@ class PresentedTalk:
         self.now_s = 1_000.0
 
     async def pass_time(self, us: int = TICK_US) -> None:
-        """So much of both clocks, tick by tick."""
+        """Advance both clocks, tick by tick."""
         for _ in range(max(1, us // TICK_US)):
             await self.performance.settled()
             await self.backend.pass_time(TICK_US)
@@ -137,17 +137,17 @@ class PresentedTalk:
             self.follower.observe(self.performance.director, self.backend.now, self.now_s)
 
     def wait(self, seconds: float) -> None:
-        """So much of the wall's clock, in which nothing is heard of the cluster."""
+        """Advance only the wall clock."""
         self.now_s += seconds
         self.follower.observe(self.performance.director, self.backend.now, self.now_s)
 
     async def press(self, do: PresenterCommand, slide: int = 0) -> None:
-        """A key, and a tick."""
+        """Press a key, and run one tick."""
         self.hand.press(do, slide)
         await self.pass_time()
 
     def moment(self) -> PresenterMoment:
-        """What the presenter sees."""
+        """Return the presenter's state."""
         return presenter_moment(
             self.performance,
             self.follower,
@@ -163,7 +163,7 @@ class PresentedTalk:
 async def presented(
     pace: TalkTimings = UNKNOWN, deck: Deck | None = None
 ) -> AsyncGenerator[PresentedTalk]:
-    """One, at its first slide."""
+    """Yield a talk at its first slide."""
     talk = PresentedTalk(pace, deck)
     try:
         talk.performance.go(0)
@@ -175,7 +175,7 @@ async def presented(
 
 @asynccontextmanager
 async def served(host: str = "127.0.0.1") -> AsyncGenerator[tuple[Notes, Hand]]:
-    """A presenter's view of the small talk, at the wall's pace."""
+    """Serve the presenter's view of the small talk in real time."""
     performance = Performance(small(), PacedBackend(SimulatedBackend(7)))
     hand = Hand(performance)
     notes = Notes(performance, hand)

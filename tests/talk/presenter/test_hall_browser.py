@@ -1,4 +1,4 @@
-"""`talk --serve` in a real browser: the hall sees the stage that the presenter's page leads, on any screen."""
+"""Tests of `talk --serve` in a real browser."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ STAGE = "(document.getElementById('stage')?.textContent ?? '')"
 
 @asynccontextmanager
 async def talk(deck: Path) -> AsyncGenerator[tuple[str, str]]:
-    """A talk without a terminal: where the hall looks, and where the presenter does."""
+    """Run a talk without a terminal, and yield the audience and presenter URLs."""
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "masterless.py", "talk", str(deck), "--simulated"),
         *("--serve", "0", "--notes", "0"),
@@ -50,7 +50,7 @@ async def talk(deck: Path) -> AsyncGenerator[tuple[str, str]]:
 
 
 @pytest.mark.slow
-async def test_the_hall_sees_the_stage_and_the_presenter_sees_it_small(tmp_path: Path) -> None:
+async def test_audience_sees_the_stage_and_the_presenter_sees_a_preview(tmp_path: Path) -> None:
     deck = tmp_path / "deck.md"
     deck.write_text(TEXT)
     async with talk(deck) as (hall, notes), chromium(tmp_path) as browser:
@@ -85,7 +85,7 @@ async def test_the_hall_sees_the_stage_and_the_presenter_sees_it_small(tmp_path:
 
 
 async def small_on_the_presenters_page(lead: Page) -> None:
-    """Its picture was fetched, with the token, and drawn."""
+    """Wait until the presenter's page has fetched and drawn the stage preview."""
     shown = "document.getElementById('picture')"
     await lead.until(f"!{shown}.hidden && {shown}.naturalWidth > 0 && {shown}.width > 200")
     before = await lead.evaluate(f"{shown}.src")

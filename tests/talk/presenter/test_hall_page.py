@@ -1,4 +1,4 @@
-"""The stage's page: all see one picture, nobody can say anything, other sites see nothing, all ends with it."""
+"""Tests of the audience page: updates, read-only access, origin checks and shutdown."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ async def watched(page_server: HallPage, *, by_anybody: bool) -> None:
             await asyncio.sleep(0.01)
 
 
-async def test_all_who_look_see_what_is_painted() -> None:
+async def test_all_viewers_see_the_current_frame() -> None:
     async with (
         shown() as (page_server, easel),
         ClientSession() as session,
@@ -43,7 +43,7 @@ async def test_all_who_look_see_what_is_painted() -> None:
         assert len(late.rows) == easel.frame.height
 
 
-async def test_while_nobody_looks_nothing_is_told_and_who_comes_back_sees_it_again() -> None:
+async def test_updates_pause_without_viewers_and_resume_on_reconnect() -> None:
     async with shown() as (page_server, easel), ClientSession() as session:
         assert not page_server.watched
         for text in ("first", "second"):
@@ -54,7 +54,7 @@ async def test_while_nobody_looks_nothing_is_told_and_who_comes_back_sees_it_aga
             await watched(page_server, by_anybody=False)
 
 
-async def test_a_page_that_says_anything_has_seen_enough() -> None:
+async def test_viewer_that_sends_a_message_is_disconnected() -> None:
     async with (
         shown() as (page_server, easel),
         ClientSession() as session,
@@ -72,7 +72,7 @@ async def test_a_page_that_says_anything_has_seen_enough() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("origin", [None, "null", "http://elsewhere.example", "file://"])
-async def test_another_site_sees_nothing(origin: str | None) -> None:
+async def test_foreign_origin_is_rejected(origin: str | None) -> None:
     async with shown() as (page_server, _), ClientSession() as session:
         headers = {"Origin": origin} if origin else {}
         with pytest.raises(WSServerHandshakeError) as refused:
@@ -81,7 +81,7 @@ async def test_another_site_sees_nothing(origin: str | None) -> None:
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0"])
-async def test_a_name_that_was_bound_to_this_machine_from_outside_is_refused(host: str) -> None:
+async def test_dns_rebinding_is_rejected(host: str) -> None:
     async with shown(host) as (page_server, _), ClientSession() as session:
         port = page_server.address.rsplit(":", 1)[1].removesuffix("/")
         headers = {"Host": f"evil.example:{port}", "Origin": f"http://evil.example:{port}"}
@@ -90,7 +90,7 @@ async def test_a_name_that_was_bound_to_this_machine_from_outside_is_refused(hos
                 assert answer.status == 403
 
 
-async def test_the_page_is_whole_and_forbids_whatever_is_not_its_own() -> None:
+async def test_page_is_served_with_a_strict_content_security_policy() -> None:
     async with shown() as (page_server, _), ClientSession() as session:
         async with session.get(local(page_server)) as answer:
             assert answer.headers["Content-Security-Policy"].startswith("default-src 'none'")
@@ -100,7 +100,7 @@ async def test_the_page_is_whole_and_forbids_whatever_is_not_its_own() -> None:
         assert page_server.address in page_server.announcement
 
 
-async def test_only_so_many_look_at_once() -> None:
+async def test_number_of_viewers_is_limited() -> None:
     async with (
         shown() as (page_server, _),
         ClientSession(connector=TCPConnector(limit=0)) as session,
@@ -113,7 +113,7 @@ async def test_only_so_many_look_at_once() -> None:
         assert refused.value.status == 503
 
 
-async def test_when_the_stage_ends_its_pages_do() -> None:
+async def test_viewers_are_disconnected_when_the_stage_stops() -> None:
     async with ClientSession() as session:
         async with shown() as (page_server, _):
             entered = looking(session, local(page_server))
@@ -123,7 +123,7 @@ async def test_when_the_stage_ends_its_pages_do() -> None:
         await entered.__aexit__(None, None, None)
 
 
-async def test_a_port_that_is_taken_is_one_sentence() -> None:
+async def test_port_in_use_raises_a_serve_error() -> None:
     async with shown() as (page_server, _):
         port = int(page_server.address.rsplit(":", 1)[1].removesuffix("/"))
         second = HallPage(Easel(), "127.0.0.1", port)

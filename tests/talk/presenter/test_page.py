@@ -1,4 +1,4 @@
-"""The presenter's page in a real browser: it shows the talk, leads it, and fetches from nobody else."""
+"""Tests of the presenter's page in a real browser."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ PHONE = (390, 844)
 
 
 def text(name: str) -> str:
-    """JavaScript for what stands somewhere."""
+    """Return JavaScript that reads the text of an element."""
     return f"(document.getElementById('{name}')?.textContent ?? '')"
 
 
 async def click(page: Page, selector: str) -> None:
-    """A real click in the middle of something."""
+    """Click the centre of an element with a real mouse event."""
     x, y = await page.evaluate(
         f"(() => {{ const at = document.querySelector('{selector}').getBoundingClientRect();"
         "return [at.x + at.width / 2, at.y + at.height / 2]; })()"
@@ -28,7 +28,7 @@ async def click(page: Page, selector: str) -> None:
 
 
 @pytest.mark.slow
-async def test_the_page_shows_the_talk_and_leads_it(tmp_path: Path) -> None:
+async def test_page_shows_and_controls_the_talk(tmp_path: Path) -> None:
     async with served() as (notes, hand), chromium(tmp_path) as browser:
         page = await browser.open(notes.address)
         await page.until(f"{text('number')} === '1 / 4'")
@@ -58,7 +58,7 @@ async def test_the_page_shows_the_talk_and_leads_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-async def test_what_cannot_be_taken_back_is_asked_for_twice(tmp_path: Path) -> None:
+async def test_irreversible_action_needs_a_second_click(tmp_path: Path) -> None:
     async with served() as (notes, hand), chromium(tmp_path) as browser:
         page = await browser.open(notes.address)
         await page.until(f"{text('number')} === '1 / 4'")
@@ -74,7 +74,7 @@ async def test_what_cannot_be_taken_back_is_asked_for_twice(tmp_path: Path) -> N
 
 
 @pytest.mark.slow
-async def test_a_wrong_token_shows_a_sentence_and_nothing_else(tmp_path: Path) -> None:
+async def test_wrong_token_shows_only_an_error(tmp_path: Path) -> None:
     async with served() as (notes, _), chromium(tmp_path) as browser:
         page = await browser.open(notes.address[:-4] + "aaaa")
         await page.until("document.body?.textContent && !document.querySelector('#notes')")
@@ -82,7 +82,7 @@ async def test_a_wrong_token_shows_a_sentence_and_nothing_else(tmp_path: Path) -
 
 
 @pytest.mark.slow
-async def test_on_a_phone_everything_is_within_reach_of_a_thumb(tmp_path: Path) -> None:
+async def test_page_is_usable_on_a_phone(tmp_path: Path) -> None:
     async with served() as (notes, _), chromium(tmp_path) as browser:
         page = await browser.open(notes.address, size=PHONE, phone=True)
         await page.until(f"{text('number')} === '1 / 4'")
@@ -102,7 +102,7 @@ async def test_on_a_phone_everything_is_within_reach_of_a_thumb(tmp_path: Path) 
         assert page.errors == []
 
 
-async def test_a_stage_that_went_is_said_and_its_keys_do_nothing(tmp_path: Path) -> None:
+async def test_page_reports_a_lost_connection_and_keeps_its_content(tmp_path: Path) -> None:
     async with chromium(tmp_path) as browser:
         async with served() as (notes, _):
             page = await browser.open(notes.address)

@@ -1,4 +1,4 @@
-"""Access to the presenter's view, what it may say, and that nothing there delays the stage."""
+"""Tests of the presenter server: authentication, input validation and limits."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def port_of(notes: Notes) -> int:
 
 
 async def until(line: ClientWebSocketResponse, kind: str, **wanted: Any) -> dict[str, Any]:
-    """The first message of this kind with these fields."""
+    """Return the first message of this kind that has these fields."""
     async with asyncio.timeout(WITHIN_S):
         while True:
             message = await line.receive_json()
@@ -43,7 +43,7 @@ async def until(line: ClientWebSocketResponse, kind: str, **wanted: Any) -> dict
 
 
 async def closed(line: ClientWebSocketResponse) -> int:
-    """The code it is closed with."""
+    """Return the close code of the WebSocket."""
     async with asyncio.timeout(WITHIN_S):
         while True:
             message = await line.receive()
@@ -57,7 +57,7 @@ async def pressed(hand: Hand, many: int) -> None:
             await asyncio.sleep(0.01)
 
 
-async def test_who_has_the_token_sees_the_talk_and_leads_it() -> None:
+async def test_client_with_the_token_can_view_and_control_the_talk() -> None:
     async with served() as (notes, hand), ClientSession() as session:
         async with session.get(notes.address) as answer:
             assert answer.status == 200
@@ -79,7 +79,7 @@ async def test_who_has_the_token_sees_the_talk_and_leads_it() -> None:
         assert hand.pressed == [("next", 0), ("go", 4), ("black", 0)]
 
 
-async def test_a_crowd_that_says_nothing_makes_room_for_the_speaker() -> None:
+async def test_idle_connections_are_evicted_for_the_presenter() -> None:
     async with served() as (notes, _), ClientSession() as session:
         async with session.ws_connect(socket_of(notes)) as line:
             await until(line, "programme")
@@ -103,7 +103,7 @@ async def test_a_crowd_that_says_nothing_makes_room_for_the_speaker() -> None:
 @pytest.mark.parametrize(
     "token", ["", "?token=", "?token=aaaa-bbbb-cccc", "?token=%F0%9F%A6%86%00"]
 )
-async def test_without_the_token_nothing_is_shown_and_nothing_done(token: str) -> None:
+async def test_request_without_the_token_is_rejected(token: str) -> None:
     async with served() as (notes, hand), ClientSession() as session:
         base = notes.address.partition("/notes")[0]
         async with session.get(f"{base}/notes{token}") as answer:
@@ -118,14 +118,14 @@ async def test_without_the_token_nothing_is_shown_and_nothing_done(token: str) -
 @pytest.mark.parametrize(
     "origin", ["null", "http://elsewhere.example", "http://127.0.0.1:1", "file://"]
 )
-async def test_another_page_is_refused_even_with_the_token(origin: str) -> None:
+async def test_foreign_origin_is_rejected_even_with_the_token(origin: str) -> None:
     async with served() as (notes, _), ClientSession() as session:
         with pytest.raises(WSServerHandshakeError) as refused:
             await session.ws_connect(socket_of(notes), headers={"Origin": origin})
         assert refused.value.status == 403
 
 
-async def test_a_name_that_was_bound_to_this_machine_is_refused() -> None:
+async def test_dns_rebinding_is_rejected() -> None:
     async with served() as (notes, _), ClientSession() as session:
         headers = {"Host": f"evil.example:{port_of(notes)}"}
         async with session.get(notes.address, headers=headers) as answer:
@@ -137,7 +137,7 @@ async def test_a_name_that_was_bound_to_this_machine_is_refused() -> None:
     "text",
     ["", "next", "{", '{"do": "kill"}', '{"do": "next", "more": 1}', "[" * 200, "x" * 10_000],
 )
-async def test_what_makes_no_sense_ends_that_view_and_no_other(text: str) -> None:
+async def test_invalid_message_closes_only_its_own_connection(text: str) -> None:
     async with served() as (notes, hand), ClientSession() as session:
         async with (
             session.ws_connect(socket_of(notes)) as good,
@@ -152,7 +152,7 @@ async def test_what_makes_no_sense_ends_that_view_and_no_other(text: str) -> Non
         assert hand.pressed == [("next", 0)]
 
 
-async def test_bytes_are_no_keys() -> None:
+async def test_binary_message_is_rejected() -> None:
     async with served() as (notes, hand), ClientSession() as session:
         async with session.ws_connect(socket_of(notes)) as line:
             await line.send_bytes(b'{"do": "next"}')
@@ -160,7 +160,7 @@ async def test_bytes_are_no_keys() -> None:
         assert not hand.pressed
 
 
-async def test_a_view_that_presses_faster_than_anybody_is_let_go() -> None:
+async def test_view_that_exceeds_the_key_rate_is_disconnected() -> None:
     async with served() as (notes, hand), ClientSession() as session:
         async with session.ws_connect(socket_of(notes)) as line:
             for _ in range(KEYS_PER_SECOND_MAX + 10):
@@ -169,7 +169,7 @@ async def test_a_view_that_presses_faster_than_anybody_is_let_go() -> None:
         assert len(hand.pressed) <= KEYS_PER_SECOND_MAX
 
 
-async def test_only_so_many_views_are_connected_and_a_place_comes_free() -> None:
+async def test_view_limit_is_enforced_and_slots_are_released() -> None:
     async with served() as (notes, _), ClientSession() as session:
         lines = [await session.ws_connect(socket_of(notes)) for _ in range(VIEWS_MAX)]
         await until(lines[0], "desk", viewers=VIEWS_MAX)
@@ -184,7 +184,7 @@ async def test_only_so_many_views_are_connected_and_a_place_comes_free() -> None
             await line.close()
 
 
-async def test_a_view_that_never_reads_delays_nobody() -> None:
+async def test_view_that_never_reads_blocks_no_other() -> None:
     async with served() as (notes, hand), ClientSession() as session:
         deaf = socket.create_connection(("127.0.0.1", port_of(notes)))
         path = socket_of(notes).partition(str(port_of(notes)))[2]
@@ -204,7 +204,7 @@ async def test_a_view_that_never_reads_delays_nobody() -> None:
         await pressed(hand, 3)
 
 
-async def test_the_views_are_told_that_the_talk_has_ended() -> None:
+async def test_views_are_closed_when_the_talk_ends() -> None:
     async with ClientSession() as session, served() as (notes, _):
         line = await session.ws_connect(socket_of(notes))
         await until(line, "desk")
@@ -214,7 +214,7 @@ async def test_the_views_are_told_that_the_talk_has_ended() -> None:
 
 
 @pytest.mark.wording
-async def test_a_port_that_is_taken_is_said_in_a_sentence() -> None:
+async def test_port_in_use_raises_a_notes_error() -> None:
     async with served() as (notes, hand):
         with pytest.raises(
             NotesError, match=f"cannot serve the notes at 127.0.0.1:{port_of(notes)}"
@@ -224,7 +224,7 @@ async def test_a_port_that_is_taken_is_said_in_a_sentence() -> None:
             await Notes(hand.performance, hand).start("127.0.0.1", 70_000)
 
 
-async def test_the_stage_does_what_a_view_asks() -> None:
+async def test_stage_executes_the_commands_of_a_view() -> None:
     performance = Performance(small(), SimulatedBackend(7))
     app = StageApp(performance, StageOptions(), {"TERM": "xterm-256color"})
     async with app.run_test(size=(80, 24)) as pilot:

@@ -1,4 +1,4 @@
-"""The presenter's view: cues as they go, claims as measured, clocks against plan and rehearsals."""
+"""Tests of the presenter's state: cues, claims and timing against the plan and rehearsals."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ REHEARSED = TalkTimings(
 )
 
 
-async def test_the_desk_says_what_to_say_what_is_shown_and_what_waits() -> None:
+async def test_state_has_the_notes_the_content_and_the_next_slide() -> None:
     async with presented() as talk:
         await talk.press("next")
         moment = talk.moment()
@@ -45,14 +45,14 @@ async def test_the_desk_says_what_to_say_what_is_shown_and_what_waits() -> None:
         assert all(said.shown for said in talk.moment().words)
 
 
-def test_of_the_next_slide_s_code_the_first_line_is_told() -> None:
+def test_next_slide_preview_has_only_the_first_line_of_code() -> None:
     code = "```elixir\ndef of(room) do\n  1\nend\n```"
     (slide,) = read_deck(f"Words.\n\n{code}\n", "deck.md").slides
     assert plain_lines(slide) == ["Words.", "def of(room) do", "  1", "end"]
     assert plain_lines(slide, code=False) == ["Words.", "def of(room) do …"]
 
 
-async def test_the_desk_foretells_what_the_one_key_does_and_it_does_it() -> None:
+async def test_space_hint_predicts_the_next_action() -> None:
     async with presented() as talk:
         assert talk.moment().space.endswith(DIES)
         await talk.press("next")
@@ -73,7 +73,7 @@ async def test_the_desk_foretells_what_the_one_key_does_and_it_does_it() -> None
         assert talk.moment().following is None
 
 
-async def test_each_step_of_a_cue_says_when_it_began_how_long_it_took_and_its_bound() -> None:
+async def test_cue_steps_report_their_start_duration_and_limit() -> None:
     async with presented() as talk:
         await talk.press("next")
         await talk.pass_time(2 * SECOND)
@@ -96,7 +96,7 @@ async def test_each_step_of_a_cue_says_when_it_began_how_long_it_took_and_its_bo
         assert cues[2].state == "now"
 
 
-async def test_a_wait_that_was_given_up_is_not_told_as_done() -> None:
+async def test_abandoned_wait_is_marked_as_skipped() -> None:
     other = "```cue\non key\nwait deaths >= 99 within 60s\n```\n"
     async with presented(deck=small(other)) as talk:
         await talk.press("next")
@@ -109,7 +109,7 @@ async def test_a_wait_that_was_given_up_is_not_told_as_done() -> None:
         assert cues[5].state == "now", "the other cue still waits"
 
 
-async def test_a_slide_begun_anew_forgets_its_steps() -> None:
+async def test_restarted_slide_resets_its_steps() -> None:
     async with presented() as talk:
         await talk.press("next")
         await talk.press("next")
@@ -153,7 +153,7 @@ async def test_the_timer_begins_with_the_second_slide() -> None:
         assert talk.moment().spent_s[:2] == (0, clocks.slide_s)
 
 
-async def test_behind_is_more_than_this_slide_may_take_and_ahead_less_than_those_before() -> None:
+async def test_pace_compares_elapsed_time_with_the_slide_plans() -> None:
     async with presented() as talk:
         await talk.press("next")
         talk.wait(59)
@@ -167,7 +167,7 @@ async def test_behind_is_more_than_this_slide_may_take_and_ahead_less_than_those
         assert talk.moment().clocks.against == "plan"
 
 
-async def test_who_begins_later_is_not_ahead_by_what_was_skipped() -> None:
+async def test_skipped_slides_do_not_count_as_time_ahead() -> None:
     async with presented() as talk:
         await talk.press("go", 3)
         talk.wait(100)
@@ -183,7 +183,7 @@ async def test_who_begins_later_is_not_ahead_by_what_was_skipped() -> None:
         assert 0 <= talk.moment().clocks.here <= talk.moment().clocks.due
 
 
-async def test_where_rehearsals_are_known_pace_is_against_their_medians() -> None:
+async def test_pace_uses_rehearsal_medians_if_available() -> None:
     async with presented(REHEARSED) as talk:
         await talk.press("next")
         talk.wait(50)
@@ -194,7 +194,7 @@ async def test_where_rehearsals_are_known_pace_is_against_their_medians() -> Non
         assert talk.moment().clocks.against == "plan", "the last slide was never rehearsed"
 
 
-async def test_the_ways_out_are_those_that_there_are() -> None:
+async def test_recovery_options_reflect_what_is_available() -> None:
     async with presented() as talk:
         ways = {way.key: way for way in talk.moment().ways}
         assert list(ways) == ["R", "N", "S", "B"]
@@ -209,7 +209,7 @@ async def test_the_ways_out_are_those_that_there_are() -> None:
         assert {way.key: way.text for way in talk.moment().ways}["S"] != ways["S"].text
 
 
-async def test_the_state_is_json_and_comes_back_the_same() -> None:
+async def test_state_round_trips_through_json() -> None:
     async with presented(REHEARSED) as talk:
         for _ in range(3):
             await talk.press("next")
@@ -221,14 +221,14 @@ async def test_the_state_is_json_and_comes_back_the_same() -> None:
         )
 
 
-def test_slides_that_answer_questions_are_called_as_the_slide_of_questions_counts_them() -> None:
+def test_question_slides_are_labelled_by_question_number() -> None:
     slides = [Slide(n, f"s{n}", question=q) for n, q in enumerate((0, 0, 1, 1, 12, 0), 1)]
     cards = build_programme(Deck("t", tuple(slides)), UNKNOWN).cards
     assert [card.label for card in cards] == ["1", "2", "1", "1b", "12", "6"]
     assert [card.number for card in cards] == [1, 2, 3, 4, 5, 6]
 
 
-def test_slides_without_a_plan_share_what_the_others_leave() -> None:
+def test_unplanned_slides_share_the_remaining_time() -> None:
     talk = build_programme(small(), REHEARSED)
     assert [card.plan_s for card in talk.cards] == [0.0, 60.0, 120.0, 420.0]
     assert [card.usual_s for card in talk.cards] == [None, 40.0, 100.0, None]
@@ -240,7 +240,7 @@ def test_slides_without_a_plan_share_what_the_others_leave() -> None:
     "text",
     ["", "{}", "[]", '{"do": "quit"}', '{"do": "go", "slide": "x"}', '{"do": "next", "a": 1}'],
 )
-def test_what_is_no_key_is_not_obeyed(text: str) -> None:
+def test_invalid_key_message_is_rejected(text: str) -> None:
     with pytest.raises(msgspec.MsgspecError):
         decode_key(text)
 

@@ -1,4 +1,4 @@
-"""The presenter's view in a terminal: its pictures, and its keys over a real line."""
+"""Tests of the presenter's terminal view: its frames, and its controls over a real connection."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ LOOKS = TerminalState("14:34:20")
 
 
 async def at_work(talk: PresentedTalk) -> None:
-    """The second slide, half a second after n3 was killed."""
+    """Advance to the second slide, half a second after n3 was killed."""
     await talk.press("next")
     talk.wait(75)
     await talk.press("next")
@@ -46,7 +46,7 @@ async def at_work(talk: PresentedTalk) -> None:
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.wording
-async def test_the_twin_while_a_cue_runs(width: int, height: int) -> None:
+async def test_running_cue_matches_the_golden_frame(width: int, height: int) -> None:
     async with presented(REHEARSED) as talk:
         await at_work(talk)
         frame = paint(talk.programme, talk.moment(), LOOKS, width, height)
@@ -55,7 +55,7 @@ async def test_the_twin_while_a_cue_runs(width: int, height: int) -> None:
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.wording
-async def test_the_twin_of_a_slide_of_words(width: int, height: int) -> None:
+async def test_text_slide_matches_the_golden_frame(width: int, height: int) -> None:
     async with presented() as talk:
         await talk.press("go", 3)
         talk.wait(20)
@@ -64,7 +64,7 @@ async def test_the_twin_of_a_slide_of_words(width: int, height: int) -> None:
 
 
 @pytest.mark.wording
-async def test_every_size_shows_the_key_and_never_fails() -> None:
+async def test_view_renders_at_any_size_with_the_key_hint() -> None:
     async with presented(REHEARSED) as talk:
         await at_work(talk)
         moment = talk.moment()
@@ -81,7 +81,7 @@ async def test_every_size_shows_the_key_and_never_fails() -> None:
 
 
 @pytest.mark.wording
-async def test_what_does_not_fit_is_said_to_be_more_and_notes_scroll() -> None:
+async def test_overflowing_notes_are_marked_and_can_be_scrolled() -> None:
     async with presented() as talk:
         await at_work(talk)
         moment = replace(talk.moment(), notes=tuple(f"paragraph {n}" for n in range(40)))
@@ -93,7 +93,7 @@ async def test_what_does_not_fit_is_said_to_be_more_and_notes_scroll() -> None:
 
 
 @pytest.mark.parametrize(("width", "height", "rows"), [(80, 24, 9), (120, 36, 22)])
-async def test_long_notes_have_most_of_the_view(width: int, height: int, rows: int) -> None:
+async def test_long_notes_fill_most_of_the_view(width: int, height: int, rows: int) -> None:
     async with presented() as talk:
         await at_work(talk)
         moment = replace(talk.moment(), notes=(" ".join(["word"] * 900),))
@@ -118,19 +118,19 @@ async def test_ascii_pictures_are_ascii() -> None:
         *("http://[::1/notes?token=a", "127.0.0.1:99999/notes?token=a", "http://:80/notes?token=a"),
     ],
 )
-def test_an_address_without_a_token_is_no_address(address: str) -> None:
+def test_url_without_a_token_is_rejected(address: str) -> None:
     with pytest.raises(NotesError, match="token="):
         connection_from_url(address)
 
 
 async def shown(app: PresenterApp, so: Callable[[str], bool]) -> None:
-    """Until its picture is so."""
+    """Wait until the displayed text satisfies the condition."""
     async with asyncio.timeout(20):
         while not so("\n".join(app.picture(120, 36).lines())):  # noqa: ASYNC110
             await asyncio.sleep(0.02)
 
 
-async def test_the_twin_sees_the_talk_and_leads_it() -> None:
+async def test_terminal_view_shows_and_controls_the_talk() -> None:
     async with served() as (notes, hand):
         app = PresenterApp(
             connection_from_url(notes.address), AppearanceOptions(), {"TERM": "xterm-256color"}
@@ -153,7 +153,7 @@ async def test_the_twin_sees_the_talk_and_leads_it() -> None:
             await pilot.press("q")
 
 
-async def test_a_twin_of_something_else_says_so_and_ends() -> None:
+async def test_terminal_view_exits_with_an_error_for_another_server() -> None:
     async with TestServer(web.Application()) as other:
         line = connection_from_url(str(other.make_url("/notes?token=a")))
         async with asyncio.timeout(20):
@@ -161,7 +161,7 @@ async def test_a_twin_of_something_else_says_so_and_ends() -> None:
         assert "HTTP 404" in line.refused
 
 
-async def test_a_twin_with_a_wrong_token_says_so_and_ends() -> None:
+async def test_terminal_view_exits_with_an_error_for_a_wrong_token() -> None:
     async with served() as (notes, _):
         app = PresenterApp(
             connection_from_url(notes.address[:-4] + "aaaa"), AppearanceOptions(), {"TERM": "xterm"}

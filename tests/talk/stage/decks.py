@@ -1,4 +1,4 @@
-"""A director with a world that does as it is told: every order is kept, and answered when asked to."""
+"""Deck builders and a fake environment that records and answers the director's orders."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ KEY = Trigger("key")
 
 
 def deck(*slides: Slide) -> Deck:
-    """Slides, numbered."""
+    """Return a deck of these slides."""
     return Deck("a deck", slides)
 
 
@@ -25,17 +25,17 @@ def slide(
 
 
 def cue(*steps: Step, on: Trigger | None = None, alias: str = "") -> Cue:
-    """One cue, with its slide if nothing else is said."""
+    """Return a cue, which starts with its slide by default."""
     return Cue(on or Trigger("enter"), steps, alias)
 
 
 def so(name: str) -> Predicate:
-    """Something that a board can say is so."""
+    """Return a predicate that a `Board` can make true."""
     return Predicate(name, text=name)
 
 
 class Board:
-    """A director, its clock, what is so, and what it ordered."""
+    """A director with a fake clock, a set of true predicates and a record of its orders."""
 
     def __init__(self, told: Deck, *, alone: bool = False) -> None:
         self.director = Director(told, alone=alone)
@@ -47,7 +47,7 @@ class Board:
 
     @property
     def moment(self) -> StageMoment:
-        """Now."""
+        """The current moment."""
         return StageMoment(
             self.now,
             lambda predicate: predicate.measure in self.true,
@@ -56,36 +56,36 @@ class Board:
         )
 
     def take(self, orders: Sequence[Order]) -> None:
-        """Keep what was ordered."""
+        """Record the orders."""
         self.orders += orders
 
     def go(self, place: int = 0) -> None:
-        """To a slide."""
+        """Go to a slide."""
         self.take(self.director.go(place, self.moment))
 
     def space(self) -> None:
-        """The one key."""
+        """Press the forward key."""
         self.take(self.director.forward(self.moment))
 
     def back(self) -> None:
-        """The other."""
+        """Press the back key."""
         self.take(self.director.backward(self.moment))
 
     def again(self) -> None:
-        """A new cluster."""
+        """Restart the slide with a new cluster."""
         self.take(self.director.again(self.moment))
 
     def passes(self, us: int = 40 * MS) -> None:
-        """Time."""
+        """Advance the clock."""
         self.now += us
         self.take(self.director.tick(self.moment))
 
     def prepared(self, trouble: str = "") -> None:
-        """The cluster stands."""
+        """Report that the cluster is ready."""
         self.take(self.director.prepared(self.moment, trouble))
 
     def did(self, *, done: bool = True, said: str = "did it") -> None:
-        """The oldest act that is under way is done."""
+        """Complete the oldest pending action."""
         run = next(
             number
             for number, run in enumerate(self.director.runs)
@@ -94,7 +94,7 @@ class Board:
         self.take(self.director.on_action_result(run, self.moment, said, done=done))
 
     def obey(self) -> None:
-        """Answer all that can be answered now."""
+        """Answer all pending orders."""
         for _ in range(100):
             if self.director.preparing:
                 self.prepared()
@@ -106,20 +106,20 @@ class Board:
 
     @property
     def acts(self) -> list[str]:
-        """All that was done to the cluster, in order."""
+        """The actions on the cluster, in order."""
         return [" ".join((o.act.verb, *o.act.args)) for o in self.orders if isinstance(o, Perform)]
 
     @property
     def prepares(self) -> list[Prepare]:
-        """All clusters that were asked for."""
+        """The requests for a cluster."""
         return [order for order in self.orders if isinstance(order, Prepare)]
 
     @property
     def fallbacks(self) -> list[str]:
-        """Why the recording was asked for."""
+        """The reasons for falling back to the recording."""
         return [order.why for order in self.orders if isinstance(order, FallBack)]
 
     @property
     def states(self) -> list[str]:
-        """Of the slide's cues."""
+        """The states of the slide's cues."""
         return [run.state for run in self.director.runs]

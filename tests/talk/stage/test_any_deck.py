@@ -1,4 +1,4 @@
-"""Whatever the deck and whatever happens: never an exception, never stuck, no fault without a key."""
+"""Property tests that the director never raises, hangs or injects a fault unprompted."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ INPUTS = st.lists(
 
 
 def presses(deck: Deck) -> int:
-    """How many keys are enough: every step, every hold and cue, two for what is insisted on."""
+    """Return an upper bound on the key presses that the deck needs."""
     return sum(2 + s.steps + sum(4 + 3 * len(cue.steps) for cue in s.cues) for s in deck.slides)
 
 
@@ -95,7 +95,7 @@ def at_the_end(board: Board) -> bool:
 
 
 def walk(board: Board) -> set[int]:
-    """Press space, and answer orders, until the end; the numbers of all slides on the way."""
+    """Press space and answer orders until the end, and return the visited slide numbers."""
     most = presses(board.director.deck)
     seen = {board.director.slide.number}
     for _ in range(most):
@@ -109,7 +109,7 @@ def walk(board: Board) -> set[int]:
 
 
 @given(DECKS, st.sets(st.sampled_from(NAMES)))
-def test_space_walks_every_slide_of_the_way_to_the_end(deck: Deck, true: set[str]) -> None:
+def test_space_visits_every_slide_of_the_main_sequence(deck: Deck, true: set[str]) -> None:
     way = {s.number for s in deck.slides if not (s.still or s.question or s.appendix)}
     board = Board(deck)
     board.true = true
@@ -118,7 +118,7 @@ def test_space_walks_every_slide_of_the_way_to_the_end(deck: Deck, true: set[str
 
 
 @given(DECKS, INPUTS)
-def test_nothing_that_happens_raises_or_leaves_it_stuck(deck: Deck, inputs: list[str]) -> None:
+def test_no_input_sequence_raises_or_hangs(deck: Deck, inputs: list[str]) -> None:
     board = Board(deck)
     board.go()
     for word in inputs:
@@ -130,7 +130,7 @@ def test_nothing_that_happens_raises_or_leaves_it_stuck(deck: Deck, inputs: list
 
 
 @given(DECKS, st.integers(0, 5), st.integers(1, 20))
-def test_coming_back_to_a_slide_does_nothing_until_a_key(
+def test_returning_to_a_slide_runs_no_action_before_a_key(
     deck: Deck, place: int, looks: int
 ) -> None:
     board = Board(deck)
@@ -154,7 +154,7 @@ def test_the_same_inputs_give_the_same_orders(deck: Deck, inputs: list[str]) -> 
 
 
 def happens(board: Board, word: str) -> None:
-    """One input."""
+    """Apply one input."""
     match word.split():
         case ["space"]:
             board.space()

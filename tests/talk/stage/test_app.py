@@ -1,4 +1,4 @@
-"""The stage itself: what goes wrong ends it in a sentence, and a cluster that ends is not shown dying."""
+"""Tests of the stage app: failures, the start-up notice and the question list."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def stage(clock: Callable[[], float] = monotonic) -> StageApp:
     return StageApp(Performance(read(GOOD), SimulatedBackend(1)), StageOptions(), {}, clock)
 
 
-async def test_a_mistake_of_ours_is_kept_for_whoever_started_it_and_no_page_is_printed() -> None:
+async def test_internal_error_is_stored_for_the_caller() -> None:
     app = stage()
 
     def fail() -> None:
@@ -27,7 +27,7 @@ async def test_a_mistake_of_ours_is_kept_for_whoever_started_it_and_no_page_is_p
     await app.performance.stop()
 
 
-async def test_a_cluster_that_takes_long_to_be_made_is_a_sentence() -> None:
+async def test_slow_cluster_start_shows_a_notice() -> None:
     seconds = [0.0]
     app = stage(lambda: seconds[0])
     app.performance.director.preparing = True
@@ -38,7 +38,7 @@ async def test_a_cluster_that_takes_long_to_be_made_is_a_sentence() -> None:
     assert not app.stage_scene().making
 
 
-async def test_a_question_mark_lists_the_questions_and_going_back_only_closes_the_list() -> None:
+async def test_question_mark_opens_the_question_list_and_back_closes_it() -> None:
     asked = "\n".join(
         f"Slide\n===\n<!--\ntalk:\n  question: {number}\n-->\n\nWords.\n<!-- end_slide -->\n"
         for number in (1, 2)

@@ -1,6 +1,6 @@
-"""Three real BEAM nodes: they do as they are told, and nothing of them is left.
+"""Tests of commands and cleanup on three real BEAM nodes.
 
-Needs `mix`, `erl` and `epmd` (Debian: elixir); skipped, and said, where they are missing.
+The tests need `mix`, `erl` and `epmd` (Debian: elixir), and are skipped without them.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ pytestmark = [
 
 
 def alive(pid: int) -> bool:
-    """Whether it runs: a zombie does not."""
+    """Return whether the process is running. A zombie is not."""
     try:
         state = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()[0]
     except FileNotFoundError:
@@ -38,7 +38,7 @@ def alive(pid: int) -> bool:
     return state != "Z"
 
 
-async def test_they_do_as_they_are_told() -> None:
+async def test_beam_nodes_execute_commands() -> None:
     cluster = BeamCluster()
     try:
         await cluster.perform(("crash", "room-11"))
@@ -72,7 +72,7 @@ asyncio.run(main())
 
 
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="looks into /proc")
-def test_nothing_outlives_a_stage_that_is_killed_not_even_a_node_that_was_stopped(
+def test_killed_stage_leaves_no_beam_process_even_if_paused(
     tmp_path: Path,
 ) -> None:
     player = subprocess.Popen(

@@ -1,4 +1,4 @@
-"""The laws of claims: what is broken stays so, nothing is held about nothing, bounds only lengthen."""
+"""Tests of claim evaluation: final states, missing evidence and bounds on slow machines."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ VIEW = ClusterView()
 
 
 def fact(seq: int, at: int, payload: Payload | None = None) -> Fact:
-    """A room that crashed, or something else."""
+    """Return a fact with this payload, which is a room crash by default."""
     return Fact(N1, 1, seq, at, at, payload or RoomExited("room-1", Token(1, N1, 1), "crashed"))
 
 
 def claim(
     relation: Relation, bound: float, when: When, within_us: int = 0, alias: str = ""
 ) -> DeckClaim:
-    """So many crashes."""
+    """Return a claim about the number of crashes."""
     predicate = Predicate("crashes", (), relation, bound, f"crashes {relation} {bound}")
     return DeckClaim("rooms crash", predicate, when, alias, within_us)
 
@@ -46,7 +46,7 @@ def docket(*claims: DeckClaim) -> SlideClaims:
     return SlideClaims(Slide(1, claims=claims), VIEW, BEGAN)
 
 
-# A beat: how long after the one before, how many rooms crashed in it, how slow the machine was.
+# A beat has the time since the previous beat, the number of crashes and the slowdown factor.
 BEATS = st.lists(
     st.tuples(st.integers(1, 3_000), st.integers(0, 3), st.sampled_from((1.0, 1.0, 2.5))),
     max_size=20,
@@ -54,7 +54,7 @@ BEATS = st.lists(
 
 
 def told(docket: SlideClaims, beats: list[tuple[int, int, float]]) -> list[Judgement]:
-    """The judgement of the first claim after each beat."""
+    """Return the judgement of the first claim after each beat."""
     now, seq = BEGAN, 0
     judged: list[Judgement] = []
     for ms, crashes, stretch in beats:
@@ -67,7 +67,7 @@ def told(docket: SlideClaims, beats: list[tuple[int, int, float]]) -> list[Judge
 
 
 @given(BEATS, st.integers(0, 6), st.sampled_from(("always", "within")))
-def test_broken_is_for_ever_and_so_is_a_wait_that_was_held(
+def test_broken_claim_and_held_within_claim_are_final(
     beats: list[tuple[int, int, float]], bound: int, when: When
 ) -> None:
     relation: Relation = "<=" if when == "always" else ">="
@@ -79,7 +79,7 @@ def test_broken_is_for_ever_and_so_is_a_wait_that_was_held(
 
 
 @given(BEATS, st.integers(0, 6))
-def test_always_is_what_every_moment_says_and_within_what_any_says(
+def test_always_needs_every_moment_and_within_needs_any(
     beats: list[tuple[int, int, float]], bound: int
 ) -> None:
     counts: list[int] = []
@@ -87,7 +87,7 @@ def test_always_is_what_every_moment_says_and_within_what_any_says(
     for _, crashes, _ in beats:
         total += crashes
         counts.append(total)
-    known = [count for count in counts if count]  # before the first fact nobody can know
+    known = [count for count in counts if count]  # The count is unknown before the first fact.
     always = told(docket(claim("<=", bound, "always")), beats)
     if known:
         assert always[-1].state == ("held" if all(c <= bound for c in known) else "broken")
@@ -99,7 +99,7 @@ def test_always_is_what_every_moment_says_and_within_what_any_says(
 
 
 @given(BEATS)
-def test_a_bound_is_stretched_by_a_slow_machine_and_never_shrinks(
+def test_slow_machine_only_extends_a_deadline(
     beats: list[tuple[int, int, float]],
 ) -> None:
     judged = told(docket(claim(">=", 1_000, "within", 5 * SECOND)), beats)
@@ -113,9 +113,7 @@ def test_a_bound_is_stretched_by_a_slow_machine_and_never_shrinks(
 
 
 @given(st.permutations(range(6)), st.integers(0, 6))
-def test_the_order_of_batches_does_not_matter_to_what_is_counted(
-    order: list[int], cut: int
-) -> None:
+def test_counts_do_not_depend_on_batch_order(order: list[int], cut: int) -> None:
     facts = [
         *(fact(n, BEGAN + n) for n in range(3)),
         *(fact(3 + n, BEGAN + n, HintStored(N1, "k", 1)) for n in range(2)),
@@ -130,13 +128,13 @@ def test_the_order_of_batches_does_not_matter_to_what_is_counted(
     assert there.facts == back.facts == 6
 
 
-def test_what_happened_before_the_moment_that_counts_does_not_count() -> None:
+def test_facts_before_the_start_are_not_counted() -> None:
     since = FactsSince(VIEW, BEGAN)
     since.observe([fact(1, BEGAN - SECOND), fact(2, BEGAN - 100 * MS), fact(3, BEGAN)])
     assert since.facts == 2, "a clock may be a little behind, not a second"
 
 
-def test_a_claim_about_nothing_is_unknown_not_held() -> None:
+def test_claim_without_evidence_is_unknown() -> None:
     assert is_met(Predicate("crashes", (), "=", 0.0), MeasuredValue(None)) is None
     assert is_met(Predicate("crashes", (), "=", 0.0), MeasuredValue(0.0, 0, "answers")) is None
     assert is_met(Predicate("crashes", (), "=", 0.0), MeasuredValue(0.0, 1, "answers")) is True
@@ -151,7 +149,7 @@ def test_a_claim_about_nothing_is_unknown_not_held() -> None:
     assert [j.state for j in quiet.judgements] == ["unknown"] * 3
 
 
-def test_what_could_not_be_known_at_the_end_is_judged_as_soon_as_it_can() -> None:
+def test_undecided_end_claim_is_evaluated_when_evidence_arrives() -> None:
     late = docket(DeckClaim("one crash", Predicate("crashes", (), "=", 1.0), "at", "end"))
     late.close(VIEW, BEGAN + SECOND)
     assert late.judgements[0].state == "unknown"
@@ -162,7 +160,7 @@ def test_what_could_not_be_known_at_the_end_is_judged_as_soon_as_it_can() -> Non
     assert not late.has_undecided_end_claims
 
 
-def test_what_is_not_so_yet_at_the_end_has_a_moment_to_come_to_rest() -> None:
+def test_end_claim_has_a_grace_period() -> None:
     def ended(crash_after: int) -> list[str]:
         late = docket(DeckClaim("one crash", Predicate("crashes", (), "=", 1.0), "at", "end"))
         late.observe([fact(1, BEGAN, HintStored(N1, "k", 1))], VIEW, BEGAN, 1.0)
@@ -179,7 +177,7 @@ def test_what_is_not_so_yet_at_the_end_has_a_moment_to_come_to_rest() -> None:
     assert ended(4) == ["pending", "pending", "pending", "broken", "broken"]
 
 
-def test_all_is_the_measures_own_denominator() -> None:
+def test_all_means_the_denominator_of_the_measure() -> None:
     every = Predicate("crashes", (), "=", ALL)
     assert is_met(every, MeasuredValue(5.0, 5, "rooms")) is True
     assert is_met(every, MeasuredValue(4.0, 5, "rooms")) is False
@@ -199,7 +197,7 @@ def test_a_claim_counts_from_the_cue_it_names() -> None:
     assert waits.judgements[0].at - waits.judgements[0].since == SECOND
 
 
-def test_a_cue_that_never_was_leaves_its_claims_unknown() -> None:
+def test_claims_of_a_cue_that_never_ran_are_unknown() -> None:
     never = docket(claim(">=", 1, "within", SECOND, alias="die"), claim("=", 0, "at", alias="die"))
     never.observe([fact(1, BEGAN)], VIEW, BEGAN + 9 * SECOND, 1.0)
     never.close(VIEW, BEGAN + 9 * SECOND)
@@ -207,7 +205,7 @@ def test_a_cue_that_never_was_leaves_its_claims_unknown() -> None:
 
 
 def answered(of_a_hundred: int, stretch: float) -> Judgement:
-    """The claim that 95 % are answered, on a machine that takes `stretch` times as long for a second."""
+    """Evaluate a claim of 95% availability on a machine that is `stretch` times slower."""
     load = WorkloadCounted(0, 0, 0, 0, 0, SECOND, attempts=100, successes=of_a_hundred)
     kept = docket(DeckClaim("answered", Predicate("availability", (), ">=", 95.0), "at", "end"))
     kept.observe([fact(1, BEGAN, load)], VIEW, BEGAN, stretch)
@@ -216,7 +214,7 @@ def answered(of_a_hundred: int, stretch: float) -> Judgement:
     return kept.judgements[0]
 
 
-def test_as_much_more_may_go_unanswered_as_the_machine_is_slow_and_it_is_said() -> None:
+def test_slow_machine_relaxes_the_availability_bound_and_reports_it() -> None:
     assert answered(94, 1.0).state == "broken"
     assert answered(90, 2.0).state == "held"
     assert answered(89, 2.0).state == "broken"
@@ -227,12 +225,12 @@ def test_as_much_more_may_go_unanswered_as_the_machine_is_slow_and_it_is_said() 
     assert claim_document(answered(90, 2.0))["stretch"] == 2
 
 
-def test_what_a_slow_machine_does_not_lower_keeps_its_bound() -> None:
+def test_slow_machine_does_not_relax_other_bounds() -> None:
     share = Predicate("share", ("n6",), ">=", 14.0)
     assert is_met(share, MeasuredValue(13.0, 192, "places"), stretch=4.0) is False
 
 
-def test_at_is_judged_once() -> None:
+def test_at_claim_is_evaluated_once() -> None:
     once = docket(claim("<=", 1, "at"))
     once.observe([fact(1, BEGAN)], VIEW, BEGAN, 1.0)
     once.observe([fact(2, BEGAN), fact(3, BEGAN)], VIEW, BEGAN + SECOND, 1.0)
@@ -240,7 +238,7 @@ def test_at_is_judged_once() -> None:
     assert once.judgements[0].looks == 1
 
 
-def test_what_broke_it_is_kept_with_its_fact() -> None:
+def test_broken_claim_records_the_fact_that_broke_it() -> None:
     broken = docket(claim("=", 0, "always"))
     pulse = fact(1, BEGAN, HintStored(N1, "k", 1))
     broken.observe([pulse], VIEW, BEGAN, 1.0)
@@ -257,7 +255,7 @@ def test_what_broke_it_is_kept_with_its_fact() -> None:
     assert format_claim(judged).startswith("✕ rooms crash  1 ")
 
 
-def test_a_pair_brings_its_claims_once_and_a_claim_about_nothing_is_not_held() -> None:
+def test_pair_adds_its_claims_once_and_empty_ones_are_unknown() -> None:
     checked = (
         PairClaim("moved few", True, 17.0, "<=", 19.0, "%", 10_000, "keys"),
         PairClaim("moved many", False, 17.0, ">=", 80.0, "%", 10_000, "keys"),
@@ -284,7 +282,7 @@ def test_a_pair_brings_its_claims_once_and_a_claim_about_nothing_is_not_held() -
     ],
 )
 @pytest.mark.wording
-def test_what_is_awaited_is_said_for_people(
+def test_predicate_has_a_readable_description(
     measure: str, args: tuple[str, ...], relation: Relation, bound: float, said: str
 ) -> None:
     assert describe_predicate(Predicate(measure, args, relation, bound)) == said

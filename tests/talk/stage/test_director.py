@@ -1,4 +1,4 @@
-"""The director's stories: what one key does, what waits for what, and what going back never does."""
+"""Tests of the director: key presses, cue sequencing, waits and backward navigation."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ SUSPECT = Wait(so("suspected"), 3 * SECOND)
 
 
 def on(*slides_: object, **kwargs: bool) -> Board:
-    """A board on its first slide, with its cluster."""
+    """Return a board on its first slide, with its cluster ready."""
     board = Board(deck(*slides_), **kwargs)  # type: ignore[arg-type]
     board.go()
     if board.director.preparing:
@@ -47,7 +47,7 @@ def on(*slides_: object, **kwargs: bool) -> Board:
     return board
 
 
-def test_space_shows_the_words_then_begins_the_cue_then_goes_on() -> None:
+def test_space_reveals_the_steps_then_starts_the_cue_then_advances() -> None:
     board = on(slide(1, cue(KILL, on=KEY), steps=2, need=FIVE), slide(2))
     assert board.director.waits_for() == "key"
     board.space()
@@ -65,7 +65,7 @@ def test_space_shows_the_words_then_begins_the_cue_then_goes_on() -> None:
     assert board.director.notice == AT_LAST_SLIDE
 
 
-def test_a_cue_does_its_steps_in_order_and_waits_for_the_cluster_not_for_a_clock() -> None:
+def test_cue_runs_its_steps_in_order_and_waits_for_conditions() -> None:
     ring = Live("ring")
     steps = (Say("look"), KILL, SUSPECT, Show(ring), Freeze(), Hold(), Sleep(SECOND), Say("there"))
     board = on(slide(1, cue(*steps, alias="die"), need=FIVE, live=True))
@@ -90,7 +90,7 @@ def test_a_cue_does_its_steps_in_order_and_waits_for_the_cluster_not_for_a_clock
     assert board.director.runs[0].late_by == 0
 
 
-def test_claims_count_from_a_cues_first_act_or_its_beginning_where_it_has_none() -> None:
+def test_claims_count_from_the_first_action_or_the_start_of_a_cue() -> None:
     wordy = cue(Say("a"), Act("put", ("9",)), Act("kill", ("n1",)), alias="acts", on=KEY)
     board = on(slide(1, wordy, cue(Say("b"), Hold(), alias="words"), need=FIVE))
     finished = [o.alias for o in board.orders if isinstance(o, Finish)]
@@ -102,7 +102,7 @@ def test_claims_count_from_a_cues_first_act_or_its_beginning_where_it_has_none()
     assert finished == ["words", "acts"]
 
 
-def test_a_wait_that_is_late_says_so_and_falls_back_only_where_the_deck_says_so() -> None:
+def test_late_wait_falls_back_only_if_the_deck_requests_it() -> None:
     for fallback in (False, True):
         board = on(slide(1, cue(Wait(so("x"), SECOND, fallback)), need=FIVE))
         board.passes(SECOND + 1)
@@ -115,7 +115,7 @@ def test_a_wait_that_is_late_says_so_and_falls_back_only_where_the_deck_says_so(
         assert board.director.runs[0].late_by > 59 * SECOND
 
 
-def test_a_slow_machine_has_longer_to_wait() -> None:
+def test_slow_machine_extends_a_wait() -> None:
     board = on(slide(1, cue(Wait(so("x"), SECOND)), need=FIVE))
     board.stretch = 3.0
     board.passes(2 * SECOND)
@@ -124,7 +124,7 @@ def test_a_slow_machine_has_longer_to_wait() -> None:
     assert board.states == ["late"]
 
 
-def test_told_to_nobody_a_wait_is_given_up_and_does_not_fall_back() -> None:
+def test_unattended_wait_fails_without_a_fallback() -> None:
     board = on(slide(1, cue(Wait(so("x"), SECOND, fallback=True)), need=FIVE), alone=True)
     board.passes(2 * SECOND)
     board.passes(SECOND * TIMEOUT_FACTOR)
@@ -133,7 +133,7 @@ def test_told_to_nobody_a_wait_is_given_up_and_does_not_fall_back() -> None:
     assert not board.fallbacks
 
 
-def test_one_key_while_something_is_awaited_warns_and_a_second_soon_after_goes_on() -> None:
+def test_skipping_a_wait_needs_two_key_presses() -> None:
     board = on(slide(1, cue(KILL, SUSPECT), need=FIVE), slide(2))
     board.did()
     board.space()
@@ -147,7 +147,7 @@ def test_one_key_while_something_is_awaited_warns_and_a_second_soon_after_goes_o
     assert board.director.slide.number == 2
 
 
-def test_what_one_could_go_on_without_is_not_said_once_it_has_come() -> None:
+def test_skip_warning_clears_when_the_wait_completes() -> None:
     board = on(slide(1, cue(KILL, SUSPECT), need=FIVE), slide(2))
     board.did()
     board.space()
@@ -157,7 +157,7 @@ def test_what_one_could_go_on_without_is_not_said_once_it_has_come() -> None:
     assert board.director.notice == ""
 
 
-def test_words_that_are_come_back_to_ask_for_no_cluster() -> None:
+def test_returning_to_a_text_slide_requests_no_cluster() -> None:
     board = on(slide(1, need=FIVE), slide(2, steps=1), slide(3, cue(KILL), need=Need(nodes=3)))
     board.go(2)
     board.prepared()
@@ -169,7 +169,7 @@ def test_words_that_are_come_back_to_ask_for_no_cluster() -> None:
     assert len(board.prepares) == 2, "nothing was done to it"
 
 
-def test_a_stage_that_begins_with_words_makes_what_comes_after_them_ready() -> None:
+def test_initial_text_slide_prepares_the_next_cluster() -> None:
     board = Board(deck(slide(1, need=FIVE), slide(2), slide(3, need=Need(nodes=3))))
     board.go(1)
     board.prepared()
@@ -178,18 +178,18 @@ def test_a_stage_that_begins_with_words_makes_what_comes_after_them_ready() -> N
     assert [order.need.nodes for order in board.prepares] == [3]
 
 
-def test_a_clock_that_began_anew_does_not_make_the_first_key_count_as_the_second() -> None:
+def test_clock_reset_does_not_confirm_a_skip() -> None:
     board = on(slide(1, cue(Hold()), need=FIVE), slide(2, cue(SUSPECT), need=Need(nodes=3)))
     board.space()
     board.space()
-    board.now = 5 * SECOND  # another world
+    board.now = 5 * SECOND  # A new simulation starts with an earlier clock.
     board.prepared()
     board.passes()
     board.space()
     assert board.states == ["waiting"]
 
 
-def test_going_back_shows_all_words_and_does_nothing_to_the_cluster_by_itself() -> None:
+def test_going_back_reveals_all_steps_and_runs_no_action() -> None:
     board = on(slide(1, cue(KILL), steps=1, need=FIVE), slide(2))
     board.did()
     board.space()
@@ -208,7 +208,7 @@ def test_going_back_shows_all_words_and_does_nothing_to_the_cluster_by_itself() 
     assert board.acts == [*acts, "kill n4"], "the key does it again"
 
 
-def test_back_takes_away_words_first() -> None:
+def test_back_hides_steps_before_it_leaves_the_slide() -> None:
     board = on(slide(1), slide(2, steps=2))
     for _ in range(3):
         board.space()
@@ -222,7 +222,7 @@ def test_back_takes_away_words_first() -> None:
     assert board.director.notice == AT_FIRST_SLIDE
 
 
-def test_again_asks_for_a_new_cluster_and_begins_the_slide_anew() -> None:
+def test_again_restarts_the_slide_with_a_new_cluster() -> None:
     board = on(slide(1, cue(KILL, on=KEY), need=FIVE))
     board.space()
     board.did()
@@ -233,7 +233,7 @@ def test_again_asks_for_a_new_cluster_and_begins_the_slide_anew() -> None:
     assert board.states == ["pending"]
 
 
-def test_equal_needs_keep_the_cluster_and_what_hurt_it_asks_for_it_whole() -> None:
+def test_equal_requirements_reuse_the_cluster_unless_it_has_faults() -> None:
     board = on(
         slide(1, need=FIVE), slide(2, need=FIVE), slide(3, cue(KILL)), slide(4), slide(5, need=FIVE)
     )
@@ -250,16 +250,16 @@ def test_equal_needs_keep_the_cluster_and_what_hurt_it_asks_for_it_whole() -> No
     assert not board.prepares[-1].fresh
 
 
-def test_what_a_slide_waits_for_is_not_judged_before_it_was_entered() -> None:
+def test_wait_is_not_evaluated_before_its_slide_is_entered() -> None:
     board = on(slide(1, need=FIVE), slide(2, cue(Wait(so("x"), SECOND), Say("too early"))))
-    board.true.add("x")  # of the slide before, as far as anybody knows
+    board.true.add("x")  # The condition is left over from the previous slide.
     board.take(board.director.forward(board.moment))
     assert isinstance(board.orders[-1], Enter)
     assert board.states == ["pending"]
     assert not board.director.caption
 
 
-def test_another_slide_while_the_cluster_is_being_made_waits_for_that_one() -> None:
+def test_slide_change_during_preparation_waits_for_the_cluster() -> None:
     board = Board(deck(slide(1, need=FIVE), slide(2, need=FIVE), slide(3, need=Need(nodes=3))))
     board.go(0)
     board.go(1)
@@ -271,7 +271,7 @@ def test_another_slide_while_the_cluster_is_being_made_waits_for_that_one() -> N
     assert sum(isinstance(order, Enter) for order in board.orders) == 1
 
 
-def test_no_cluster_is_said_and_the_words_are_shown_all_the_same() -> None:
+def test_failed_cluster_is_reported_and_the_text_is_still_shown() -> None:
     board = Board(deck(slide(1, steps=1, need=FIVE), slide(2, need=FIVE)))
     board.go()
     board.space()
@@ -285,7 +285,7 @@ def test_no_cluster_is_said_and_the_words_are_shown_all_the_same() -> None:
     assert len(board.prepares) == 2, "the next slide tries again"
 
 
-def test_an_act_that_cannot_be_done_ends_its_cue_and_is_said() -> None:
+def test_failed_action_ends_its_cue_and_is_reported() -> None:
     board = on(slide(1, cue(KILL, Say("never said")), need=FIVE), slide(2))
     board.did(done=False, said="n4 is not running")
     assert board.states == ["failed"]
@@ -294,7 +294,7 @@ def test_an_act_that_cannot_be_done_ends_its_cue_and_is_said() -> None:
     assert board.director.slide.number == 2
 
 
-def test_a_cue_begins_when_something_is_so_or_some_time_after() -> None:
+def test_cue_starts_on_a_condition_or_after_a_delay() -> None:
     board = on(
         slide(
             1,
@@ -311,7 +311,7 @@ def test_a_cue_begins_when_something_is_so_or_some_time_after() -> None:
     assert board.director.caption == "split"
 
 
-def test_more_steps_than_one_turn_may_do_are_done_in_the_next() -> None:
+def test_steps_beyond_the_turn_limit_run_in_the_next_turn() -> None:
     steps: list[Step] = [Say(str(number)) for number in range(2 * TURN_MAX + 5)]
     board = on(slide(1, cue(*steps), need=FIVE))
     board.passes()
@@ -320,7 +320,7 @@ def test_more_steps_than_one_turn_may_do_are_done_in_the_next() -> None:
     assert board.director.caption == str(2 * TURN_MAX + 4)
 
 
-def test_questions_and_the_appendix_are_jumped_to_not_walked_to() -> None:
+def test_questions_and_appendix_are_reached_only_by_jumping() -> None:
     from msgspec.structs import replace
 
     question = replace(slide(3), question=4)
@@ -342,7 +342,7 @@ def test_questions_and_the_appendix_are_jumped_to_not_walked_to() -> None:
     assert board.director.slide.number == 2, "back to the talk"
 
 
-def test_what_comes_late_is_said_for_as_long_as_it_does() -> None:
+def test_late_notice_lasts_until_the_wait_completes() -> None:
     board = on(slide(1, cue(SUSPECT), need=FIVE))
     assert board.director.late == ""
     board.passes(3 * SECOND + 1)
@@ -354,7 +354,7 @@ def test_what_comes_late_is_said_for_as_long_as_it_does() -> None:
     assert board.director.late == ""
 
 
-def test_a_recording_that_can_go_no_further_ends_the_sleep_in_front_of_that_act_alone() -> None:
+def test_blocked_recording_skips_only_the_sleep_before_its_action() -> None:
     steps = (Sleep(4 * SECOND), Say("now"), KILL, Sleep(4 * SECOND), Act("start", ("n4",)))
     other = cue(Sleep(9 * SECOND), Act("heal"), on=Trigger("after"))
     board = on(slide(1, cue(*steps), other))
@@ -374,7 +374,7 @@ def test_a_recording_that_can_go_no_further_ends_the_sleep_in_front_of_that_act_
     assert board.acts == ["kill n4", "start n4", "heal"]
 
 
-def test_the_next_cue_is_done_to_the_node_that_the_audience_names() -> None:
+def test_next_cue_can_be_retargeted_to_another_node() -> None:
     gone = Predicate("believing-dead", ("n3",), text="believing-dead n3 = all")
     kill = cue(Act("kill", ("n3",)), Wait(gone, SECOND), Act("cut", ("n3", "n4")), on=KEY)
     board = Board(deck(slide(1, kill)))

@@ -1,4 +1,4 @@
-"""Every measure, over clusters to which the thing happened and to which it did not."""
+"""Tests of every measure, on scenarios with and without the measured event."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tui.view.model import ClusterView
 
 EMPTY = Evidence(ClusterView(), SECOND, FactsSince(ClusterView(), SECOND))
 Row = tuple[str, Callable[[], stories.Looks], str, str, float | None]
-"""A measure and its argument, a story, a moment in it, a relation, a bound (None: nobody can know)."""
+"""A measure with its argument, a scenario, a moment, a relation and a bound (None: unknown)."""
 ROWS: list[Row] = [
     ("views", stories.death, "quiet", "=", 1),
     ("views", stories.split, "apart", ">=", 2),
@@ -140,14 +140,14 @@ HOLDS: dict[str, Callable[[float, float], bool]] = {
     "<=": lambda a, b: a <= b,
 }
 BY_HAND = {"terms-refused", "answers-in"}
-"""Shown by facts made by hand, below."""
+"""Measures that are tested below with handwritten facts."""
 
 
 @pytest.mark.parametrize(
     ("name", "story", "moment", "relation", "bound"),
     [pytest.param(*row, id=f"{row[0]} {row[2]}") for row in ROWS],
 )
-def test_a_measure_says_what_happened(
+def test_measure_reports_the_expected_value(
     name: str, story: Callable[[], stories.Looks], moment: str, relation: str, bound: float | None
 ) -> None:
     measure, *args = name.split()
@@ -160,7 +160,7 @@ def test_a_measure_says_what_happened(
     assert HOLDS[relation](found.value, found.of if bound == ALL else bound), found
 
 
-def test_every_measure_is_shown_both_ways() -> None:
+def test_every_measure_has_at_least_two_cases() -> None:
     shown: dict[str, set[object]] = {}
     for name, _, moment, relation, bound in ROWS:
         shown.setdefault(name.split()[0], set()).add((name, moment, relation, bound))
@@ -169,13 +169,13 @@ def test_every_measure_is_shown_both_ways() -> None:
 
 
 @pytest.mark.parametrize("name", sorted(MEASURES))
-def test_of_a_cluster_nobody_heard_of_nothing_is_known(name: str) -> None:
+def test_measure_is_unknown_without_facts(name: str) -> None:
     measure = MEASURES[name]
     found = measure.read(EMPTY, tuple("n1" for _ in measure.args))
     assert found.value is None or not found.of
 
 
-def test_writes_of_an_old_term_are_counted_and_named() -> None:
+def test_stale_term_rejections_are_counted_with_their_fact() -> None:
     since = FactsSince(ClusterView(), SECOND)
     n1 = NodeId("n1")
     fact = Fact(n1, 1, 1, SECOND, SECOND, TermRefused(n1, 1, 2), (), "reported")
@@ -188,7 +188,7 @@ def test_writes_of_an_old_term_are_counted_and_named() -> None:
     assert (found.value, found.of, found.fact) == (1, 2, fact)
 
 
-def test_what_a_room_has_is_its_last_count_of_all_that_it_acknowledged() -> None:
+def test_answers_in_uses_the_last_count_of_the_room() -> None:
     since, lab = FactsSince(ClusterView(), SECOND), NodeId("lab")
     evidence = Evidence(ClusterView(), SECOND, since)
 

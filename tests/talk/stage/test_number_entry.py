@@ -1,4 +1,4 @@
-"""A number and Enter goes to a slide; `?`, a number and Enter to what answers a question."""
+"""Tests of jumping to a slide or a question by typing its number."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def test_a_question_goes_to_the_first_slide_that_answers_it() -> None:
 
 
 @pytest.mark.wording
-def test_what_there_is_none_of_is_said() -> None:
+def test_unknown_number_reports_the_valid_range() -> None:
     assert NumberEntry().typed("9").place(DECK) == "enter a slide from 1 to 5"
     assert NumberEntry().for_question().typed("9").place(DECK) == "enter a question from 4 to 4"
     assert (
@@ -30,7 +30,7 @@ def test_what_there_is_none_of_is_said() -> None:
     )
 
 
-def test_too_many_digits_begin_anew() -> None:
+def test_too_many_digits_restart_the_entry() -> None:
     dial = NumberEntry()
     for digit in "123451":
         dial = dial.typed(digit)
@@ -39,7 +39,7 @@ def test_too_many_digits_begin_anew() -> None:
 
 
 @pytest.mark.wording
-def test_where_it_leads_is_said_while_it_is_typed() -> None:
+def test_preview_shows_the_target_while_typing() -> None:
     titled = Deck("t", (Slide(1, "One"), Slide(2, "Why so?", question=12), Slide(3, question=2)))
     assert NumberEntry().preview(titled) == ""
     assert NumberEntry().for_question().preview(titled) == "enter a question, 2 to 12…"
@@ -58,7 +58,7 @@ def test_where_it_leads_is_said_while_it_is_typed() -> None:
     )
 
 
-def test_arrows_choose_among_the_questions_and_leave_slides_alone() -> None:
+def test_arrows_select_questions_but_not_slides() -> None:
     deck = Deck("t", (Slide(1), Slide(2, question=3), Slide(3, question=7), Slide(4, question=9)))
     asked = NumberEntry().for_question()
     assert [asked.moved(1, deck).number, asked.moved(-1, deck).number] == [3, 9]

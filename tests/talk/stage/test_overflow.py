@@ -1,4 +1,4 @@
-"""Lines that the audience would miss at a size are found by painting; those it sees are not complained of."""
+"""Tests of detecting slide content that doesn't fit the screen."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def said(text: str) -> list[tuple[int, str]]:
         TITLE + "| " + "some words " * 9 + " | " + "and more " * 9 + "|\n|---|---|\n| 1 | 2 |\n",
     ],
 )
-def test_what_fits_is_not_complained_of(text: str) -> None:
+def test_content_that_fits_has_no_warning(text: str) -> None:
     assert said(text) == []
 
 
@@ -50,7 +50,7 @@ def test_what_fits_is_not_complained_of(text: str) -> None:
     ],
 )
 @pytest.mark.wording
-def test_what_does_not_fit_is_said_with_its_line_and_the_size(
+def test_overflow_is_reported_with_its_line_and_screen_size(
     text: str, line: int, what: str
 ) -> None:
     found = said(text)
@@ -58,7 +58,7 @@ def test_what_does_not_fit_is_said_with_its_line_and_the_size(
     assert all(sentence.endswith(("at 80x24", "at 120x36")) for _, sentence in found)
 
 
-def test_a_picture_that_words_leave_no_rows_to_is_complained_of() -> None:
+def test_picture_crowded_out_by_text_gets_a_warning() -> None:
     claims = "\n".join(
         f"claim number {n} is one that takes two rows, or so it seems: views = 1 always"
         for n in range(5)
@@ -67,7 +67,7 @@ def test_a_picture_that_words_leave_no_rows_to_is_complained_of() -> None:
     assert any(sentence.startswith("events ") and "80x24" in sentence for _, sentence in found)
 
 
-def test_each_picture_of_a_slide_and_each_caption_is_tried() -> None:
+def test_every_picture_and_caption_is_checked() -> None:
     cue = 'show events\nsay "short"\nhold\nsay "' + "long " * 60 + 'end"'
     found = said(TITLE + fenced("live", "matrix") + fenced("cue", cue))
     assert {line for line, _ in found} == {4 + 3 + 4}

@@ -1,4 +1,4 @@
-"""A performance on simulated nodes: one cluster at a time, nothing of a slide that was left, no way to hang."""
+"""Tests of a performance on simulated nodes: cluster changes, cancellation and errors."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ THREE = Need(nodes=3, answers_per_s=0)
 
 
 class Gated(SimulatedBackend):
-    """A simulated backend whose clusters and acts are ready when the test says so."""
+    """A simulated backend whose clusters and actions block until the test releases them."""
 
     def __init__(self) -> None:
         super().__init__(1)
@@ -51,13 +51,13 @@ class Gated(SimulatedBackend):
 
 
 async def turns(performance: Performance, count: int = 5) -> None:
-    """Let what can go on go on."""
+    """Run the pending tasks."""
     for _ in range(count):
         await asyncio.sleep(0)
         performance.tick()
 
 
-async def test_slides_that_are_hurried_through_make_one_cluster_after_the_other() -> None:
+async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
     backend = Gated()
     hurried = Performance(
         deck(*(slide(n, need=Need(nodes=n, answers_per_s=0)) for n in (1, 2, 3))), backend
@@ -78,7 +78,7 @@ async def test_slides_that_are_hurried_through_make_one_cluster_after_the_other(
     await hurried.stop()
 
 
-async def test_a_cluster_is_not_replaced_while_something_is_done_to_it() -> None:
+async def test_cluster_is_not_replaced_during_an_action() -> None:
     backend = Gated()
     told = Performance(
         deck(slide(1, cue(Act("kill", ("n3",)), on=KEY), need=THREE), slide(2, need=Need(nodes=2))),
@@ -101,7 +101,7 @@ async def test_a_cluster_is_not_replaced_while_something_is_done_to_it() -> None
     await told.stop()
 
 
-async def test_what_takes_long_is_left_with_its_slide() -> None:
+async def test_long_action_is_cancelled_when_its_slide_is_left() -> None:
     backend = Gated()
     told = Performance(
         deck(slide(1, cue(Act("audit"), on=KEY), need=THREE), slide(2, need=Need(nodes=2))), backend
@@ -122,7 +122,7 @@ async def test_what_takes_long_is_left_with_its_slide() -> None:
     await told.stop()
 
 
-async def test_an_act_of_the_slide_before_does_not_end_one_of_this() -> None:
+async def test_action_of_the_previous_slide_does_not_complete_a_current_one() -> None:
     backend = Gated()
     again = Performance(
         deck(slide(1, cue(Act("play", ("modulo",)), Act("heal"))), slide(2)), backend
@@ -146,7 +146,7 @@ async def test_an_act_of_the_slide_before_does_not_end_one_of_this() -> None:
 
 
 @pytest.mark.parametrize("error", [TalkBackendError("no room for it"), OSError(12, "no memory")])
-async def test_whatever_goes_wrong_is_said_and_the_talk_goes_on(error: Exception) -> None:
+async def test_backend_error_is_reported_and_the_talk_continues(error: Exception) -> None:
     backend = Gated()
     backend.open.set()
     backend.trouble = error
@@ -156,7 +156,7 @@ async def test_whatever_goes_wrong_is_said_and_the_talk_goes_on(error: Exception
     assert str(error) in told.director.notice
     assert str(error) in told.fallback
     told.forward()
-    for _ in range(2):  # a cluster is tried for again; then the act
+    for _ in range(2):  # The first press retries the cluster, and the second retries the action.
         await told.settled()
         told.tick()
     await told.settled()
@@ -167,7 +167,7 @@ async def test_whatever_goes_wrong_is_said_and_the_talk_goes_on(error: Exception
     await told.stop()
 
 
-async def test_a_count_that_goes_on_is_one_line() -> None:
+async def test_progress_count_updates_one_line() -> None:
     class Counting(SimulatedBackend):
         async def perform(self, act: Act, progress: Progress) -> ActResult:
             for said in ("n4 joins", "n5 joins", "500 keys written", "1,000 keys written"):
@@ -198,8 +198,8 @@ async def test_a_new_cluster_begins_with_an_empty_view() -> None:
     await told.stop()
 
 
-async def test_what_was_so_while_an_act_let_time_pass_is_not_missed() -> None:
-    # 400 answers take well over a second of the world; n3 is suspected and dead within it.
+async def test_transient_state_during_an_action_is_observed() -> None:
+    # 400 answers take more than a simulated second, in which n3 is suspected and declared dead.
     claims = (
         DeckClaim("n3 is seen", Predicate("suspecting", ("n3",), "=", 0.0, ""), "always", line=1),
         DeckClaim(
@@ -229,11 +229,11 @@ async def test_what_was_so_while_an_act_let_time_pass_is_not_missed() -> None:
     await told.stop()
 
 
-async def test_a_claim_counts_what_an_act_brings_about_before_it_has_ended() -> None:
+async def test_claim_counts_the_effects_of_an_unfinished_action() -> None:
     class Slow(SimulatedBackend):
         async def perform(self, act: Act, progress: Progress) -> ActResult:
             done = await super().perform(act, progress)
-            self.play(SECOND)  # its answer comes long after the room runs again
+            self.play(SECOND)  # The action returns long after the room has restarted.
             return done
 
     back = DeckClaim(
@@ -255,7 +255,7 @@ async def test_a_claim_counts_what_an_act_brings_about_before_it_has_ended() -> 
     await told.stop()
 
 
-async def test_stopping_in_the_middle_ends_everything() -> None:
+async def test_stop_cancels_pending_work() -> None:
     backend = Gated()
     told = Performance(deck(slide(1, cue(Act("heal")), need=THREE)), backend)
     told.go(0)

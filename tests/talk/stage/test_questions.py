@@ -1,4 +1,4 @@
-"""`?` on stage: the questions of a deck as a list to choose from, at every size."""
+"""Tests of the question list that `?` opens on the stage."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from talk.stage.painting import AudienceQuestion, listed, questions
 TWELVE = tuple(AudienceQuestion(number, f"Question number {number}?") for number in range(1, 13))
 
 
-def test_each_question_is_there_once_under_the_title_of_its_first_slide() -> None:
+def test_each_question_is_listed_once_with_its_first_slide_title() -> None:
     slides = (Slide(1, "No question"), Slide(2, "Why?", question=2), Slide(3, "more", question=2))
     asked = questions(Deck("t", (*slides, Slide(4, "How?", question=1))))
     assert asked == (AudienceQuestion(1, "How?"), AudienceQuestion(2, "Why?"))
 
 
 @pytest.mark.parametrize(("width", "height"), [(114, 29), (74, 17), (114, 6), (74, 6)])
-def test_all_are_listed_and_the_chosen_one_has_a_mark(width: int, height: int) -> None:
+def test_list_shows_all_questions_and_marks_the_selection(width: int, height: int) -> None:
     lines = listed(TWELVE, 7, width, height).lines()
     for question in TWELVE:
         assert sum(f"{question.number:>3}  {question.title}" in line for line in lines) == 1
@@ -25,7 +25,7 @@ def test_all_are_listed_and_the_chosen_one_has_a_mark(width: int, height: int) -
 
 
 @pytest.mark.wording
-def test_what_has_no_room_is_counted() -> None:
+def test_questions_that_do_not_fit_are_counted() -> None:
     text = " ".join(listed(TWELVE, 0, 50, 5).lines())
     assert "Question number 4?" in text
     assert "Question number 5?" not in text

@@ -1,4 +1,4 @@
-"""Turning to the recording, at the same moment: when a cue is late, or the presenter asks for it."""
+"""Tests of switching to the recording, on request or when a cue is late."""
 
 from __future__ import annotations
 
@@ -35,14 +35,14 @@ def _path(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 class Lame(SimulatedBackend):
-    """A cluster to which nothing happens, whatever is done."""
+    """A backend on which actions have no effect."""
 
     async def perform(self, act: Act, progress: Progress) -> ActResult:
         return ActResult(f"did not really {act.verb}")
 
 
 async def on(path: Path, backend: SimulatedBackend) -> Performance:
-    """At the second slide, n3 just killed."""
+    """Return a performance at the second slide, just after n3 was killed."""
     told = Performance(DECK, backend)
     told.recording = open_recording(path, DECK, real=False)
     told.go(1)
@@ -64,7 +64,7 @@ async def play(told: Performance, us: int) -> None:
         told.tick()
 
 
-async def test_at_a_key_the_recording_goes_on_where_the_slide_is(path: Path) -> None:
+async def test_recording_resumes_at_the_current_position(path: Path) -> None:
     told = await on(path, SimulatedBackend(7))
     step = told.director.step
     assert told.toggle_recording()
@@ -87,7 +87,7 @@ async def test_at_a_key_the_recording_goes_on_where_the_slide_is(path: Path) -> 
     await told.stop()
 
 
-async def test_a_cue_that_is_late_turns_to_it_by_itself_where_the_deck_says_so(path: Path) -> None:
+async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path) -> None:
     told = await on(path, Lame(1))
     await play(told, 6 * SECOND)
     assert told.director.runs[0].state == "late", "this wait does not name the recording"
@@ -108,7 +108,7 @@ async def test_a_cue_that_is_late_turns_to_it_by_itself_where_the_deck_says_so(p
     await told.stop()
 
 
-async def test_the_wait_that_names_it_falls_back_to_it(path: Path) -> None:
+async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> None:
     text = GOOD.replace("n3 >= 1 within 5s", "n3 >= 1 within 5s else fallback")
     told = Performance(read(text), Lame(1))
     told.recording = open_recording(path, told.deck, real=False)
@@ -128,7 +128,7 @@ async def test_the_wait_that_names_it_falls_back_to_it(path: Path) -> None:
     await told.stop()
 
 
-async def test_back_on_the_cluster_the_slide_begins_anew(path: Path) -> None:
+async def test_switching_back_to_the_cluster_restarts_the_slide(path: Path) -> None:
     told = await on(path, SimulatedBackend(3))
     told.toggle_recording()
     told.toggle_recording()
@@ -141,7 +141,7 @@ async def test_back_on_the_cluster_the_slide_begins_anew(path: Path) -> None:
     await told.stop()
 
 
-async def test_a_cluster_that_cannot_be_made_is_no_reason_to_stop(path: Path) -> None:
+async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> None:
     class Broken(SimulatedBackend):
         async def prepare(self, *_: object, **__: object) -> bool:  # type: ignore[override]
             raise TalkBackendError("there is no memory left")
@@ -156,7 +156,7 @@ async def test_a_cluster_that_cannot_be_made_is_no_reason_to_stop(path: Path) ->
     await told.stop()
 
 
-async def test_without_a_recording_it_is_said(path: Path) -> None:
+async def test_unavailable_switch_shows_a_notice(path: Path) -> None:
     told = Performance(DECK, SimulatedBackend(1))
     assert not told.toggle_recording()
     assert told.director.notice == NO_RECORDING

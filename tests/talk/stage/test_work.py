@@ -1,4 +1,4 @@
-"""A player of pairs has so much work to do, not so much time: a busy machine ends none."""
+"""Tests of the pair workers, which are limited by CPU time instead of wall time."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from talk.stage.pair_worker import PairWorkers
 ENDLESS = "from cluster.sim.workers import limit_cpu_time; limit_cpu_time(1)\nwhile True: pass"
 
 
-async def test_whoever_works_for_too_long_is_ended() -> None:
+async def test_worker_is_killed_at_its_cpu_limit() -> None:
     process = await asyncio.create_subprocess_exec(sys.executable, "-c", ENDLESS)
     assert await process.wait() == -signal.SIGXCPU
 
 
-async def test_whoever_waits_is_not() -> None:
+async def test_sleeping_worker_is_not_killed() -> None:
     waits = ENDLESS.replace("while True: pass", "import time; time.sleep(1.5)")
     process = await asyncio.create_subprocess_exec(sys.executable, "-c", waits)
     assert await process.wait() == 0
 
 
-async def test_a_pair_that_was_played_before_is_there_at_once_and_played_when_asked_again() -> None:
+async def test_preloaded_pair_is_returned_once_and_then_run_again() -> None:
     record = play("three-ways", 1)
     players = PairWorkers(1)
     players.preload([record])
