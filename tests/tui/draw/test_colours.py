@@ -1,4 +1,4 @@
-"""Every theme measured: text on its background, owners for every kind of eye, and no other colours."""
+"""Tests of the themes: text contrast, node colours under colour blindness, and colour definitions."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def written(frame: Frame) -> set[Ink]:
     }
 
 
-def test_the_measures_are_those_of_the_papers() -> None:
+def test_colour_metrics_match_published_values() -> None:
     assert contrast("#000000", "#ffffff") == pytest.approx(21.0)
     assert contrast("#767676", "#ffffff") == pytest.approx(4.54, abs=0.01)
     # Sharma, Wu, Dalal 2005, table 1, pairs 1, 7, 17 and 25.
@@ -64,7 +64,7 @@ def test_the_measures_are_those_of_the_papers() -> None:
 
 
 @pytest.mark.slow
-def test_all_that_is_written_anywhere_can_be_read_in_every_theme() -> None:
+def test_all_screen_text_has_enough_contrast_in_every_theme() -> None:
     inks: dict[Ink, str] = {}
     for name, frame in frames():
         for ink in written(frame):
@@ -83,7 +83,7 @@ def test_all_that_is_written_anywhere_can_be_read_in_every_theme() -> None:
 
 @pytest.mark.parametrize("palette", COLOURED)
 @pytest.mark.parametrize("depth", FIXED)
-def test_every_text_role_can_be_read_on_every_quiet_background(
+def test_every_text_role_has_enough_contrast_on_every_muted_background(
     palette: Palette, depth: ColourDepth
 ) -> None:
     theme = Theme(depth, palette)
@@ -100,7 +100,7 @@ def test_every_text_role_can_be_read_on_every_quiet_background(
 
 
 @pytest.mark.parametrize("palette", COLOURED)
-def test_the_second_band_of_every_owner_is_seen(palette: Palette) -> None:
+def test_second_band_of_every_owner_has_enough_contrast(palette: Palette) -> None:
     theme = Theme("truecolor", palette)
     for number in range(8):
         assert contrast(*shown(theme, Ink(f"owner{number}b"))) >= BAND_MIN[palette]
@@ -109,7 +109,7 @@ def test_the_second_band_of_every_owner_is_seen(palette: Palette) -> None:
 @pytest.mark.parametrize("eyes", EYES)
 @pytest.mark.parametrize("depth", FIXED)
 @pytest.mark.parametrize("palette", COLOURED)
-def test_no_two_of_eight_owners_are_taken_for_each_other(
+def test_eight_owner_colours_are_distinguishable(
     palette: Palette, depth: ColourDepth, eyes: Eyes
 ) -> None:
     # Any two of them may be neighbouring series of a chart.
@@ -128,14 +128,14 @@ def test_the_bands_of_one_owner_differ_in_every_depth(palette: Palette) -> None:
             assert len(bands) == 3
 
 
-def test_all_themes_know_the_same_roles() -> None:
+def test_all_themes_define_the_same_roles() -> None:
     assert {frozenset(COLOURS[name].roles) for name in PALETTES} == {
         frozenset(COLOURS["dark"].roles)
     }
     assert all(len(COLOURS[name].owners) == 8 for name in PALETTES)
 
 
-def test_only_themes_name_colours() -> None:
+def test_only_themes_define_colours() -> None:
     named = re.compile(r"#[0-9a-fA-F]{6}\b|Style\(color|Color\.parse")
     found = [
         path.relative_to(TUI).as_posix()
@@ -148,7 +148,7 @@ def test_only_themes_name_colours() -> None:
     )
 
 
-def test_without_colour_no_style_has_one() -> None:
+def test_monochrome_styles_have_no_colour() -> None:
     roles = COLOURS["dark"].roles
     for theme in (Theme("none"), Theme("truecolor", "mono")):
         for ink in [*(Ink(role) for role in roles), *(Ink("", role) for role in roles)]:

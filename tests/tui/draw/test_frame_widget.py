@@ -1,4 +1,4 @@
-"""The pieces that a terminal is sent make up the picture."""
+"""Tests that incremental terminal updates reproduce the frame."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class Terminal:
                 code = style
 
 
-async def test_a_terminal_that_is_told_what_changed_shows_the_whole_picture() -> None:
+async def test_incremental_updates_equal_a_full_repaint() -> None:
     random = Random(4)
     width, height = SIZE
 

@@ -1,4 +1,4 @@
-"""Exported recordings: pictures that any browser and any terminal can play.
+"""Tests of the export of recordings to SVG, HTML and asciicast files.
 
 `python -m tests.tui.export.test_export` regenerates the README's animation.
 """
@@ -44,7 +44,7 @@ def test_the_readme_shows_the_current_overview() -> None:
 
 
 @pytest.mark.parametrize("why", [OSError(ENOSPC, "No space left on device"), KeyboardInterrupt()])
-def test_a_picture_that_cannot_be_written_leaves_the_one_that_was_there(
+def test_failed_export_keeps_the_existing_file(
     why: BaseException, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "kept.svg"
@@ -62,7 +62,7 @@ def test_a_picture_that_cannot_be_written_leaves_the_one_that_was_there(
     assert [path.name for path in tmp_path.iterdir()] == ["kept.svg"]
 
 
-def test_each_row_of_a_moving_picture_is_shown_once_at_any_time() -> None:
+def test_animation_shows_one_version_of_each_row_at_a_time() -> None:
     svg = "{http://www.w3.org/2000/svg}"
     shown: dict[str, list[tuple[float, float]]] = {}
     for row in ElementTree.parse(PICTURE).iter(f"{svg}g"):
@@ -79,7 +79,7 @@ def test_each_row_of_a_moving_picture_is_shown_once_at_any_time() -> None:
         assert all(end <= begin for (_, end), (begin, _) in pairwise(spans))
 
 
-def test_a_terminals_recording_ends_with_the_same_text_as_the_picture(
+def test_cast_ends_with_the_same_text_as_the_svg(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cast, svg = tmp_path / "a.cast", tmp_path / "a.svg"
@@ -106,7 +106,7 @@ def test_a_terminals_recording_ends_with_the_same_text_as_the_picture(
     ],
 )
 @pytest.mark.wording
-def test_what_cannot_be_exported_is_one_sentence(
+def test_invalid_export_fails_without_writing_a_file(
     words: list[str],
     why: str,
     tmp_path: Path,
@@ -120,14 +120,14 @@ def test_what_cannot_be_exported_is_one_sentence(
 
 
 @pytest.mark.parametrize("words", [["--at", "0"], ["--for", "2"], ["--screen", "ring"]])
-def test_an_option_that_would_do_nothing_is_refused(
+def test_export_option_without_export_is_rejected(
     words: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert masterless.main(["replay", str(RECORDING), *words]) == 2
     assert "--export FILE" in capsys.readouterr().err
 
 
-def test_a_moving_picture_ends_with_its_recording(
+def test_animation_stops_at_the_end_of_the_recording(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """What follows would say that its nodes are silent."""
@@ -184,7 +184,7 @@ def test_an_export_that_reaches_the_frame_limit_is_reported_as_partial(
 
 @NEEDS_CHROMIUM
 @pytest.mark.wording
-async def test_a_page_plays_every_screen_and_says_what_its_words_mean(tmp_path: Path) -> None:
+async def test_html_export_plays_every_screen_and_explains_its_terms(tmp_path: Path) -> None:
     file = tmp_path / "My lecture.html"
     words = ["--for", "2", "--screen", "matrix", "--theme", "light"]
     assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
@@ -219,7 +219,7 @@ async def test_a_page_plays_every_screen_and_says_what_its_words_mean(tmp_path: 
         assert {*page.requests, *phone.requests} <= {file.as_uri(), address}
 
 
-def test_a_moving_picture_begins_before_the_first_mark(
+def test_animation_starts_before_the_first_mark(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """A failure teaches nothing to who has not seen the cluster well."""
@@ -232,7 +232,7 @@ def test_a_moving_picture_begins_before_the_first_mark(
     assert "home, 3 s" in capsys.readouterr().out
 
 
-def test_a_page_plays_unless_a_moment_was_named(
+def test_html_export_is_animated_unless_a_time_is_given(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The first mark alone shows a failure of 0 ms."""
@@ -243,7 +243,7 @@ def test_a_page_plays_unless_a_moment_was_named(
     assert not re.search(r", [\d.]+ s, ", capsys.readouterr().out)
 
 
-def test_the_shipped_recording_is_exported_from_its_first_picture_on(
+def test_bundled_recording_is_exported_from_its_first_frame(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Its first marks are from before any node was there."""
@@ -256,7 +256,7 @@ def test_the_shipped_recording_is_exported_from_its_first_picture_on(
     assert masterless.main([*export_to, *found.groups()]) == 0
 
 
-def test_a_recording_whose_name_is_no_text_is_exported(tmp_path: Path) -> None:
+def test_recording_with_a_non_utf8_name_is_exported(tmp_path: Path) -> None:
     strange = tmp_path / os.fsdecode(b"caf\xe9.rec")
     strange.write_bytes(RECORDING.read_bytes())
     assert masterless.main(["replay", str(strange), "--export", str(tmp_path / "a.svg")]) == 0

@@ -1,4 +1,4 @@
-"""Real Erlang nodes for tests, on a port mapper and a cookie of their own: begun, told things, ended."""
+"""Starts, controls and stops real Erlang nodes that have a private port mapper and cookie."""
 
 from __future__ import annotations
 

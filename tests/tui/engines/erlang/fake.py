@@ -1,4 +1,4 @@
-"""A node that speaks Erlang's distribution from the other side, and keeps all that it was sent."""
+"""A fake node that implements the Erlang distribution protocol and records what it receives."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Answers of a node that are more, or newer, than is read here are lost, and nothing else."""
+"""Tests that an oversized or unknown response from an Erlang node affects only that response."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ LATER = Opaque(b"\xfe\x01\x02")
 """A term of a kind that no Erlang has yet."""
 
 
-async def test_an_answer_that_cannot_be_read_costs_that_answer_and_not_the_link(
+async def test_undecodable_response_does_not_close_the_connection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(erlang_node, "SLOW_POLL_EVERY_S", 0.0)
@@ -36,7 +36,7 @@ async def test_an_answer_that_cannot_be_read_costs_that_answer_and_not_the_link(
         assert (len(fake.callers), fake.hung_up) == (1, 0)
 
 
-async def test_of_very_many_names_and_groups_no_list_is_asked_for() -> None:
+async def test_very_many_names_and_groups_are_counted_but_not_listed() -> None:
     calm = plain(NAME)
     counts: dict[str, Term] = {"pg": 100_001, "global_names": erlang_node.COUNTED_MAX}
 
@@ -68,7 +68,7 @@ def line_for(poll: Poll, **answers) -> str | None:
 
 
 @pytest.mark.parametrize("answer", [LATER, REFUSED, Atom("undefined")])
-async def test_who_does_not_say_whom_it_lists_is_silent_and_not_alone(answer: Term) -> None:
+async def test_node_without_a_readable_peer_list_is_silent_not_isolated(answer: Term) -> None:
     calm = plain(NAME, OTHER)
 
     def answers(call: Call) -> Term:

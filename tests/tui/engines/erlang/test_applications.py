@@ -1,4 +1,4 @@
-"""Supervision trees: read from the top, a level at a time, and bounded however wide they are."""
+"""Tests that supervision trees are read level by level, with a bound on their width."""
 
 from __future__ import annotations
 
@@ -101,14 +101,14 @@ async def test_a_tree_has_its_supervisors_and_workers_in_order() -> None:
     assert rows[-1] == (1, "Quiz.Router", "Quiz.Router", -1, 3_104)
 
 
-async def test_of_a_wide_supervisor_the_first_children_are_asked_for() -> None:
+async def test_only_the_first_children_of_a_wide_supervisor_are_queried() -> None:
     node = Node()
     quiz, _ = await node.reader().read(VERSIONS, CHILDREN)
     assert len(quiz.processes) == 3 + CHILDREN_MAX
     assert node.sent == 5 + CHILDREN_MAX
 
 
-async def test_a_wide_supervisor_that_does_not_answer_is_not_counted() -> None:
+async def test_unresponsive_wide_supervisor_has_no_child_count() -> None:
     node = Node()
     node.active = None
     quiz, _ = await node.reader().read(VERSIONS, CHILDREN)
@@ -116,7 +116,7 @@ async def test_a_wide_supervisor_that_does_not_answer_is_not_counted() -> None:
     assert (wide.supervises, wide.children) == (True, -1)
 
 
-async def test_of_many_supervisors_the_upper_levels_are_told() -> None:
+async def test_large_tree_is_truncated_to_its_upper_levels() -> None:
     node = Node()
     node.heaps = {}
     for number in range(100, 100 + CHILDREN_MAX):  # each supervises as many as it is asked for
@@ -129,7 +129,7 @@ async def test_of_many_supervisors_the_upper_levels_are_told() -> None:
     assert len(groups) == CHILDREN_MAX
 
 
-async def test_a_name_that_another_process_has_was_restarted() -> None:
+async def test_name_that_moves_to_a_new_process_counts_as_a_restart() -> None:
     node = Node()
     reader = node.reader()
     await reader.read(VERSIONS, CHILDREN)
@@ -141,7 +141,7 @@ async def test_a_name_that_another_process_has_was_restarted() -> None:
         assert restarts == {"Quiz.Supervisor": 0, "Quiz.Router": 1}
 
 
-async def test_a_node_that_cannot_tell_has_told_nothing() -> None:
+async def test_failed_call_returns_no_applications() -> None:
     async def refuse(_expression: Term, _variables: list[Term]) -> object:
         return (Atom("badrpc"), Atom("nodedown"))
 

@@ -1,4 +1,4 @@
-"""Nothing but what is on the list is ever sent; whatever a node answers, the source goes on."""
+"""Tests of the Erlang adapter's allowlist of calls, error handling, addresses and cookies."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ CHANGING = {
 # --- what is said --------------------------------------------------------------------------------
 
 
-def test_nothing_that_changes_a_node_is_on_the_list() -> None:
+def test_allowlist_contains_no_mutating_call() -> None:
     assert not {function for _, function, _ in ALLOWED} & CHANGING
     questions = [q for q in vars(asking).values() if isinstance(q, RemoteCall)]
     assert len(questions) >= 10
@@ -65,13 +65,13 @@ def test_nothing_that_changes_a_node_is_on_the_list() -> None:
         RemoteCall("erlang", "nodes", (Atom("known"), [])),
     ],
 )
-def test_what_is_not_on_the_list_cannot_be_put_into_bytes(question: RemoteCall) -> None:
+def test_call_outside_the_allowlist_cannot_be_encoded(question: RemoteCall) -> None:
     assert not is_allowed(question)
     with pytest.raises(ForbiddenError):
         call_bytes(question, MYSELF, ErlangRef(MYSELF.node, 4, (1, 0, 0)))
 
 
-async def test_all_that_a_node_ever_receives_is_on_the_list() -> None:
+async def test_node_receives_only_allowed_calls() -> None:
     async with Fake(NAME, plain(NAME, OTHER)).up() as fake, watched(fake) as adapter:
         look = await until(adapter, lambda _: ("erl_eval", "expr", 2) in kinds(fake))
         assert re.findall(r"[\d.]+", look.rows[NodeId(NAME)].engine) == ["27", "15.0"]
@@ -83,7 +83,7 @@ async def test_all_that_a_node_ever_receives_is_on_the_list() -> None:
     assert COOKIE not in str(fake.calls)
 
 
-async def test_who_was_gone_before_we_came_is_dead_if_mnesia_or_the_address_names_it() -> None:
+async def test_already_stopped_node_is_dead_if_mnesia_or_the_address_lists_it() -> None:
     stored, shell, calm = Atom("n3@127.0.0.1"), Atom("shell@127.0.0.1"), plain(NAME)
 
     def answers(call: Call) -> Term:
@@ -112,7 +112,7 @@ async def test_who_was_gone_before_we_came_is_dead_if_mnesia_or_the_address_name
         assert shell in notice.impact
 
 
-def test_we_call_by_few_names() -> None:
+def test_caller_names_come_from_a_small_pool() -> None:
     names = caller_names(Random(3), "my host.example")
     assert {next(names).name.partition("@")[2] for _ in range(3)} == {"my-host.example"}
     assert len(next(names).name.partition("@")[0]) == len("remsh-masterless-ffff")
@@ -121,7 +121,7 @@ def test_we_call_by_few_names() -> None:
 # --- what goes wrong -----------------------------------------------------------------------------
 
 
-async def test_another_cookie_is_one_sentence_and_is_not_tried_again_at_once() -> None:
+async def test_wrong_cookie_is_an_auth_failure_and_is_not_retried_at_once() -> None:
     async with Fake(NAME, plain(NAME)).up() as fake, watched(fake, cookie="hunter2") as adapter:
         for _ in range(3):
             assert not (await adapter.look(0)).rows
@@ -189,7 +189,7 @@ async def test_stuck_node_stays_stuck_when_its_backlog_is_full(
     assert seen == [unreachable, stuck, stuck, unreachable, unreachable]
 
 
-async def test_a_name_that_is_taken_is_left_to_whoever_has_it() -> None:
+async def test_adapter_picks_another_name_if_its_name_is_taken() -> None:
     fake = Fake(NAME, plain(NAME))
     fake.status = b"alive"
     async with fake.up(), watched(fake) as adapter:
@@ -216,7 +216,7 @@ async def test_unknown_host_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> N
         assert "n1@host.invalid" in said
 
 
-async def test_names_that_lead_nowhere_are_not_called() -> None:
+async def test_malformed_node_names_are_not_contacted() -> None:
     async with (
         Fake(NAME, plain(NAME, "no host", "", "@", "x@")).up() as fake,
         watched(fake) as adapter,
@@ -225,7 +225,7 @@ async def test_names_that_lead_nowhere_are_not_called() -> None:
         assert look.silent == {}
 
 
-async def test_a_node_that_speaks_tls_is_said_to_and_is_not_tried_again_at_once() -> None:
+async def test_tls_node_is_reported_and_is_not_retried_at_once() -> None:
     async def alert(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         asked.append(await reader.read(64))
         writer.write(TLS_ALERT)
@@ -249,7 +249,7 @@ async def test_ticks_are_answered() -> None:
         assert NodeId(NAME) in (await until(adapter, lambda look: bool(look.rows))).rows
 
 
-async def test_signals_that_are_for_nobody_are_passed_over() -> None:
+async def test_stray_signals_are_ignored() -> None:
     exit_signal = b"p" + encode_term((3, MYSELF, MYSELF, Atom("noproc")))
     stray = (
         b"p"
@@ -263,7 +263,7 @@ async def test_signals_that_are_for_nobody_are_passed_over() -> None:
 
 
 @pytest.mark.slow
-async def test_whatever_a_node_answers_nothing_breaks() -> None:
+async def test_arbitrary_responses_do_not_break_the_adapter() -> None:
     chance = Random(7)
     pairs: list[Term] = [Atom(NAME), 1]
     junk: list[Term] = [*ZOO, REFUSED, pairs]
@@ -284,27 +284,27 @@ async def test_whatever_a_node_answers_nothing_breaks() -> None:
 
 
 @pytest.mark.parametrize("address", ["erlang://", "erlang://n1", "erlang://n1@", "erlang://a@b,c"])
-def test_what_names_no_node_says_what_to_write(address: str) -> None:
+def test_address_without_a_node_name_reports_the_expected_format(address: str) -> None:
     with pytest.raises(ForeignError, match="erlang://NAME@HOST"):
         open_adapter(address, lambda _word: None)
 
 
 @pytest.mark.parametrize("port", ["0", "x", "99999", "7" * 5_000])
-def test_a_port_mapper_without_a_port_is_one_sentence(port: str, tmp_path: Path) -> None:
+def test_invalid_epmd_port_is_rejected(port: str, tmp_path: Path) -> None:
     file = tmp_path / "cookie"
     file.write_text(COOKIE)
     with pytest.raises(ForeignError, match=r"epmd=.*65535"):
         open_adapter(f"erlang://{NAME}?epmd={port}&cookie-file={file}", lambda _word: None)
 
 
-def test_a_cookie_in_an_address_is_refused_and_not_repeated() -> None:
+def test_cookie_in_an_address_is_rejected_and_not_echoed() -> None:
     with pytest.raises(ForeignError, match="--cookie FILE") as raised:
         open_adapter(f"erlang://{NAME}?cookie=hunter2", lambda _word: None)
     assert "hunter2" not in str(raised.value)
 
 
 @pytest.mark.parametrize("text", ["", "\n", "a" * 300, "\x00\x01"])
-def test_a_file_without_a_cookie_is_one_sentence(text: str, tmp_path: Path) -> None:
+def test_invalid_or_missing_cookie_file_is_rejected(text: str, tmp_path: Path) -> None:
     file = tmp_path / "cookie"
     file.write_text(text)
     with pytest.raises(ForeignError, match=r"255.*ASCII"):
@@ -313,7 +313,7 @@ def test_a_file_without_a_cookie_is_one_sentence(text: str, tmp_path: Path) -> N
         open_adapter(f"erlang://{NAME}?cookie-file={tmp_path / 'none'}", lambda _word: None)
 
 
-async def test_the_cookie_is_found_where_erlang_keeps_it(
+async def test_cookie_is_read_from_the_default_location(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
@@ -332,7 +332,7 @@ async def test_the_cookie_is_found_where_erlang_keeps_it(
 @pytest.mark.parametrize(
     ("kept", "meant"), [("ab\n", "ab"), (" a b ", " a b "), ("ab\r\n", "ab"), ("ab\n \n", "ab")]
 )
-def test_a_cookie_is_read_as_erlang_reads_it(kept: str, meant: str, tmp_path: Path) -> None:
+def test_cookie_file_is_parsed_as_erlang_parses_it(kept: str, meant: str, tmp_path: Path) -> None:
     file = tmp_path / "cookie"
     file.write_bytes(kept.encode())
     assert erlang_handshake.cookie(str(file)) == meant

@@ -1,4 +1,4 @@
-"""The command on Erlang nodes: where the cookie comes from, and how each mistake ends."""
+"""Tests of the command line against Erlang nodes: cookie sources, errors and exit statuses."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def cookie_file(tmp_path: Path) -> str:
     return str(file)
 
 
-async def test_the_cookie_comes_from_a_file_or_is_typed(cookie_file: str) -> None:
+async def test_cookie_is_read_from_a_file_or_stdin(cookie_file: str) -> None:
     async with Fake(NAME, plain(NAME)).up() as fake:
         address = f"erlang://{NAME}?epmd={fake.epmd}"
         code, out, wrong = await run("status", address, "--json", "--cookie", cookie_file)
@@ -46,13 +46,13 @@ async def test_the_cookie_comes_from_a_file_or_is_typed(cookie_file: str) -> Non
         assert COOKIE not in out + typed
 
 
-async def test_who_forgets_the_scheme_is_told_the_whole_address() -> None:
+async def test_address_without_a_scheme_suggests_the_full_address() -> None:
     code, _, wrong = await run("status", f"{NAME},n2@127.0.0.1")
     assert code == 2
     assert f"erlang://{NAME},n2@127.0.0.1" in wrong
 
 
-async def test_recordings_hold_no_cookie_and_no_name_of_its_file(
+async def test_recording_contains_neither_the_cookie_nor_its_path(
     cookie_file: str, tmp_path: Path
 ) -> None:
     kept = tmp_path / "erlang.rec"
@@ -66,7 +66,7 @@ async def test_recordings_hold_no_cookie_and_no_name_of_its_file(
     assert b"cookie" not in kept.read_bytes()
 
 
-async def test_another_cookie_is_a_sentence_without_it() -> None:
+async def test_wrong_cookie_error_omits_the_cookie() -> None:
     async with Fake(NAME, plain(NAME)).up() as fake:
         address = f"erlang://{NAME}?epmd={fake.epmd}"
         code, out, wrong = await run("members", address, "--cookie", "-", typed="hunter2\n")
@@ -88,14 +88,14 @@ async def test_another_cookie_is_a_sentence_without_it() -> None:
         (("status", "erlang://n1"), "write erlang://NAME@HOST"),
     ],
 )
-async def test_a_wrong_call_is_one_sentence(words: tuple[str, ...], sentence: str) -> None:
+async def test_usage_error_prints_one_line(words: tuple[str, ...], sentence: str) -> None:
     code, out, wrong = await run(*words)
     assert (code, out) == (2, "")
     assert sentence in wrong
     assert wrong.count("\n") == 1
 
 
-async def test_names_and_numbers_that_nobody_can_have_end_no_word(cookie_file: str) -> None:
+async def test_malformed_names_and_numbers_crash_no_command(cookie_file: str) -> None:
     wild = (
         "\x1b[2Jz@127.0.0.1",
         "",
@@ -130,7 +130,7 @@ async def test_names_and_numbers_that_nobody_can_have_end_no_word(cookie_file: s
             assert out.replace("\n", "").isprintable()
 
 
-async def test_a_host_that_can_have_no_name_is_one_sentence(cookie_file: str) -> None:
+async def test_invalid_host_name_prints_one_error_line(cookie_file: str) -> None:
     for host in ("a..b", "a" * 80, "."):
         code, out, wrong = await run("status", f"erlang://x@{host}", "--cookie", cookie_file)
         assert (code, out) == (3, "")
@@ -138,7 +138,7 @@ async def test_a_host_that_can_have_no_name_is_one_sentence(cookie_file: str) ->
         assert wrong.count("\n") == 1
 
 
-async def test_only_regular_files_hold_a_cookie_and_it_is_ascii(tmp_path: Path) -> None:
+async def test_cookie_file_must_be_a_regular_ascii_file(tmp_path: Path) -> None:
     pipe, other = tmp_path / "pipe", tmp_path / "other"
     os.mkfifo(pipe)
     other.write_bytes(b"cr\xfcmbs")
@@ -149,7 +149,7 @@ async def test_only_regular_files_hold_a_cookie_and_it_is_ascii(tmp_path: Path) 
         assert ("ASCII" in wrong) == (file == other)
 
 
-async def test_a_port_mapper_that_says_nothing_is_one_sentence(cookie_file: str) -> None:
+async def test_unresponsive_port_mapper_prints_one_error_line(cookie_file: str) -> None:
     async def mute(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while await reader.read(100):
             pass

@@ -1,6 +1,6 @@
-"""Cluster libraries are read where that changes nothing; nobody else's server is asked.
+"""Tests that cluster libraries are read without side effects or calls to unrelated servers.
 
-The answers are what three real nodes gave: Horde 0.10.0, Swarm 3.4.0, Phoenix.PubSub 2.2.0 and
+The responses come from three real nodes with Horde 0.10.0, Swarm 3.4.0, Phoenix.PubSub 2.2.0 and
 libcluster 3.5.0 on Elixir 1.14 and OTP 25.
 """
 
@@ -165,7 +165,7 @@ async def test_every_running_library_is_read() -> None:
     assert await Node().read() == STATE
 
 
-async def test_a_server_whose_names_look_like_hordes_is_asked_nothing() -> None:
+async def test_server_that_only_resembles_horde_is_not_called() -> None:
     node = Node()
     held = await node.read()
     assert {horde.name for horde in held.hordes} == {"Elixir.My.Names", "Elixir.My.Rooms"}
@@ -173,13 +173,13 @@ async def test_a_server_whose_names_look_like_hordes_is_asked_nothing() -> None:
     assert {each.function for each in asked_of} == {"whereis"}
 
 
-async def test_of_what_does_not_run_nothing_is_asked() -> None:
+async def test_library_that_is_not_running_is_not_queried() -> None:
     node = Node()
     assert await node.read("kernel", "elixir") == LibraryState()
     assert node.asked == []
 
 
-async def test_a_process_of_another_node_is_not_asked_about() -> None:
+async def test_remote_process_is_not_queried() -> None:
     node = Node()
     node.other["erlang", "whereis"] = Pid(Atom(C), 9, 0, 7)
     assert (await node.read("horde")).hordes == ()
@@ -197,7 +197,7 @@ async def test_many_names_are_counted_and_not_read() -> None:
     assert node.of("Elixir.Swarm", "registered") == []
 
 
-async def test_a_server_that_does_not_answer_is_left_alone_each_time_for_longer() -> None:
+async def test_unresponsive_server_is_retried_with_exponential_backoff() -> None:
     node = Node()
     members = ("Elixir.Horde.Cluster", "members")
     node.silent.add(members)
@@ -214,7 +214,7 @@ async def test_a_server_that_does_not_answer_is_left_alone_each_time_for_longer(
     assert (await node.read("horde")).hordes == (NAMES, SUPERVISOR)
 
 
-async def test_answers_of_another_shape_are_not_understood() -> None:
+async def test_unexpected_responses_are_marked_as_not_understood() -> None:
     odd: list[CallAnswer] = [NO_ANSWER, Atom("undefined"), b"x", [7], [(1, 2, 3)], Map(()), (1,)]
     for answer in odd:
         node = Node()
@@ -226,7 +226,7 @@ async def test_answers_of_another_shape_are_not_understood() -> None:
         assert await node.read() == NOT_UNDERSTOOD
 
 
-async def test_names_of_another_shape_are_still_counted() -> None:
+async def test_names_in_an_unexpected_format_are_still_counted() -> None:
     node = Node()
     node.other["Elixir.Horde.Registry", "select"] = [(1, 2, 3)]
     node.other["Elixir.Swarm", "registered"] = NO_ANSWER
@@ -235,7 +235,7 @@ async def test_names_of_another_shape_are_still_counted() -> None:
     assert state.swarm == ClusterNames(2)
 
 
-async def test_whatever_a_node_answers_is_lines() -> None:
+async def test_arbitrary_responses_still_produce_lines() -> None:
     questions = {(each.module, each.function) for each in (await _all()).asked}
     for key in questions:
         for junk in (*ZOO, NO_ANSWER):
@@ -263,13 +263,13 @@ async def _all() -> Node:
         RemoteCall("application", "get_env", (Atom("libcluster"), Atom("topologies"))),
     ],
 )
-def test_what_changes_or_tells_too_much_is_not_asked(question: RemoteCall) -> None:
+def test_mutating_or_revealing_calls_are_forbidden(question: RemoteCall) -> None:
     assert not is_allowed(question)
     with pytest.raises(ForbiddenError):
         call_bytes(question, MYSELF, ErlangRef(MYSELF.node, 4, (1, 0, 0)))
 
 
-async def test_over_the_wire_it_is_the_same() -> None:
+async def test_libraries_are_read_over_a_connection() -> None:
     others = plain(A)
 
     def answers(call: Call) -> Term:
@@ -292,7 +292,7 @@ async def test_over_the_wire_it_is_the_same() -> None:
 
 
 @pytest.mark.wording
-def test_what_runs_and_was_not_read_is_said() -> None:
+def test_running_library_that_was_not_read_is_reported() -> None:
     said = ErlangAnswers(
         applications={"horde": "0.10.0", "swarm": "3.4.0"},
         held=LibraryState(swarm=ClusterNames(0, 0)),
@@ -305,7 +305,7 @@ def test_what_runs_and_was_not_read_is_said() -> None:
 
 
 @pytest.mark.wording
-def test_lines_stay_short_and_numbers_whole() -> None:
+def test_lines_are_truncated_without_cutting_numbers() -> None:
     nodes = tuple(f"n{number}@h{number}" for number in range(12))
     held = LibraryState(
         hordes=(

@@ -1,4 +1,4 @@
-"""Beliefs of Erlang nodes, worked out from their connections."""
+"""Tests of the membership views that are derived from the connections of Erlang nodes."""
 
 from __future__ import annotations
 
@@ -29,19 +29,19 @@ def states(
     }
 
 
-def test_whom_a_node_lists_is_alive_for_it() -> None:
+def test_connected_peer_is_alive() -> None:
     rows = states(ErlangMesh(), 0, a=listing(B), b=listing(A))
     assert rows == {"a": {"b": ALIVE}, "b": {"a": ALIVE}}
 
 
-def test_who_was_listed_and_is_no_more_is_gone_at_once() -> None:
+def test_disconnected_peer_is_dead_at_once() -> None:
     mesh = ErlangMesh()
     states(mesh, 0, a=listing(B, C), b=listing(A, C), c=listing(A, B))
     rows = states(mesh, 0.25, a=listing(B), b=listing(A, C))
     assert rows == {"a": {"b": ALIVE, "c": DEAD}, "b": {"a": ALIVE, "c": ALIVE}}
 
 
-def test_nodes_that_have_nothing_to_do_with_each_other_hold_nothing_of_each_other() -> None:
+def test_unrelated_nodes_have_no_state_for_each_other() -> None:
     mesh = ErlangMesh((A, B, C))
     for at in (0, 1, 100):
         assert states(mesh, at, a=listing(), b=listing(), c=listing()) == {
@@ -51,23 +51,23 @@ def test_nodes_that_have_nothing_to_do_with_each_other_hold_nothing_of_each_othe
         }
 
 
-def test_a_hole_in_a_mesh_is_seen_by_who_comes_later() -> None:
+def test_missing_link_is_detected_on_the_first_poll() -> None:
     rows = states(ErlangMesh(), 0, a=listing(B), b=listing(A, C), c=listing(B))
     assert rows["a"] == {"b": ALIVE, "c": DEAD}
     assert rows["c"] == {"a": DEAD, "b": ALIVE}
 
 
-def test_two_sides_that_know_each_other_by_name_are_a_split() -> None:
+def test_disconnected_sides_that_know_each_other_are_a_split() -> None:
     rows = states(ErlangMesh(), 0, a=listing(apart=(B, C)), b=listing(C, apart=(A,)), c=listing(B))
     assert rows == {"a": {"b": DEAD, "c": DEAD}, "b": {"a": DEAD, "c": ALIVE}, "c": {"b": ALIVE}}
 
 
-def test_a_dead_node_that_was_named_is_gone_for_who_knows_it() -> None:
+def test_specified_node_is_dead_only_for_peers_that_know_it() -> None:
     rows = states(ErlangMesh((A, C)), 0, a=listing(B, apart=(C,)), b=listing(A))
     assert rows == {"a": {"b": ALIVE, "c": DEAD}, "b": {"a": ALIVE}}
 
 
-def test_a_newcomer_has_a_moment_to_be_linked_with_everybody() -> None:
+def test_new_node_has_a_grace_period_to_connect_to_all_peers() -> None:
     mesh = ErlangMesh()
     states(mesh, 0, a=listing(B), b=listing(A))
     late = {"a": listing(B), "b": listing(A, C), "c": listing(B)}
@@ -76,12 +76,12 @@ def test_a_newcomer_has_a_moment_to_be_linked_with_everybody() -> None:
     assert states(mesh, 5 + JOINING_S, **late)["a"]["c"] is DEAD
 
 
-def test_where_not_everybody_is_linked_nobody_is_missed() -> None:
+def test_missing_link_is_ignored_without_a_full_mesh() -> None:
     some = {"a": listing(B, apart=(C,), everybody=False), "b": listing(A, C), "c": listing(B)}
     assert states(ErlangMesh(), 0, **some)["a"] == {"b": ALIVE}
 
 
-def test_whom_nobody_listed_for_long_is_forgotten() -> None:
+def test_long_unlisted_node_is_forgotten() -> None:
     mesh = ErlangMesh()
     states(mesh, 0, a=listing(B, C), b=listing(A, C))
     assert states(mesh, 1, a=listing(B), b=listing(A))["a"]["c"] is DEAD
@@ -91,12 +91,12 @@ def test_whom_nobody_listed_for_long_is_forgotten() -> None:
     assert not mesh.knows(C)
 
 
-def test_a_connection_that_global_remembers_is_missed_long_after_the_names_are_forgotten() -> None:
+def test_lost_connection_recorded_by_global_marks_the_peer_as_dead() -> None:
     mesh = ErlangMesh()
     mesh.were_linked([(A, B), (B, A)])
     assert states(mesh, 0, a=listing(), b=listing()) == {"a": {"b": DEAD}, "b": {"a": DEAD}}
 
 
-def test_components_are_those_that_reach_each_other() -> None:
+def test_components_group_connected_nodes() -> None:
     parts = components({A: listing(B), C: listing()})
     assert parts == {A: frozenset((A, B)), B: frozenset((A, B)), C: frozenset((C,))}

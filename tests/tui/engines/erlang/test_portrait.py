@@ -1,4 +1,4 @@
-"""A node's own figures, in lines; a figure that it did not tell is no line."""
+"""Tests of the detail lines of an Erlang node."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
 from tui.engines.erlang.replies import sizes, spelled, text, versions, whole
 
 
-def test_who_said_nothing_has_no_lines() -> None:
+def test_node_without_responses_has_no_lines() -> None:
     assert extras(ErlangAnswers()) == ()
 
 
 @pytest.mark.wording
-def test_each_thing_that_was_said_is_a_line() -> None:
+def test_each_reported_value_has_a_line() -> None:
     said = ErlangAnswers(
         run_queue=3,
         processes=1_204,
@@ -59,7 +59,7 @@ def test_each_thing_that_was_said_is_a_line() -> None:
 
 
 @pytest.mark.wording
-def test_lines_for_what_was_only_counted_or_not_understood() -> None:
+def test_counted_and_undecodable_values_have_lines() -> None:
     answers = ErlangAnswers(groups=(), groups_all=100_001, unread={"global:registered_names"})
     assert dict(extras(answers)) == {
         "pg groups": "100,001 (too many to list)",
@@ -67,7 +67,7 @@ def test_lines_for_what_was_only_counted_or_not_understood() -> None:
     }
 
 
-def test_answers_of_another_shape_are_nothing() -> None:
+def test_unexpected_responses_parse_as_empty() -> None:
     mixed: list[Term] = [1, (2,), Map(())]
     answers: list[CallAnswer] = [NO_ANSWER, Atom("undefined"), b"x", 7, [], mixed]
     for odd in answers:
@@ -77,7 +77,7 @@ def test_answers_of_another_shape_are_nothing() -> None:
         assert isinstance(whole(odd, -1), int)
 
 
-def test_names_of_every_kind_are_spelled() -> None:
+def test_names_of_every_term_type_are_formatted() -> None:
     assert spelled(Atom("leader")) == "leader"
     assert spelled((Atom("game"), 7)) == "game:7"
     assert spelled(b"room-1") == "room-1"

@@ -1,4 +1,4 @@
-"""The busiest processes of a node: what it is asked to evaluate, and what is made of its answers."""
+"""Tests of the programs that find a node's busiest processes, and of how their results are read."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def calls(form: object) -> Iterator[tuple[str, str, int]]:
             pass
 
 
-def test_programs_name_nothing_but_functions_that_read() -> None:
+def test_programs_call_only_read_only_functions() -> None:
     found = {call for each in PROGRAMS for call in calls(each)}
     assert found == READS
     modules = {"erlang", "ets", "lists", "mnesia", "timer", "proc_lib", "application_controller"}
@@ -104,7 +104,7 @@ class Node:
 UNTOLD: Term = (Atom("proc_lib"), Atom("init_p"), 5)
 
 
-async def test_a_process_is_told_with_its_name_functions_and_work_a_second() -> None:
+async def test_process_row_has_name_functions_and_reduction_rate() -> None:
     rows = await ProcessReader(Node(200).run).read(200)
     first = max(rows, key=lambda row: row.queue)
     assert (first.process, first.name, first.queue, first.grows) == (
@@ -157,20 +157,20 @@ def mailbox(*lengths: int, begun: Term = SERVER, now: Term = SERVER) -> ProcessR
         "messages that it does not care about", "more come, and it takes none", "it has ended",
     ],
 )  # fmt: skip
-async def test_a_process_hangs_if_it_takes_no_message_whatever_it_does_instead(
+async def test_process_that_consumes_no_messages_is_hung(
     begun: Term, lengths: list[int], *, takes_none: bool
 ) -> None:
     (row,) = await mailbox(*lengths, begun=begun).read(1)
     assert row.takes_none == takes_none
 
 
-async def test_a_slow_server_is_told_with_how_many_messages_it_takes() -> None:
+async def test_slow_server_reports_its_consumption_rate() -> None:
     (row,) = await mailbox(*range(30_000, 29_970, -1)).read(1)
     assert row.taken == pytest.approx(100, rel=0.1), "one in 10 ms"
     assert not row.longer
 
 
-def test_messages_that_came_in_the_same_moment_hide_some_that_were_taken() -> None:
+def test_consumption_is_estimated_despite_concurrent_arrivals() -> None:
     chance = Random(20)
     length, lengths, taken = 500, [500], 0
     for _ in range(NONE_US // 1_000):
@@ -182,13 +182,13 @@ def test_messages_that_came_in_the_same_moment_hide_some_that_were_taken() -> No
     assert taken_in(range(500, 900)) < 0, "none can be seen"
 
 
-async def test_a_server_that_waits_for_another_is_told_with_whom_it_called() -> None:
+async def test_waiting_server_reports_the_server_that_it_called() -> None:
     reader = mailbox(*[200] * 100, now=(Atom("gen"), Atom("do_call"), 4))
     (row,) = await reader.read(1)
     assert reader.waits == {row.process: {"n2@h Quiz.Router"}}
 
 
-async def test_of_very_many_processes_a_part_is_looked_at_each_time() -> None:
+async def test_very_many_processes_are_scanned_one_slice_per_poll() -> None:
     count = 2 * SLICE + 5
     node = Node(count)
     reader = ProcessReader(node.run)

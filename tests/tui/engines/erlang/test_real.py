@@ -1,8 +1,8 @@
-"""Real Erlang nodes, where Debian's package is installed: looked at, and not otherwise touched.
+"""Tests of read-only inspection of real Erlang nodes, which need Debian's package.
 
-Another OTP is the first in PATH; -m "" takes the slow tests too:
+To test another OTP release, put it first in PATH. `-m ""` includes the slow tests:
 
-    PATH=OTP/bin:$PATH python -m pytest -m "" tests/tui/engines/erlang/test_real.py
+   PATH=OTP/bin:$PATH python -m pytest -m "" tests/tui/engines/erlang/test_real.py
 """
 
 from __future__ import annotations
@@ -107,7 +107,7 @@ class Watch:
         return found[-1] if found else None
 
 
-async def test_a_killed_node_is_dead_for_all_and_an_incident_and_comes_back(tmp_path: Path) -> None:
+async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         nodes = await three(some)
         await linked(nodes)
@@ -146,7 +146,7 @@ async def test_a_killed_node_is_dead_for_all_and_an_incident_and_comes_back(tmp_
 
 
 @pytest.mark.slow
-async def test_of_named_nodes_one_that_is_away_and_one_that_was_started_again_are_told_apart(
+async def test_down_node_is_distinguished_from_restarted_isolated_node(
     tmp_path: Path,
 ) -> None:
     async with beams(tmp_path) as some:
@@ -169,7 +169,7 @@ async def test_of_named_nodes_one_that_is_away_and_one_that_was_started_again_ar
             two = await some.node(N2)
 
 
-async def test_a_shell_that_was_closed_is_no_alarm(tmp_path: Path) -> None:
+async def test_closed_remote_shell_raises_no_alarm(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         nodes = await three(some)
         await linked(nodes)
@@ -232,7 +232,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
             await watch.source.close()
 
 
-async def test_looking_connects_nobody_with_anybody(tmp_path: Path) -> None:
+async def test_polling_does_not_connect_nodes_to_each_other(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         nodes = await three(some)
         source = ForeignSource(some.address(N1, N2, N3))
@@ -274,7 +274,7 @@ end)
 """
 
 
-async def test_a_real_node_receives_nothing_that_is_not_on_the_list(tmp_path: Path) -> None:
+async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         node = await some.node(N1)
         await node.does(" ".join(TRACES.split()))
@@ -299,7 +299,7 @@ async def test_a_real_node_receives_nothing_that_is_not_on_the_list(tmp_path: Pa
             assert is_allowed(RemoteCall(module, function, arguments)), (module, function, given)
 
 
-async def test_short_names_and_one_node_with_another_cookie(tmp_path: Path) -> None:
+async def test_short_names_work_and_a_different_cookie_is_an_auth_failure(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         short, other = await asyncio.gather(
             some.node("s1@localhost", long_name=False),
@@ -321,7 +321,7 @@ async def test_short_names_and_one_node_with_another_cookie(tmp_path: Path) -> N
 
 
 @pytest.mark.slow
-async def test_a_paused_node_falls_silent_and_the_others_go_on(tmp_path: Path) -> None:
+async def test_paused_node_times_out_while_its_peers_are_still_polled(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         nodes = await three(some)
         await linked(nodes)
@@ -347,7 +347,7 @@ async def test_a_paused_node_falls_silent_and_the_others_go_on(tmp_path: Path) -
             await watch.source.close()
 
 
-async def test_what_a_node_holds_for_the_cluster_is_told_of_it(tmp_path: Path) -> None:
+async def test_node_details_include_cluster_wide_state(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         one, two = await asyncio.gather(some.node(N1), some.node(N2))
         await linked([one, two])
@@ -398,7 +398,7 @@ async def test_what_a_node_holds_for_the_cluster_is_told_of_it(tmp_path: Path) -
 
 
 @pytest.mark.slow
-async def test_mnesia_stays_apart_after_a_healed_netsplit_and_one_link_is_missed(
+async def test_mnesia_split_after_a_healed_netsplit_and_missing_link_are_reported(
     tmp_path: Path,
 ) -> None:
     never = ("-kernel", "dist_auto_connect", "never", "prevent_overlapping_partitions", "false")
@@ -438,7 +438,7 @@ application:start(quiz)
 
 
 @pytest.mark.slow
-async def test_what_has_stopped_on_nodes_that_go_on_is_the_verdict(tmp_path: Path) -> None:
+async def test_stopped_application_on_a_running_node_is_reported(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         place = ("-mnesia", "dir", f'"{tmp_path}/db"')
         one, two = await asyncio.gather(some.node(N1, *place), some.node(N2))
@@ -471,7 +471,7 @@ def assert_mailbox_stuck(view: ClusterView, at: int, process: str, messages: int
 
 
 @pytest.mark.slow
-async def test_a_mailbox_that_does_not_empty_is_the_verdict(tmp_path: Path) -> None:
+async def test_stuck_mailbox_is_reported(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         node = await some.node(N1)
         await node.does("register('Elixir.Quiz.Router', spawn(timer, sleep, [infinity]))")

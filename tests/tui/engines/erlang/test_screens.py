@@ -1,4 +1,4 @@
-"""Screens of Erlang nodes: names with hosts are told apart, and nobody is drawn as suspecting."""
+"""Tests of the screens for Erlang nodes, which have NAME@HOST names and no suspect state."""
 
 from __future__ import annotations
 
@@ -114,7 +114,7 @@ def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> N
 
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
-def test_names_of_one_host_head_the_matrix_without_it(size: tuple[int, int]) -> None:
+def test_matrix_headers_omit_a_shared_host(size: tuple[int, int]) -> None:
     lines = said(matrix.paint(scene(), *size))
     head = next(line for line in lines if "agrees" in line)
     assert ("shop1" if size[0] >= 100 else "hop1") in head
@@ -123,7 +123,7 @@ def test_names_of_one_host_head_the_matrix_without_it(size: tuple[int, int]) -> 
 
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
-def test_home_names_nodes_by_what_tells_them_apart(size: tuple[int, int]) -> None:
+def test_overview_omits_a_shared_host(size: tuple[int, int]) -> None:
     lines = said(home.paint(scene(), *size))
     row = next(line for line in lines if "││" in line and "shop1 " in line and "alive" in line)
     assert "@" not in row.partition("││")[2]
@@ -138,7 +138,7 @@ def test_the_log_names_the_reporter_and_the_subject() -> None:
 
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
-def test_a_node_shows_what_it_told_of_itself(size: tuple[int, int]) -> None:
+def test_node_screen_matches_golden_file(size: tuple[int, int]) -> None:
     assert_golden_body(
         f"foreign-erlang-node-{size[0]}x{size[1]}", node_screen.paint(scene(), *size)
     )
@@ -152,7 +152,7 @@ def test_an_application_is_shown_as_a_tree(size: tuple[int, int]) -> None:
     )
 
 
-def test_of_workers_that_are_alike_the_busiest_are_drawn() -> None:
+def test_only_the_busiest_of_similar_workers_are_drawn() -> None:
     top = SupervisedProcess(0, "<0.1.0>", "Quiz.Players", "Supervisor.Default", True, 50, 0)
     players = [
         SupervisedProcess(1, f"<0.{n}.0>", "", "Quiz.Player", False, -1, n % 10)
@@ -179,14 +179,14 @@ def test_keys_lead_from_a_node_to_its_applications_and_back() -> None:
 
 
 @pytest.mark.wording
-def test_only_where_applications_are_told_the_sheet_names_their_key() -> None:
+def test_help_lists_the_applications_shortcut_only_if_available() -> None:
     for shown, told in ((scene(), True), (Scene(ClusterView(), START), False)):
         frame = Frame(120, 55)
         paint_help(frame, shown, "node")
         assert any("supervision trees" in line for line in said(frame)) == told
 
 
-def test_a_script_finds_each_process_with_its_supervisor() -> None:
+def test_status_lists_each_process_with_its_supervisor() -> None:
     shown = scene()
     quiz, *_ = status(shown.view, shown.now).nodes[0].applications
     router = next(each for each in quiz.processes if each.name == "Quiz.Router")
@@ -194,7 +194,7 @@ def test_a_script_finds_each_process_with_its_supervisor() -> None:
     assert quiz.processes[0].children == 4
 
 
-def test_nodes_that_know_nothing_of_each_other_do_not_agree() -> None:
+def test_unconnected_nodes_do_not_agree() -> None:
     rows = {
         name: replace(row(name, lost=False), opinions={name: PolledState(MemberState.ALIVE)})
         for name in NAMES
@@ -206,7 +206,7 @@ def test_nodes_that_know_nothing_of_each_other_do_not_agree() -> None:
 
 
 @pytest.mark.wording
-def test_status_has_no_columns_of_what_erlang_does_not_tell() -> None:
+def test_status_omits_columns_that_erlang_does_not_report() -> None:
     shown = scene()
     document = status(shown.view, shown.now)
     head, *lines = status_text(document)[1:]

@@ -1,4 +1,4 @@
-"""Applications that were started on a node and do not run any more, from recorded answers of OTP 25."""
+"""Tests of the detection of stopped applications, with recorded responses of OTP 25."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ async def became(node: Node) -> NodeApplications:
     return found
 
 
-async def test_who_gave_up_stands_among_the_started_and_not_among_those_that_run() -> None:
+async def test_started_application_that_is_not_running_has_given_up() -> None:
     node = Node()
     assert (await became(node)).gave_up == frozenset()
     del node.running["quiz"]
@@ -82,7 +82,7 @@ async def test_who_gave_up_stands_among_the_started_and_not_among_those_that_run
     assert (await became(node)).gave_up == frozenset()
 
 
-async def test_while_one_application_starts_the_others_are_not_missed() -> None:
+async def test_applications_are_not_reported_stopped_while_another_starts() -> None:
     node = Node()
     reader = StoppedReader(NAME, node.ask)
     await reader.read()
@@ -96,7 +96,7 @@ async def test_while_one_application_starts_the_others_are_not_missed() -> None:
     assert "quiz" in found.stopped
 
 
-async def test_what_waits_runs_elsewhere_or_may_not_run_has_not_given_up() -> None:
+async def test_distributed_or_unpermitted_application_has_not_given_up() -> None:
     node = Node()
     node.running["quiz"] = (Atom("distributed"), Atom("a@h"))
     found = await became(node)
@@ -106,7 +106,7 @@ async def test_what_waits_runs_elsewhere_or_may_not_run_has_not_given_up() -> No
     assert (await became(node)).gave_up == frozenset()
 
 
-async def test_a_library_that_never_ran_is_told_from_what_was_stopped_by_its_first_module() -> None:
+async def test_loaded_module_distinguishes_stopped_application_from_library() -> None:
     node = Node()
     del node.running["quiz"], node.started["quiz"]
     node.modules = {"quiz_app"}
@@ -117,9 +117,7 @@ async def test_a_library_that_never_ran_is_told_from_what_was_stopped_by_its_fir
     assert (await became(node)).left_code == frozenset()
 
 
-async def test_who_saw_it_run_knows_that_it_was_stopped_also_after_the_node_was_started_again() -> (
-    None
-):
+async def test_application_seen_running_stays_stopped_after_a_node_restart() -> None:
     node = Node()
     reader = StoppedReader(NAME, node.ask)
     assert await reader.read() == NodeApplications(runs=frozenset(("kernel", "quiz")))
@@ -131,7 +129,7 @@ async def test_who_saw_it_run_knows_that_it_was_stopped_also_after_the_node_was_
         assert found.stopped == ("quiz",)
 
 
-async def test_the_schema_of_mnesia_is_looked_for_where_mnesia_would() -> None:
+async def test_mnesia_schema_is_looked_up_in_the_configured_directory() -> None:
     node = Node()
     node.files = ["Mnesia.b@h/schema.DAT"]
     assert (await became(node)).schema_kept

@@ -1,4 +1,4 @@
-"""Terms go out and come back; bytes of a stranger are a term or one error, and never anything else."""
+"""Tests of the Erlang term codec: round trips, and `TermError` for all invalid input."""
 
 from __future__ import annotations
 
@@ -89,18 +89,18 @@ terms = st.recursive(cast("st.SearchStrategy[Term]", flat), deeper, max_leaves=2
 
 
 @given(terms)
-def test_what_goes_out_comes_back(term: Term) -> None:
+def test_arbitrary_term_round_trips(term: Term) -> None:
     raw = encode_term(term)
     assert decode_term(raw) == (term, len(raw))
 
 
 @pytest.mark.parametrize("term", ZOO, ids=lambda term: str(term)[:20])
-def test_every_kind_comes_back(term: Term) -> None:
+def test_every_term_type_round_trips(term: Term) -> None:
     raw = encode_term(term)
     assert decode_term(b"x" + raw + b"rest", 1) == (term, 1 + len(raw))
 
 
-def test_forms_that_only_others_write_are_read() -> None:
+def test_encodings_that_the_encoder_never_emits_are_decoded() -> None:
     assert decode_term(b"\x83k\x00\x02ab")[0] == [97, 98], "a string is a list"
     assert decode_term(b"\x83d\x00\x02ok")[0] == Atom("ok")
     assert decode_term(b"\x83s\x01\xe4")[0] == Atom("ä"), "Latin-1"
@@ -112,7 +112,7 @@ def test_forms_that_only_others_write_are_read() -> None:
     assert decode_term(encode_term([Opaque(fun), 1]))[0] == [Opaque(fun), 1]
 
 
-def test_native_records_as_otp_29_wrote_them_are_read() -> None:
+def test_native_records_of_otp_29_are_decoded() -> None:
     private = b"\x83C\x00\x00\x00\x02\x00w\x02nrw\x04roomw\x04namew\x07playersw\x01aF?\xf8" + bytes(
         6
     )
@@ -157,12 +157,12 @@ def test_native_records_as_otp_29_wrote_them_are_read() -> None:
         b"\x83l" + pack(">I", PARTS_MAX + 1) + b"j" * (PARTS_MAX + 2),
     ],
 )
-def test_what_is_no_term_or_too_much_is_one_error(raw: bytes) -> None:
+def test_invalid_or_oversized_input_raises_term_error(raw: bytes) -> None:
     with pytest.raises(TermError):
         decode_term(raw)
 
 
-def test_nothing_too_large_is_written() -> None:
+def test_oversized_term_is_not_encoded() -> None:
     with pytest.raises(TermError):
         encode_term(1 << 9_000)
     with pytest.raises(TermError):
@@ -201,14 +201,14 @@ def fuzz(seed: int, count: int) -> tuple[int, int]:
     return good, bad
 
 
-def test_damaged_terms_are_terms_or_errors() -> None:
+def test_corrupt_input_decodes_or_raises_term_error() -> None:
     good, bad = fuzz(1, 20_000)
     assert good > 2_000
     assert bad > 2_000
 
 
 @pytest.mark.slow
-def test_many_damaged_terms_are_terms_or_errors() -> None:
+def test_corrupt_input_decodes_or_raises_term_error_in_a_long_run() -> None:
     good, bad = fuzz(2, 200_000)
     assert good > 20_000
     assert bad > 20_000
@@ -224,7 +224,7 @@ io:put_chars([io_lib:format("~2.16.0b", [B]) || <<B>> <= term_to_binary(Terms)])
 
 @pytest.mark.real
 @pytest.mark.skipif(not ERLANG, reason="Erlang is not installed")
-async def test_terms_that_erlang_wrote_are_read() -> None:
+async def test_terms_encoded_by_erlang_are_decoded() -> None:
     process = await asyncio.create_subprocess_exec(
         *("erl", "-noshell", "-start_epmd", "false", "-eval", " ".join(WRITES.split())),
         stdout=PIPE,

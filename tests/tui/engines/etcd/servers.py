@@ -1,4 +1,4 @@
-"""Real etcd members for tests, where they are installed: started here, ended here."""
+"""Starts and stops real etcd members for tests, if etcd is installed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The verdicts on clusters of etcd: recorded answers played by small servers, and real members."""
+"""Tests of the verdicts for etcd clusters, with recorded responses and with real members."""
 
 from __future__ import annotations
 
@@ -148,7 +148,7 @@ async def test_two_unconnected_members_depend_on_the_third() -> None:
     assert (seen.view.troubles[1].subcode, seen.view.troubles[1].nodes) == ("no-link", (N1, N3))
 
 
-async def test_member_that_waits_for_a_majority_is_not_to_be_started() -> None:
+async def test_member_that_waits_for_a_majority_needs_no_start() -> None:
     seen = await scenarios.member_waits_for_majority.last()
     assert (seen.diagnoses, seen.finding.must_start) == (["queries-refused/no-majority"], ("e3",))
     assert re.findall(r"\d", seen.finding.cause) == ["2", "4", "3"]
@@ -209,7 +209,7 @@ async def test_unknown_address_is_reported_unless_it_may_be_a_stopped_member() -
 
 
 @pytest.mark.parametrize("variant", scenarios.two_clusters.variants)
-async def test_two_clusters_in_one_address_are_told_apart(variant: str) -> None:
+async def test_two_clusters_in_one_address_are_distinguished(variant: str) -> None:
     seen = await scenarios.two_clusters.last(variant)
     seen.expect("data-diverges/two-clusters", "e1 e2 e3")
     assert "no-spare" in seen.codes
@@ -235,7 +235,7 @@ async def test_member_whose_metrics_hang_still_responds() -> None:
     assert (seen.status.fine, seen.status.agree, len(seen.poll.rows)) == (True, True, 3)
 
 
-async def test_one_slow_read_between_quick_ones_is_none_that_lasts(
+async def test_single_slow_read_does_not_count_as_sustained(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     now = START
@@ -266,7 +266,7 @@ async def test_without_metrics_only_a_refused_connection_is_a_failure(play: Play
     assert (await cluster.look(1)).reasons[0].word == "no-spare"
 
 
-async def test_a_token_is_fetched_once_and_again_when_it_is_not_taken(
+async def test_token_is_cached_and_refetched_when_rejected(
     play: Play, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("ETCDCTL_USER", "root:secret")
@@ -286,7 +286,7 @@ def test_invalid_address_is_rejected_without_revealing_the_password(address: str
     assert "secret" not in str(caught.value)
 
 
-async def test_a_member_that_is_slow_at_first_is_waited_for(
+async def test_adapter_waits_for_a_slow_first_response(
     play: Play, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shorten(monkeypatch, 0.05, "WITHIN_S")
@@ -312,7 +312,7 @@ async def test_closed_port_is_a_refused_connection() -> None:
     assert f"127.0.0.1:{port}" in error.detail
 
 
-async def test_a_node_of_ours_is_told_from_a_member() -> None:
+async def test_masterless_node_is_distinguished_from_an_etcd_member() -> None:
     async def nothing(_: web.Request) -> web.Response:
         return web.json_response({"error": "no such path", "detail": "ask for /"}, status=404)
 
@@ -336,7 +336,7 @@ def three(tmp_path: Path) -> Generator[Members]:
 @pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.skipif(SERVER is None, reason=MISSING)
-async def test_a_real_cluster_loses_its_leader_then_its_majority_and_is_whole_again(
+async def test_real_cluster_recovers_from_loss_of_leader_and_majority(
     three: Members,
 ) -> None:
     async with watching(f"etcd://{three.address()},{three.address(1)},{three.address(2)}") as seen:

@@ -1,4 +1,4 @@
-"""Real Redis (or Valkey) servers for tests, where they are installed: started here, ended here."""
+"""Starts and stops real Redis or Valkey servers for tests, if they are installed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A real Redis Cluster, read and never written to; and servers that are none, one sentence each."""
+"""Tests of read-only inspection of a real Redis Cluster, and of connection errors."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def six(servers: Servers) -> Servers:
 
 @real
 @needs_redis
-async def test_a_killed_master_is_replaced_stage_by_stage_and_comes_back_as_a_replica(
+async def test_killed_master_fails_over_and_returns_as_a_replica(
     six: Servers,
 ) -> None:
     dead, seed = six.ports[1], six.ports[0]
@@ -120,7 +120,7 @@ async def test_slots_of_a_dead_master_without_replicas_stay_uncovered(six: Serve
 @pytest.mark.slow
 @real
 @needs_redis
-async def test_a_member_that_joins_and_one_that_is_forgotten_are_followed(six: Servers) -> None:
+async def test_joining_and_forgotten_members_are_tracked(six: Servers) -> None:
     async with watching(f"redis://127.0.0.1:{six.ports[0]}") as watcher:
         await watcher.until("all six", lambda: len(agreement(watcher.view, now()).observers) == 6)
         new = six.begin(WATCHER)
@@ -137,7 +137,7 @@ async def test_a_member_that_joins_and_one_that_is_forgotten_are_followed(six: S
 @pytest.mark.slow
 @real
 @needs_redis
-async def test_a_user_that_may_only_look_sees_everything_and_is_refused_nothing(
+async def test_read_only_user_has_all_required_permissions(
     six: Servers,
 ) -> None:
     seed = six.ports[5]
@@ -162,7 +162,7 @@ async def test_a_user_that_may_only_look_sees_everything_and_is_refused_nothing(
 @pytest.mark.slow
 @real
 @needs_redis
-def test_the_words_of_the_command_look_at_it_too(six: Servers, tmp_path: Path) -> None:
+def test_commands_work_against_a_real_cluster(six: Servers, tmp_path: Path) -> None:
     address = f"redis://watcher:secret@127.0.0.1:{six.ports[0]}"
 
     def run(*words: str, code: int = 0) -> str:
@@ -190,7 +190,7 @@ def test_the_words_of_the_command_look_at_it_too(six: Servers, tmp_path: Path) -
 @pytest.mark.slow
 @real
 @needs_redis
-async def test_what_clients_suffer_is_said_first_of_real_servers(six: Servers) -> None:
+async def test_effect_on_clients_is_reported_first_for_real_servers(six: Servers) -> None:
     """One trouble after another, each mended before the next."""
     first, second, third = six.ports[:3]
     replica = next(
@@ -247,7 +247,7 @@ async def test_what_clients_suffer_is_said_first_of_real_servers(six: Servers) -
 @pytest.mark.slow
 @real
 @needs_redis
-async def test_hostnames_that_do_not_resolve_here_are_no_failure(six: Servers) -> None:
+async def test_unresolvable_announced_hostnames_are_not_a_failure(six: Servers) -> None:
     first = six.ports[0]
     for port in six.ports:
         six.say(port, "CONFIG", "SET", "cluster-announce-hostname", f"redis-{port}.example.invalid")
@@ -262,14 +262,14 @@ async def test_hostnames_that_do_not_resolve_here_are_no_failure(six: Servers) -
 
 @real
 @needs_redis
-async def test_a_server_that_is_in_no_cluster_is_one_sentence(servers: Servers) -> None:
+async def test_server_without_cluster_mode_is_reported(servers: Servers) -> None:
     port = servers.begin(cluster=False)
     assert (await first_error(f"redis://127.0.0.1:{port}")).subcode == "cluster-disabled"
 
 
 @real
 @needs_redis
-async def test_passwords_are_asked_for_and_never_told(servers: Servers) -> None:
+async def test_password_is_required_and_never_echoed(servers: Servers) -> None:
     port = servers.begin("requirepass open-sesame")
     assert (await first_error(f"redis://127.0.0.1:{port}")).subcode == "password-required"
     error = await first_error(f"redis://:guessed@127.0.0.1:{port}")
@@ -282,7 +282,7 @@ async def test_passwords_are_asked_for_and_never_told(servers: Servers) -> None:
 
 @real
 @needs_redis
-async def test_a_user_that_may_not_ask_is_told_what_it_lacks(servers: Servers) -> None:
+async def test_user_without_permissions_gets_an_auth_error(servers: Servers) -> None:
     port = servers.begin("user blind on >secret -@all +ping")
     error = await first_error(f"redis://blind:secret@127.0.0.1:{port}")
     assert (error.kind, error.subcode) == ("auth", "no-permission")
@@ -292,7 +292,7 @@ async def test_a_user_that_may_not_ask_is_told_what_it_lacks(servers: Servers) -
 @real
 @needs_redis
 @pytest.mark.skipif(OPENSSL is None, reason="openssl is not installed")
-async def test_over_tls_a_certificate_is_checked(servers: Servers, tmp_path: Path) -> None:
+async def test_tls_certificate_is_verified(servers: Servers, tmp_path: Path) -> None:
     key, certificate = tmp_path / "key.pem", tmp_path / "certificate.pem"
     made = ["-newkey", "rsa:2048", "-nodes", "-keyout", str(key), "-out", str(certificate)]
     named = ["-days", "2", "-subj", "/CN=localhost", "-addext", "subjectAltName=IP:127.0.0.1"]
@@ -334,6 +334,6 @@ async def test_closed_port_is_a_refused_connection() -> None:
         "redis://h:0",
     ],
 )
-def test_what_names_no_cluster_is_one_sentence(address: str) -> None:
+def test_invalid_address_reports_the_expected_format(address: str) -> None:
     with pytest.raises(ForeignError, match=r"rediss?://\[USER:PASSWORD@\]HOST:PORT"):
         open_adapter(address, lambda _word: None)

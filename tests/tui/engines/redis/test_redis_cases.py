@@ -137,7 +137,7 @@ async def test_hung_process_is_resumed_before_any_node_is_started(
     assert all(f"-CONT {hung}" in seen.diagnosis(width) for width in (120, 80))
 
 
-async def test_master_that_never_had_a_replica_misses_none() -> None:
+async def test_master_that_never_had_a_replica_raises_no_alarm() -> None:
     seen = await outages.master_without_replica.last()
     assert (seen.status.fine, seen.diagnoses) == (True, [])
     assert "r7002" in seen.status.verdict
@@ -167,7 +167,7 @@ async def test_running_master_that_serves_no_new_client_is_an_alarm(
     assert seen.poll.failures == {"r7803": kind}
 
 
-async def test_node_that_rejects_our_password_has_not_failed() -> None:
+async def test_node_that_rejects_the_password_has_not_failed() -> None:
     seen = await outages.master_fails.last("password")
     seen.expect("out-of-reach/login-rejected", "r7803")
     assert seen.poll.failures == {"r7803": "auth"}
@@ -220,7 +220,7 @@ async def test_unknown_address_is_reported_unless_it_may_be_a_stopped_node() -> 
     assert "7899" not in one_stopped.text
 
 
-async def test_two_clusters_in_one_address_are_told_apart() -> None:
+async def test_two_clusters_in_one_address_are_distinguished() -> None:
     seen = await outages.two_clusters.last()
     seen.expect("owners-disagree/two-clusters", "r23101 r7801")
     assert "owners-disagree/several-masters" not in seen.diagnoses
@@ -260,7 +260,7 @@ async def test_stopped_replica_cannot_take_over() -> None:
 
 
 @pytest.mark.parametrize("variant", outages.replica_rejected_by_master.variants)
-async def test_replica_that_its_master_rejects_is_no_copy(variant: str) -> None:
+async def test_replica_rejected_by_its_master_does_not_count_as_a_copy(variant: str) -> None:
     first, broken, repaired = await outages.replica_rejected_by_master.run(variant)
     assert first.poll.unsettled or variant == "idle"
     broken.expect("copies-missing/replica-link-down", "r7802 r7805", "5461-10922")
@@ -314,7 +314,7 @@ async def test_masters_that_died_together_are_not_paired_with_successors() -> No
     assert "copies-missing/promoted" not in seen.diagnoses
 
 
-async def test_paused_master_is_told_from_a_hung_one() -> None:
+async def test_paused_master_is_distinguished_from_a_hung_master() -> None:
     hung, paused = await outages.hung_master_turns_out_paused.run()
     hung.expect("queries-refused/master-hung-unnoticed", "r7803")
     paused.expect("queries-refused/master-paused", "r7803", "10923-16383")

@@ -1,4 +1,4 @@
-"""Replies of Redis nodes of several versions are read; replies that none of them would give never raise."""
+"""Tests of the parsers for the replies of several Redis versions, including malformed replies."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ FOUR = f"{A} :7001 myself,master - 0 0 connected\n{B} 10.0.0.2:7002 slave {A} 0 
 """Redis 3.2: no bus port, and a first line with a word too few."""
 
 
-def test_what_a_node_of_redis_6_knows_is_read() -> None:
+def test_cluster_nodes_of_redis_6_is_parsed() -> None:
     own, second, third, copy = nodes_of(SIX)
     assert (own.id, own.host, own.port, own.slots) == (A, "10.0.0.1", 6379, ((0, 5460),))
     assert "myself" in own.flags
@@ -47,7 +47,7 @@ def test_what_a_node_of_redis_6_knows_is_read() -> None:
     assert (copy.master, copy.epoch, copy.slots) == (B, 2, ())
 
 
-def test_hostnames_and_shards_of_redis_7_are_no_part_of_an_address() -> None:
+def test_redis_7_hostname_and_shard_fields_are_parsed() -> None:
     own, failed, nowhere = nodes_of(SEVEN)
     assert (own.host, own.port) == ("redis-1.example", 7001)
     assert own.slots == ((0, 8191), (8192, 16383))
@@ -55,21 +55,21 @@ def test_hostnames_and_shards_of_redis_7_are_no_part_of_an_address() -> None:
     assert (nowhere.host, nowhere.state) == ("", MemberState.DEAD), "nobody can ask it any more"
 
 
-def test_who_shakes_hands_has_no_name_yet() -> None:
+def test_node_in_handshake_is_skipped() -> None:
     assert D not in {known.id for known in nodes_of(SEVEN)}
 
 
-def test_a_node_without_a_bus_port_is_read_too() -> None:
+def test_node_without_a_bus_port_is_parsed() -> None:
     (copy,) = nodes_of(FOUR)
     assert (copy.host, copy.port) == ("10.0.0.2", 7002)
 
 
-def test_an_address_of_version_six_keeps_its_colons() -> None:
+def test_ipv6_address_keeps_its_colons() -> None:
     (known,) = nodes_of(f"{A} ::1:7001@17001 myself,master - 0 0 1 connected 7\n")
     assert (known.host, known.port, known.slots) == ("::1", 7001, ((7, 7),))
 
 
-def test_slots_on_their_way_are_counted_by_the_other_end() -> None:
+def test_migrating_slots_are_counted_per_peer() -> None:
     moves = f"[93-<-{B}] [94-<-{B}] [77->-{C}] [1->-] [99999-<-{B}] 5-3 0-99999 x-y"
     (known,) = nodes_of(f"{A} h:1@2 myself,master - 0 0 1 connected 0-10 {moves}\n")
     assert known.slots == ((0, 10),)
@@ -77,7 +77,7 @@ def test_slots_on_their_way_are_counted_by_the_other_end() -> None:
 
 
 @given(st.text())
-def test_text_that_is_none_is_left_out(text: str) -> None:
+def test_arbitrary_text_does_not_raise(text: str) -> None:
     assert all(known.port >= 0 for known in nodes_of(text))
     fields_of(text)
     number(text)
@@ -92,7 +92,7 @@ WORDS = st.one_of(
 
 
 @given(st.lists(st.lists(WORDS, min_size=6, max_size=14), max_size=6))
-def test_nonsense_with_the_shape_of_an_answer_still_makes_a_table(rows: list[list[str]]) -> None:
+def test_malformed_node_lines_still_produce_a_table(rows: list[list[str]]) -> None:
     known = nodes_of("\n".join(" ".join(row) for row in rows))
     names = RedisNames()
     names.take(known)
@@ -101,7 +101,7 @@ def test_nonsense_with_the_shape_of_an_answer_still_makes_a_table(rows: list[lis
     assert len(set(names.by_id.values())) == len(names.by_id), "no two share a name"
 
 
-def test_a_field_a_line_is_read() -> None:
+def test_info_is_parsed_as_one_field_per_line() -> None:
     assert fields_of("# Server\r\nredis_version:7.0.15\r\ndb0:keys=7,expires=0\r\nnone\r\n") == {
         "redis_version": "7.0.15",
         "db0": "keys=7,expires=0",
@@ -109,11 +109,11 @@ def test_a_field_a_line_is_read() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "-1", "1.5", "٣", "9" * 30, "x"])
-def test_what_is_no_count_is_nought(text: str) -> None:
+def test_invalid_count_parses_as_zero(text: str) -> None:
     assert number(text) == 0
 
 
-def test_only_what_clients_meant_counts_as_a_command() -> None:
+def test_only_client_commands_are_counted() -> None:
     assert calls("cmdstat_get", "calls=7,usec=9,usec_per_call=1.29") == 7
     assert calls("cmdstat_cluster|nodes", "calls=7,usec=9") == 0
     assert calls("cmdstat_replconf", "calls=7,usec=9") == 0
@@ -140,26 +140,26 @@ def test_nodes_of_one_host_are_named_by_their_ports() -> None:
     assert named(line(A, "::1", 7001), line(B, "::1", 7002)) == {A: "r7001", B: "r7002"}
 
 
-def test_nodes_of_different_hosts_are_named_by_them() -> None:
+def test_nodes_on_different_hosts_are_named_by_host() -> None:
     assert named(line(A, "10.0.0.1", 6379), line(B, "redis-2", 6379)) == {
         A: "10.0.0.1",
         B: "redis-2",
     }
 
 
-def test_nodes_that_share_hosts_are_named_by_both() -> None:
+def test_nodes_that_share_hosts_are_named_by_host_and_port() -> None:
     names = named(line(A, "h1", 1), line(B, "h1", 2), line(C, "h2", 1))
     assert names == {A: "h1-1", B: "h1-2", C: "h2-1"}
 
 
-def test_a_name_is_kept_and_never_given_twice() -> None:
+def test_names_are_stable_and_unique() -> None:
     names = RedisNames()
     names.take([line(A, "h", 1), line(B, "h", 2)])
     names.take([line(A, "h", 9), line(C, "h", 1), line(D, "", 0)])
     assert names.by_id == {A: "r1", B: "r2", C: "h-1", D: D[:8]}
 
 
-def test_a_partition_belongs_to_who_leads_most_of_its_slots() -> None:
+def test_partition_belongs_to_the_master_of_most_of_its_slots() -> None:
     known = [
         line(A, "h", 1, (0, 5460)),
         line(B, "h", 2, (5461, 16383)),
@@ -177,13 +177,13 @@ def test_a_partition_belongs_to_who_leads_most_of_its_slots() -> None:
     }
 
 
-def test_a_partition_with_one_free_slot_is_nobodys() -> None:
+def test_partition_with_an_unassigned_slot_has_no_owner() -> None:
     known = [line(A, "h", 1, (0, 99), (101, 16383))]
     table = table_of(known, named(*known))
     assert [place for place, owners in enumerate(table.owners) if not owners] == [1]
 
 
-def test_two_tables_are_the_same_only_to_the_slot() -> None:
+def test_table_digest_differs_if_one_slot_differs() -> None:
     one = [line(A, "h", 1, (0, 5460)), line(B, "h", 2, (5461, 16383))]
     other = [line(A, "h", 1, (0, 5461)), line(B, "h", 2, (5462, 16383))]
     tables = [table_of(known, named(*known)) for known in (one, other, one[::-1])]
@@ -192,7 +192,7 @@ def test_two_tables_are_the_same_only_to_the_slot() -> None:
     assert tables[0] == tables[2], "whatever the order of an answer"
 
 
-def test_more_ranges_than_there_are_slots_are_read_as_what_they_cover() -> None:
+def test_excess_slot_ranges_are_merged() -> None:
     words = " ".join(["0-16383"] * 60_000)
     lines = [
         f"{number:040x} 127.0.0.1:{number}@1 master - 0 0 1 connected {words}" for number in (1, 2)

@@ -1,4 +1,6 @@
-"""Commands sent to a node of Redis and the use of its answers, played by a server with a script."""
+"""Tests of the commands that the Redis adapter sends and of its reply handling, with a scripted
+server.
+"""
 
 from __future__ import annotations
 
@@ -128,7 +130,7 @@ class Scripted:
 OWN = f"{A} 127.0.0.1:PORT@1 myself,master - 0 0 1 connected 0-16383\n"
 
 
-async def test_nothing_is_said_that_is_not_allowed() -> None:
+async def test_only_allowed_commands_are_sent() -> None:
     doubted = f"{B} 127.0.0.1:1@2 slave,fail? {A} 1 1 1 connected\n"
     async with Scripted(OWN + doubted) as server:
         server.info += "\r\nrole:master\r\nblocked_clients:1\r\ncmdstat_client|pause:calls=1"
@@ -151,7 +153,7 @@ async def test_nothing_is_said_that_is_not_allowed() -> None:
         b"*-1\r\n",
     ],
 )
-async def test_something_else_that_listens_is_no_redis_server(raw: bytes) -> None:
+async def test_other_protocol_is_reported_as_an_error(raw: bytes) -> None:
     async with Scripted() as server:
         server.raw = raw * 8
         error = await first_error(f"redis://127.0.0.1:{server.port}")
@@ -163,7 +165,7 @@ async def test_something_else_that_listens_is_no_redis_server(raw: bytes) -> Non
     "raw",
     [b"$2000000000\r\n" + b"x" * 1_000, b"+" + b"x" * 100_000, b"*1\r\n" * 20_000],
 )
-async def test_what_says_more_than_a_server_does_is_let_go_at_once(raw: bytes) -> None:
+async def test_oversized_reply_is_rejected_at_once(raw: bytes) -> None:
     async with Scripted() as server:
         server.raw = raw
         error = await first_error(f"redis://127.0.0.1:{server.port}")
@@ -189,7 +191,7 @@ async def test_what_says_more_than_a_server_does_is_let_go_at_once(raw: bytes) -
         ("BUSY Redis is busy running a script.", "busy-script"),
     ],
 )
-async def test_a_server_that_takes_nobody_says_what_to_do(refusal: str, subcode: str) -> None:
+async def test_login_refusal_is_classified_by_subcode(refusal: str, subcode: str) -> None:
     async with Scripted() as server:
         server.raw = f"-{refusal}\r\n".encode()
         assert (await first_error(f"redis://:word@127.0.0.1:{server.port}")).subcode == subcode
@@ -229,7 +231,7 @@ async def test_a_password_is_read_from_a_file_or_the_environment(
         open_adapter(f"redis://h:1?password-file={tmp_path}/none", lambda _word: None)
 
 
-async def test_a_refusal_is_told_without_what_a_terminal_would_obey() -> None:
+async def test_error_reply_is_stripped_of_control_characters() -> None:
     async with Scripted() as server:
         server.raw = b"-ERR \x1b]0;pwned\x07\x1b[2JBOO\r\n"
         source = ForeignSource(f"redis://127.0.0.1:{server.port}")
@@ -240,12 +242,12 @@ async def test_a_refusal_is_told_without_what_a_terminal_would_obey() -> None:
     assert said.isprintable()
 
 
-async def test_what_can_be_no_hosts_name_is_one_sentence() -> None:
+async def test_invalid_host_name_is_unreachable() -> None:
     error = await first_error(f"redis://{'a' * 80}:7")
     assert (error.kind, error.subcode) == ("unreachable", "connect-failed")
 
 
-async def test_a_dead_seed_and_an_unreachable_member_keep_nobody_from_the_rest() -> None:
+async def test_dead_seed_and_unreachable_member_do_not_block_other_nodes() -> None:
     gone = free_port()
     away = f"{B} 127.0.0.1:{gone}@1 slave {A} 0 1795389318793 1 connected\n"
     async with Scripted(OWN + away) as server:
@@ -259,7 +261,7 @@ async def test_a_dead_seed_and_an_unreachable_member_keep_nobody_from_the_rest()
         assert not view.nodes[NodeId(f"r{gone}")].connected
 
 
-async def test_who_is_known_to_nobody_any_more_is_not_asked_again() -> None:
+async def test_forgotten_node_is_no_longer_polled() -> None:
     async with Scripted() as leaver, Scripted() as stayer:
         old = f"{B} 127.0.0.1:{leaver.port}@1 slave {A} 0 1795389318793 1 connected\n"
         leaver.nodes = OWN.replace(A, B)
@@ -284,7 +286,7 @@ async def test_who_is_known_to_nobody_any_more_is_not_asked_again() -> None:
 REPLICA = "redis_version:7.0.15\r\nrun_id:{}\r\nrole:slave\r\nmaster_link_status:{}\r\nmaster_sync_in_progress:{}"
 
 
-async def test_a_replica_is_an_owner_when_its_own_link_has_been_up_in_this_life() -> None:
+async def test_replica_is_an_owner_once_its_link_has_been_up_since_it_started() -> None:
     gone = free_port()
     lines = (
         f"{A} 127.0.0.1:PORT@1 myself,slave {B} 0 0 1 connected\n"
@@ -313,7 +315,7 @@ async def test_a_replica_is_an_owner_when_its_own_link_has_been_up_in_this_life(
         await source.close()
 
 
-async def test_a_replica_whose_master_died_before_we_came_holds_its_copy() -> None:
+async def test_replica_keeps_its_copy_if_its_master_died_before_the_first_poll() -> None:
     lines = (
         f"{A} 127.0.0.1:PORT@1 myself,slave {B} 0 0 1 connected\n"
         f"{B} 127.0.0.1:{free_port()}@1 master - 0 1 1 connected 0-16383\n"
@@ -337,7 +339,7 @@ def shards(**offsets: int) -> list[object]:
     return [["slots", [0, 16_383], "nodes", nodes]]
 
 
-async def test_a_replica_is_as_far_behind_as_it_and_its_master_say_themselves() -> None:
+async def test_replica_lag_uses_the_offsets_that_each_node_reports_for_itself() -> None:
     async with Scripted() as master, Scripted() as replica:
         at = f"{A} 127.0.0.1:{master.port}@1 {{}}master - 0 0 1 connected 0-16383\n"
         copy = f"{B} 127.0.0.1:{replica.port}@1 {{}}slave {A} 0 0 1 connected\n"
@@ -362,7 +364,7 @@ async def test_a_replica_is_as_far_behind_as_it_and_its_master_say_themselves() 
     assert backlog.endswith(f"r{replica.port}")
 
 
-async def test_a_server_that_does_not_know_a_question_is_asked_it_once_a_connection(
+async def test_unsupported_command_is_sent_once_per_connection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("tui.engines.redis.client.STANDING_S", 1e-6)
@@ -383,7 +385,7 @@ async def test_a_server_that_does_not_know_a_question_is_asked_it_once_a_connect
     assert not any(map(str.isdigit, view.nodes[NodeId(f"r{server.port}")].extras[-1][1])), "no lag"
 
 
-async def test_how_far_replicas_are_is_asked_sparsely() -> None:
+async def test_replication_offsets_are_polled_less_often() -> None:
     async with Scripted(OWN) as server:
         source = ForeignSource(f"redis://127.0.0.1:{server.port}")
         began = monotonic()
@@ -397,9 +399,7 @@ async def test_how_far_replicas_are_is_asked_sparsely() -> None:
 
 @pytest.mark.parametrize("listed", [False, True])
 @pytest.mark.parametrize("order", ["AUTH", "CLUSTER NODES", "CLUSTER SHARDS"])
-async def test_an_answer_without_end_is_one_sentence_and_takes_little_memory(
-    order: str, *, listed: bool
-) -> None:
+async def test_endless_reply_fails_with_bounded_memory(order: str, *, listed: bool) -> None:
     """Holds what `redis_node.BoundedReader` puts around redis-py's private streams: an upgrade may drop it silently."""
     async with Scripted(OWN) as server:
         server.endless, server.listed = order, listed
@@ -414,7 +414,7 @@ async def test_an_answer_without_end_is_one_sentence_and_takes_little_memory(
     assert server.poured < POURED_MAX, "it was hung up on"
 
 
-async def test_a_member_that_takes_connections_and_says_nothing_is_not_called_unasked() -> None:
+async def test_hung_member_is_reported_as_a_timeout() -> None:
     async with Scripted(OWN) as server, Scripted() as stuck:
         stuck.raw = b"$9999\r\n"  # The reply starts and never ends.
         server.nodes += f"{B} 127.0.0.1:{stuck.port}@1 slave {A} 0 1795389318793 1 connected\n"

@@ -1,4 +1,4 @@
-"""Replicas' distances, as Redis 7 and Valkey 8 tell them; replies that neither would give never raise."""
+"""Tests of replication lag as reported by Redis 7 and Valkey 8, including malformed replies."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def test_wording_of_lag_and_backlog() -> None:
     assert words(MASTER, a=online(9), b=loading) == [("next master", "s1, loading, 9 B behind")]
 
 
-def test_a_replica_at_nought_of_a_master_at_nought_lacks_nothing() -> None:
+def test_replica_has_no_lag_if_both_offsets_are_zero() -> None:
     """Redis calls it loading for the first seconds of every cluster."""
     assert (
         words(
@@ -120,7 +120,7 @@ def test_a_replica_at_nought_of_a_master_at_nought_lacks_nothing() -> None:
     )
 
 
-def test_a_dead_replica_is_nobodys_next() -> None:
+def test_dead_replica_is_not_a_successor() -> None:
     dead = nodes_of(
         f"{A} 10.0.0.1:1@2 myself,master - 0 0 1 connected 0-16383\n"
         f"{B} 10.0.0.2:1@2 slave,fail {A} 0 0 1 connected\n"
@@ -139,6 +139,6 @@ NONSENSE = st.recursive(
 
 
 @given(NONSENSE)
-def test_nonsense_is_left_out(answer: object) -> None:
+def test_malformed_replies_are_ignored(answer: object) -> None:
     assert all(standing.offset >= 0 for standing in offsets_of(answer).values())
     assert all(size > 0 for size in waiting_of(answer).values())

@@ -74,7 +74,7 @@ async def test_status_waits_for_the_next_write_after_a_client_pause() -> None:
     assert not retried.poll.unsettled
 
 
-async def test_running_reshard_is_told_from_a_stuck_one() -> None:
+async def test_running_reshard_is_distinguished_from_a_stuck_reshard() -> None:
     first, *_, moving, stuck = await writes.reshard_stalls.run()
     first.expect("slots-moving/open", "r7801 r7802", " 7 ")
     assert first.poll.unsettled
@@ -89,7 +89,7 @@ async def test_reshard_is_reported_between_two_slots() -> None:
     assert seen.status.agree
 
 
-async def test_a_slot_that_was_left_open_at_both_ends_is_stuck_for_who_looks_once(
+async def test_one_shot_poll_reports_a_slot_left_open_as_stuck(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     cluster = Recorded(monkeypatch, "filled")

@@ -1,4 +1,4 @@
-"""Agents of our own that say what no good one says: each is a sentence, and the rest goes on."""
+"""Tests of the Serf adapter against fake agents that fail or send unusual responses."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from tui.view.model import ClusterView
 
 
 @pytest.mark.parametrize("name", ["observer", "lab"])
-async def test_a_node_that_is_called_what_we_call_ourselves_is_seen(name: str) -> None:
+async def test_node_with_a_reserved_name_is_still_shown(name: str) -> None:
     async with Agent(name, name, "n2").up() as address:
         view, _, trouble = await poll_once(address)
     assert not trouble
@@ -38,7 +38,7 @@ async def test_a_node_that_is_called_what_we_call_ourselves_is_seen(name: str) -
     assert set(view.nodes[seen].beliefs) == {"n2"}
 
 
-async def test_a_refusal_is_told_without_what_a_terminal_would_obey() -> None:
+async def test_agent_error_is_stripped_of_control_characters() -> None:
     async with Agent("n1", error="\x1b]0;pwned\x07\x1b[2JBOO\n").up() as address:
         _, _, trouble = await poll_once(address)
     assert "BOO" in trouble
@@ -46,14 +46,14 @@ async def test_a_refusal_is_told_without_what_a_terminal_would_obey() -> None:
 
 
 @pytest.mark.parametrize("host", ["a..b", ".", "a" * 80])
-async def test_what_can_be_no_hosts_name_is_one_sentence(host: str) -> None:
+async def test_invalid_host_name_is_unreachable(host: str) -> None:
     failure = (await read_cluster(f"serf://{host}:7")).failure
     assert failure is not None
     assert failure.kind == "unreachable"
     assert host in failure.detail
 
 
-async def test_a_recording_that_was_removed_meanwhile_is_not_said_to_be_there(
+async def test_deleted_recording_is_reported_as_an_error(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     kept = tmp_path / "a.rec"
@@ -68,7 +68,7 @@ async def test_a_recording_that_was_removed_meanwhile_is_not_said_to_be_there(
     assert kept.name not in capsys.readouterr().out
 
 
-async def test_a_recording_whose_file_was_replaced_ends_at_once_and_says_so(tmp_path: Path) -> None:
+async def test_recording_stops_with_an_error_when_its_file_is_replaced(tmp_path: Path) -> None:
     kept, other = tmp_path / "a.rec", tmp_path / "b.rec"
     other.write_bytes(b"somebody else's")
     async with Agent("n1", "n1").up() as address:
@@ -82,7 +82,7 @@ async def test_a_recording_whose_file_was_replaced_ends_at_once_and_says_so(tmp_
     assert kept.read_bytes() == b"somebody else's"
 
 
-async def test_five_thousand_members_are_read_and_their_agent_is_not_called_silent() -> None:
+async def test_five_thousand_members_are_read_without_a_timeout() -> None:
     members = tuple(f"n{number}" for number in range(1, 5_001))
     async with Agent("n1", *members).up() as address:
         view, now, trouble = await poll_once(address)
@@ -92,7 +92,7 @@ async def test_five_thousand_members_are_read_and_their_agent_is_not_called_sile
     assert verdict(view, now).tone == "good"
 
 
-async def test_a_slow_fold_makes_nobody_old(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_slow_fold_does_not_make_reports_stale(monkeypatch: pytest.MonkeyPatch) -> None:
     began = clock.now()
 
     def an_hour(*what: Any) -> ClusterView:
@@ -106,7 +106,7 @@ async def test_a_slow_fold_makes_nobody_old(monkeypatch: pytest.MonkeyPatch) -> 
     assert agreement(view, now).observers == ("n1",)
 
 
-async def test_nobody_waits_for_a_member_that_has_never_answered(
+async def test_poll_does_not_wait_for_a_member_that_never_responded(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(client, "WITHIN_S", 3_600.0)
@@ -122,7 +122,7 @@ async def test_nobody_waits_for_a_member_that_has_never_answered(
             await source.close()
 
 
-async def test_tags_of_members_that_are_not_asked_are_shown_too() -> None:
+async def test_tags_of_unpolled_members_are_shown() -> None:
     async with Agent("n1", "n1", "n2").up() as address:
         view, now, _ = await poll_once(address)
     (asked, other) = status(view, now).nodes

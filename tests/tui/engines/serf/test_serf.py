@@ -1,4 +1,4 @@
-"""Real Serf agents, where Debian's package is installed: read, never written to."""
+"""Tests of the Serf adapter's addresses and log parsing, and of real agents if Serf is installed."""
 
 from __future__ import annotations
 
@@ -36,12 +36,12 @@ SERF = shutil.which("serf")
 CHANGING = {"event", "force-leave", "join", "leave", "tags", "query", "respond", "install-key"}
 
 
-def test_nothing_that_changes_an_agent_can_be_said() -> None:
+def test_allowlist_contains_no_mutating_command() -> None:
     assert not ALLOWED & CHANGING
     assert {"members", "stats", "monitor"} <= ALLOWED
 
 
-def test_lines_of_the_log_are_read_as_what_they_say() -> None:
+def test_log_lines_are_parsed_into_facts() -> None:
     line = "2026/11/22 [INFO] memberlist: Suspect n2 has failed, no acks received"
     word = fact_in_log(line, NodeId("n1"), 7)
     assert word is not None
@@ -55,13 +55,13 @@ def test_lines_of_the_log_are_read_as_what_they_say() -> None:
     assert fact_in_log("[INFO] serf: EventMemberJoin: n4 127.0.0.1", NodeId("n1"), 7) is None
 
 
-def test_text_is_text_and_an_address_stays_bytes() -> None:
+def test_strings_are_decoded_and_addresses_stay_bytes() -> None:
     raw = {b"Name": b"n1", b"Addr": b"\x7f\x00\x00\x01", b"Tags": {b"a": [b"b"]}}
     assert texts(raw) == {"Name": "n1", "Addr": b"\x7f\x00\x00\x01", "Tags": {"a": ["b"]}}
 
 
 @pytest.mark.parametrize("address", ["serf://", "serf://:x", "serf://h:99999", "erl://n@h"])
-def test_what_names_no_cluster_is_one_sentence(address: str) -> None:
+def test_invalid_address_reports_the_expected_format(address: str) -> None:
     assert is_foreign(address)
     with pytest.raises(ForeignError, match="serf://HOST:PORT"):
         open_adapter(address, lambda _word: None)
@@ -69,7 +69,7 @@ def test_what_names_no_cluster_is_one_sentence(address: str) -> None:
 
 @pytest.mark.real
 @pytest.mark.skipif(SERF is None, reason="Debian's serf is not installed")
-async def test_a_killed_agent_is_seen_suspected_and_dead_by_all(tmp_path: Path) -> None:
+async def test_killed_agent_is_suspected_and_then_marked_dead_by_all(tmp_path: Path) -> None:
     assert SERF is not None
     gossip, rpc = free_ports(3), free_ports(3)
     agents: list[Process] = []
@@ -129,7 +129,7 @@ def now() -> int:
     return time_ns() // 1_000
 
 
-def test_no_screen_and_no_file_shows_what_is_secret_in_an_address() -> None:
+def test_secrets_are_removed_from_addresses() -> None:
     assert without_secrets("serf://127.0.0.1:7373?auth=hunter2") == "serf://127.0.0.1:7373"
     assert without_secrets("redis://me:hunter2@h:1,g:2") == "redis://me@h:1,g:2"
     assert without_secrets("redis://me:hun?ter2@h:1") == "redis://h:1"
@@ -144,7 +144,7 @@ def test_no_screen_and_no_file_shows_what_is_secret_in_an_address() -> None:
     assert "hun" not in str(raised.value)
 
 
-def test_a_file_with_an_at_sign_in_its_name_hides_no_host() -> None:
+def test_at_sign_in_a_file_name_does_not_hide_the_host() -> None:
     file = "ssl_ca_certs=/etc/a@b/ca.pem"
     assert without_secrets(f"rediss://h:1,g:2?{file}") == "rediss://h:1,g:2"
     assert without_secrets(f"rediss://me:hunter2@h:1?{file}") == "rediss://me@h:1"
@@ -153,12 +153,12 @@ def test_a_file_with_an_at_sign_in_its_name_hides_no_host() -> None:
     assert without_secrets("redis://me:hun?ter=2@h:1") == "redis://h:1"
 
 
-def test_an_erlang_name_beyond_ascii_is_refused_in_one_sentence() -> None:
+def test_non_ascii_erlang_name_is_rejected() -> None:
     with pytest.raises(ForeignError, match=r"ASCII.*'ä'"):
         open_adapter("erlang://käse@host", lambda _word: None)
 
 
-def test_engines_may_be_written_in_capitals_and_mistakes_tell_no_password() -> None:
+def test_scheme_is_case_insensitive_and_errors_omit_the_password() -> None:
     assert address("REDIS://h:1") == "redis://h:1"
     with pytest.raises(ArgumentTypeError) as raised:
         address("foo://me:hunter2@h:1")

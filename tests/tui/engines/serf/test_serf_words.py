@@ -1,4 +1,4 @@
-"""Whatever an agent says is read or is nonsense: bytes never bring the reader down."""
+"""Tests of the Serf RPC decoder, which either decodes its input or raises a protocol error."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def understood(answers: list[SerfAnswer]) -> None:
         assert all(len(name) <= 128 and name.isprintable() for name in row.opinions)
 
 
-def test_a_conversation_is_read_however_its_bytes_are_cut() -> None:
+def test_stream_is_decoded_at_any_chunk_size() -> None:
     for size in (1, 2, 7, 64, len(WHOLE)):
         talk = conversation()
         found: list[SerfAnswer] = []
@@ -131,12 +131,12 @@ NONSENSE = {
 
 
 @pytest.mark.parametrize("what", NONSENSE)
-def test_nonsense_is_one_error(what: str) -> None:
+def test_malformed_input_raises_a_protocol_error(what: str) -> None:
     with pytest.raises(SerfProtocolError):
         conversation().feed(NONSENSE[what])
 
 
-def test_what_is_not_known_is_passed_over() -> None:
+def test_unknown_fields_and_statuses_are_ignored() -> None:
     body = {
         "Members": [{**member("n1"), "Shoe": [1, {"size": 44}]}, member("n2", "new")],
         "More": 1,
@@ -147,7 +147,7 @@ def test_what_is_not_known_is_passed_over() -> None:
     assert list(row.opinions) == ["n1"], "a status that nobody knows is no belief"
 
 
-def test_odd_figures_and_names_stay_harmless() -> None:
+def test_invalid_numbers_and_names_are_sanitized() -> None:
     odd = [member("a\x1b[2Jb"), member("x" * 900), {**member("n3"), "Port": -5, "Addr": b"\0" * 16}]
     (answer,) = conversation().feed(header(MEMBERS) + packed({"Members": odd}))
     stats = SerfStats({"name": "n1"}, {"health_score": "²", "event_queue": "9" * 5_000})
@@ -157,7 +157,7 @@ def test_odd_figures_and_names_stay_harmless() -> None:
     assert (row.health, row.opinions[NodeId("n3")].address) == (0, "")
 
 
-def test_coordinates_tell_the_round_trip_as_serf_works_it_out() -> None:
+def test_round_trip_time_follows_the_serf_formula() -> None:
     a = Coordinate([0.003, 0.0], height=0.0001, adjustment=0.0002)
     b = Coordinate([0.0, 0.004], height=0.0001, adjustment=-0.0001)
     assert round_trip_us(a, b) == round_trip_us(b, a) == 5_300
@@ -168,7 +168,7 @@ def test_coordinates_tell_the_round_trip_as_serf_works_it_out() -> None:
 @pytest.mark.parametrize(
     "other", [Coordinate(), Coordinate([1.0]), Coordinate([float("nan"), 0.0]), Coordinate([1e300, 0.0])]
 )  # fmt: skip
-def test_coordinates_that_do_not_fit_tell_nothing(other: Coordinate) -> None:
+def test_incompatible_coordinates_give_no_round_trip_time(other: Coordinate) -> None:
     assert round_trip_us(Coordinate([0.0, 0.0]), other) == 0
 
 
@@ -213,19 +213,19 @@ def fuzz(seed: int, count: int) -> tuple[int, int]:
     return fine, count - fine
 
 
-def test_no_bytes_bring_the_reader_down() -> None:
+def test_fuzzed_input_does_not_crash_the_decoder() -> None:
     fine, nonsense = fuzz(1, 5_000)
     assert fine > 100, "nothing was tried beyond the first byte"
     assert nonsense > 100
 
 
 @pytest.mark.slow
-def test_a_hundred_thousand_inputs_do_not_bring_the_reader_down() -> None:
+def test_fuzzed_input_does_not_crash_the_decoder_in_a_long_run() -> None:
     fine, nonsense = fuzz(2, 100_000)
     assert fine + nonsense == 100_000
 
 
-def test_a_member_without_a_place_is_no_nonsense() -> None:
+def test_member_without_a_coordinate_is_valid() -> None:
     nowhere = {"Adjustment": 0.0, "Error": 0.0, "Height": 0.0, "Vec": None}
     place = read({"Coord": nowhere, "Ok": False}, SerfCoordinate)  # of a dead member, serf 0.9.4
     assert not place.ok

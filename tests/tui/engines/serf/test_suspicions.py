@@ -1,4 +1,4 @@
-"""A suspicion that an agent logs ends, though only the accused logs that it refuted it."""
+"""Tests that a logged suspicion ends, although only the suspect logs its refutation."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Watched:
         return self.view.nodes[N1].beliefs[N2].state
 
 
-def test_who_is_not_dead_after_the_longest_suspicion_has_refuted_it() -> None:
+def test_suspect_is_alive_again_after_the_maximum_suspicion_timeout() -> None:
     watched = Watched()
     watched.poll(LONGEST - TICK)
     assert watched.held() is MemberState.SUSPECT
@@ -49,7 +49,7 @@ def test_who_is_not_dead_after_the_longest_suspicion_has_refuted_it() -> None:
     assert not any(isinstance(fact.payload, MemberChanged) for fact in watched.poll())
 
 
-def test_a_refutation_that_the_accused_logs_ends_it_at_once() -> None:
+def test_logged_refutation_ends_the_suspicion_at_once() -> None:
     watched = Watched()
     refuted = SuspicionRefuted(0, MemberState.SUSPECT, N1)
     watched.take(watched.differ.logged(LoggedFact(watched.at, N2, refuted, "inferred")))
