@@ -202,9 +202,7 @@ STATES: Final = {
 }
 
 
-def render_page(
-    report: DeckReport, shots: Sequence[Shot], *, seed: int, notes: bool = False
-) -> str:
+def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, notes: bool = False) -> str:
     style = files("talk.presenter.page").joinpath("page.css").read_text("utf-8")
     script = files("talk.presenter.page").joinpath("page.js").read_text("utf-8")
     title = escape(report.deck.title or "A talk")
@@ -340,7 +338,7 @@ class PageExport:
         if self.collector is None or self._path is None:
             return
         shots = self.collector.shots()
-        content = render_page(report, shots, seed=seed, notes=notes)
+        content = page(report, shots, seed=seed, notes=notes)
         cli_files.save(self._path, content)
         say(f"{self._path}: {len(shots)} steps, {len(content) / 1e6:.1f} MB")
         if self._films.trouble:

@@ -12,7 +12,7 @@ import pytest
 
 from cluster.experiments.overlay_world import broadcast_traces
 from talk.check import DeckReport, check
-from talk.export import FRAMES, Shot, ShotCollector, render_page
+from talk.export import FRAMES, Shot, ShotCollector, page
 from talk.report import summary_line
 from talk.stage.simulated import SimulatedBackend
 from tests.chromium import NEEDS_CHROMIUM, chromium
@@ -35,7 +35,7 @@ def told() -> tuple[DeckReport, tuple[Shot, ...]]:
 @pytest.fixture(name="html", scope="module")
 def _html() -> str:
     report, shots = told()
-    return render_page(report, shots, seed=1, notes=True)
+    return page(report, shots, seed=1, notes=True)
 
 
 def test_svg_text_keeps_its_cell_positions() -> None:
@@ -98,7 +98,7 @@ def test_animation_is_exported_as_frames_including_the_last() -> None:
     assert "60 of 60 reached" not in wave.frames[0]
     assert "499,500" in mesh.frames[-1]
     assert "simulated" in wave.frames[-1], "whatever the cluster was"
-    html = render_page(report, [wave, mesh], seed=1)
+    html = page(report, [wave, mesh], seed=1)
     assert html.count('<figure class="film">') == 2
 
 
@@ -113,7 +113,7 @@ def test_footer_clock_advances_across_steps() -> None:
 
 def test_notes_are_omitted_by_default() -> None:
     report, shots = told()
-    assert "Say nothing." not in render_page(report, shots, seed=1)
+    assert "Say nothing." not in page(report, shots, seed=1)
 
 
 def test_export_has_no_external_references(html: str) -> None:
@@ -153,7 +153,7 @@ async def test_browser_plays_an_animation_and_prints_its_last_frame(tmp_path: Pa
     report = await check(read(FILMS), SimulatedBackend(1), lambda _slide: None, on_step=camera)
     camera.film = broadcast_traces(1, 60)
     file = tmp_path / "talk.html"
-    file.write_text(render_page(report, camera.shots(), seed=1), encoding="utf-8")
+    file.write_text(page(report, camera.shots(), seed=1), encoding="utf-8")
     frames = "[...document.querySelectorAll('.step.on svg')]"
     on = f"{frames}.map(e => getComputedStyle(e).display === 'block')"
     async with chromium(tmp_path) as browser:
