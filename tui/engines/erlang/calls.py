@@ -338,7 +338,9 @@ def call_bytes(question: RemoteCall, myself: Pid, number: ErlangRef) -> bytes:
     encoded.
     """
     if not is_allowed(question):
-        raise ForbiddenError(f"{question.module}:{question.function} is nothing that a reader asks")
+        raise ForbiddenError(
+            f"{question.module}:{question.function} is not on the allow list of read-only calls"
+        )
     call = (
         Atom("call"),
         Atom(question.module),

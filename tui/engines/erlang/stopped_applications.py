@@ -22,7 +22,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from tui.engines.erlang import calls as asking
+from tui.engines.erlang import calls as remote_calls
 from tui.engines.erlang.calls import CallAnswer, RemoteCall
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 
@@ -80,7 +80,12 @@ class StoppedReader:
         node is starting or stopping.
         """
         info, mode, distributed, permitted = await self._ask(
-            [asking.STARTED, asking.CODE_MODE, asking.DISTRIBUTED, asking.PERMISSIONS]
+            [
+                remote_calls.STARTED,
+                remote_calls.CODE_MODE,
+                remote_calls.DISTRIBUTED,
+                remote_calls.PERMISSIONS,
+            ]
         )
         sections = {str(key): value for key, value in pairs(info)}
         if not {"loaded", "started", "running"} <= {*sections}:
@@ -126,7 +131,7 @@ class StoppedReader:
 
     async def _with_loaded_callback(self, names: list[str]) -> set[str]:
         """Return the given applications whose callback module is loaded."""
-        modules = await self._ask([asking.callback_module_of(Atom(name)) for name in names])
+        modules = await self._ask([remote_calls.callback_module_of(Atom(name)) for name in names])
         callback_modules = {
             name: callback[0]
             for name, response in zip(names, modules, strict=True)
@@ -134,7 +139,9 @@ class StoppedReader:
             and callback
             and isinstance(callback[0], Atom)
         }
-        loaded = await self._ask([asking.is_loaded(module) for module in callback_modules.values()])
+        loaded = await self._ask(
+            [remote_calls.is_loaded(module) for module in callback_modules.values()]
+        )
         return {
             name
             for name, response in zip(callback_modules, loaded, strict=True)
@@ -143,11 +150,11 @@ class StoppedReader:
 
     async def _has_schema_file(self) -> bool:
         """Return whether Mnesia's schema file exists in its configured or default directory."""
-        setting, flags = await self._ask([asking.MNESIA_DIRECTORY, asking.MNESIA_FLAGS])
+        setting, flags = await self._ask([remote_calls.MNESIA_DIRECTORY, remote_calls.MNESIA_FLAGS])
         directory = _term_to_text(_unwrap_setting(setting)) or _flag_value(
             _unwrap_setting(flags), "dir"
         )
-        (exists,) = await self._ask([asking.schema_file(directory or f"Mnesia.{self._node}")])
+        (exists,) = await self._ask([remote_calls.schema_file(directory or f"Mnesia.{self._node}")])
         return exists == "true"
 
 

@@ -222,7 +222,7 @@ class SerfAgent:
     async def _send(
         self, command: str, body: dict[str, object] | None, *, answered: bool
     ) -> object:
-        assert command in ALLOWED, f"{command} is nothing that a reader says"
+        assert command in ALLOWED, f"{command} is not on the allow list of read-only commands"
         writer = self._writer
         if writer is None or len(self._pending) >= WAITING_MAX:
             raise self._closed_error()

@@ -235,7 +235,7 @@ def decode_pair_head(data: bytes, at: int = 0) -> Term:
     """
     reader = TermReader(data, at)
     if reader.take(3) != bytes((VERSION, 104, 2)):
-        raise TermError("no pair")
+        raise TermError("a term that is not a 2-tuple")
     return reader.term(1)
 
 
