@@ -250,7 +250,7 @@ SPREADING_US: Final = 1_000_000
 def mended_at(known: IncidentLog, now: int) -> int:
     """Return the time at which the last network fault was healed.
 
-    Return 0 if a network fault is still active, or if none was healed within `HEAL_GRACE_US`.
+    Return 0 if a network fault is still active, or if none was healed in the last few seconds.
     """
     if any(FAULTS[fault.kind].on_links for fault in known.lives.faults):
         return 0

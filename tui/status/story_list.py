@@ -1,4 +1,6 @@
-"""The stories that the Messages tab lists: the user's, those of the latest failure, and background traffic."""
+"""Builds the story list of the Messages tab: the user's operations, the latest failure and
+background traffic.
+"""
 
 from __future__ import annotations
 

@@ -36,21 +36,28 @@ from tui.status.trace_index import TraceIndex
 from tui.view.model import ClusterView, Memo
 
 ROW_US: Final = 600_000
-"""Time for which each row of a playing story is the current one."""
+"""Microseconds for which each row is highlighted during playback."""
 PLAY_US: Final = 7_200_000
-"""Minimum time for which a story stays, including the pause after its last row."""
+"""Minimum time in microseconds for which a story is shown, including the pause after its last row.
+"""
 REFRESH_US: Final = 200_000
-"""Time between two searches of the trace, unless new facts are awaited."""
+"""Microseconds between searches of the trace, unless new facts are expected."""
 CANDIDATES_MAX: Final = 24
 """Number of recent operations among which the most instructive one is chosen."""
 USER_STORIES_MAX: Final = 4
 RECENT_US: Final = 2_500_000
-"""Period of the trace that is searched first, because unpacking all of it delays a frame."""
+"""Length in microseconds of the newest part of the trace, which is searched first because unpacking
+the whole trace delays a frame.
+"""
 _AFTER_CHANGE_US: Final = SETTLED_US + 900_000
-"""Time after a fault or a membership change by which operations that show it have been reported."""
+"""Microseconds after a fault or a membership change by which the affected operations have been
+reported.
+"""
 
 
 class KeptStories(Struct, frozen=True):
+    """The stories and the playback state that the dashboard carries from one frame to the next."""
+
     at: int = 0
     """When the trace was last searched. Zero if it never was."""
     key: str = ""
@@ -79,11 +86,13 @@ _BEST: Final = Memo[Story](8)
 def refresh_stories(
     kept: KeptStories, view: ClusterView, now: int, key: str, speed: float | None = None
 ) -> KeptStories:
-    """Return the kept stories at `now`. `key` is the user's key, or empty."""
+    """Return the kept stories, updated to `now`. `key` is the key that the user follows, or an
+    empty string.
+    """
     if speed is not None and speed != kept.speed:
         kept = replace(kept, speed=speed)
     recent = key == kept.key and 0 <= now - kept.at < REFRESH_US * min(1.0, kept.speed)
-    # Facts can arrive while the clock stands still, as in a paused simulation.
+    # Facts can arrive while the clock is stopped, as in a paused simulation.
     awaited = view.facts != kept.facts and (bool(key) or kept.playing is None)
     if kept.at and recent and not awaited:
         return kept
@@ -110,7 +119,7 @@ def is_current(story: Story, view: ClusterView) -> bool:
 
 
 def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
-    """Return whether a story ends with a suspicion that no live node holds any longer."""
+    """Return whether a story ends with a suspicion that all live nodes have since dropped."""
     if reported_states(story) != {MemberState.SUSPECT}:
         return False
     beliefs = (node.beliefs.get(story.about) for node in view.nodes.values() if is_live(node, now))
@@ -146,7 +155,7 @@ def _split_start(view: ClusterView, detection: Story, now: int) -> int:
     return 0
 
 
-def _fuller(old: Story | None, new: Story) -> Story:
+def _more_complete(old: Story | None, new: Story) -> Story:
     """Return the new story, unless it is the old one unchanged or with steps missing."""
     if old is None or old.root != new.root:
         return new
@@ -163,7 +172,7 @@ def _user_stories(
         slot = operation_kind(story), story.key
         old = latest.get(slot)
         if has_client(story) and (old is None or old.began <= story.began):
-            latest[slot] = _fuller(old, story)
+            latest[slot] = _more_complete(old, story)
     return tuple(sorted(latest.values(), key=lambda story: story.began)[-USER_STORIES_MAX:])
 
 
@@ -198,7 +207,7 @@ def _failure_stories(
             break  # The trace has dropped the start of the same failure.
         if detection is None or story.root != detection.root:
             first_hint = None
-        detection = _fuller(detection, story)
+        detection = _more_complete(detection, story)
     if detection is not None and first_hint is None:
         first_hint = _first_hint(index, detection, now)
     return detection, first_hint
@@ -253,7 +262,9 @@ def _next_playing(
 
 
 def _play_time(story: Story, view: ClusterView) -> int:
-    """Return how long a story stays. A probe is only a substitute, so it soon yields to an operation."""
+    """Return the microseconds for which a story is shown. Background exchanges have no minimum, so
+    that an operation soon replaces them.
+    """
     shortest = 0 if story.subject == "exchange" else PLAY_US
     return max(shortest, (len(sequence_of(story, view).rows) + 2) * ROW_US)
 
@@ -285,19 +296,19 @@ def best_operation(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story
 
 
 def _best_story(index: TraceIndex, roots: list[Fact], now: int) -> Story:
-    """Return the first story with the highest merit, without building those that cannot win."""
-    bounds = [(_merit_bound(index, root), -place) for place, root in enumerate(roots)]
+    """Return the first story with the highest score, without building stories that cannot win."""
+    bounds = [(_score_bound(index, root), -position) for position, root in enumerate(roots)]
     built: dict[tuple[tuple[bool, ...], int], Story] = {}
     for bound, order in sorted(bounds, reverse=True):
         if built and (bound, order) < max(built):
             break
         story = build_story(index, roots[-order], now)
-        built[_merit(story), order] = story
+        built[_score(story), order] = story
     return built[max(built)]
 
 
-def _merit_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
-    """Return the highest `_merit` that the story of an operation can have."""
+def _score_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
+    """Return an upper bound on the score of an operation's story."""
     start = root.payload
     if not isinstance(start, OperationStarted):
         return (True,) * 5
@@ -305,8 +316,10 @@ def _merit_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
     return True, not start.key.startswith("room/"), start.kind != "get", hinted, True
 
 
-def _merit(story: Story) -> tuple[bool, ...]:
-    """Rank operations: complete writes of clients first, and among them those that show a failure."""
+def _score(story: Story) -> tuple[bool, ...]:
+    """Return the score of an operation's story. Complete client writes rank highest, especially
+    those that stored a hint.
+    """
     payloads = [step.fact.payload for step in story.steps]
     starts = sum(isinstance(payload, OperationStarted) for payload in payloads)
     ends = sum(isinstance(payload, OperationFinished) for payload in payloads)

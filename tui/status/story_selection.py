@@ -1,7 +1,7 @@
 """The user's selection on the Messages tab, and the shortcuts and clicks that change it.
 
-Selecting a story or a step holds the story, so that newer traffic doesn't replace it. The
-selection contains the whole story, because the trace keeps only the last few seconds.
+Selecting a story or a step pins the story, so that newer traffic doesn't replace it. The selection
+contains the whole story, because the trace keeps only the last few seconds.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class StorySelection(Struct, frozen=True):
     """The state of the Messages tab."""
 
     story: Story | None = None
-    """The held story. If it is None, the tab shows the most relevant recent story."""
+    """The pinned story. If it is None, the tab shows the most relevant recent story."""
     step: FactId | None = None
     """The selected step."""
     only: StoryTopic | None = None
@@ -58,7 +58,7 @@ class StorySelection(Struct, frozen=True):
     """The selected row of the sequence diagram, because one step can have two rows."""
     kept: KeptStories = NO_STORIES
     pictured: Story | None = None
-    """The story that the cluster picture shows in place of the playing story."""
+    """The story that the cluster diagram shows in place of the playing story."""
 
 
 NOTHING = StorySelection()
@@ -87,10 +87,10 @@ def after_story_key(
     """Return the selection after a shortcut, or None if the Messages tab doesn't handle it."""
     match action:
         case "next_node" | "previous_node":
-            move = step_beside if look.true_scale else _row_beside
+            move = step_beside if look.true_scale else _select_adjacent_row
             return move(view, now, look, 1 if action == "next_node" else -1)
         case "right" | "left":
-            move = along if look.true_scale else _entry_beside
+            move = along if look.true_scale else _select_adjacent_entry
             return move(view, now, look, 1 if action == "right" else -1)
         case "older" | "newer":
             return story_beside(view, now, look, 1 if action == "newer" else -1)
@@ -135,42 +135,53 @@ def selected_row(diagram: SequenceDiagram, look: StorySelection) -> int | None:
     return look.row if look.row in rows else next(iter(rows), None)
 
 
-def _select_row(view: ClusterView, look: StorySelection, story: Story, row: int) -> StorySelection:
+def _select_row(
+    view: ClusterView, selection: StorySelection, story: Story, row: int
+) -> StorySelection:
     rows = sequence_of(story, view).rows
     if not rows:
-        return replace(look, story=story)
+        return replace(selection, story=story)
     row %= len(rows)
-    return replace(look, story=story, step=rows[row].fact.id, row=row)
+    return replace(selection, story=story, step=rows[row].fact.id, row=row)
 
 
-def _row_beside(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
-    story = shown(view, now, look)
+def _select_adjacent_row(
+    view: ClusterView, now: int, selection: StorySelection, step: int
+) -> StorySelection:
+    story = shown(view, now, selection)
     if story is None:
-        return look
-    row = selected_row(sequence_of(story, view), look)
-    return _select_row(view, look, story, min(0, step) if row is None else row + step)
+        return selection
+    row = selected_row(sequence_of(story, view), selection)
+    return _select_row(view, selection, story, min(0, step) if row is None else row + step)
 
 
-def _entry_beside(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
+def _select_adjacent_entry(
+    view: ClusterView, now: int, selection: StorySelection, step: int
+) -> StorySelection:
     """Open the next or previous entry of the story list. With a filter, page through its stories."""
-    if look.only is not None:
-        return story_beside(view, now, look, step)
-    index, kept, current = TraceIndex(view.trace), _kept(view, now, look), shown(view, now, look)
+    if selection.only is not None:
+        return story_beside(view, now, selection, step)
+    index, kept, current = (
+        TraceIndex(view.trace),
+        _kept(view, now, selection),
+        shown(view, now, selection),
+    )
     entries = story_entries(index, kept, now, current)
     ids = [entry.id for entry in entries]
     current_id = entry_id(current, kept) if current is not None else ""
-    place = ids.index(current_id) if current_id in ids else -1 if step > 0 else 0
+    position = ids.index(current_id) if current_id in ids else -1 if step > 0 else 0
     for distance in range(1, len(entries) + 1):
-        entry = entries[(place + step * distance) % len(entries)]
+        entry = entries[(position + step * distance) % len(entries)]
         if (story := open_entry(index, kept, entry, now)) is not None:
-            return replace(look, story=story, step=None)
-    return look
+            return replace(selection, story=story, step=None)
+    return selection
 
 
 def released(look: StorySelection) -> StorySelection | None:
-    """Leave the true scale, or else release the story, or else clear the filter.
+    """Undo one level of selection: close the true-scale diagram, unpin the story, or clear the
+    filter, in that order.
 
-    Return None if there is nothing to leave.
+    Return None if there is nothing to undo.
     """
     if look.true_scale:
         return replace(look, true_scale=False, zoom=0)
@@ -190,7 +201,7 @@ def narrowed(view: ClusterView, now: int, look: StorySelection) -> StorySelectio
 
 
 def closer(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
-    """Hold the story and zoom in on the selected step. After the last level, zoom out."""
+    """Pin the story and zoom in on the selected step. After the last zoom level, zoom out."""
     story = shown(view, now, look)
     if story is None:
         return look
@@ -207,13 +218,15 @@ def window(story: Story, look: StorySelection, most: int = 0) -> tuple[int, int]
     wanted = max(ZOOM_LEAST, count // ZOOM**look.zoom) if look.zoom else count
     wanted = min(wanted, count, most or count)
     names = [step.id for step in story.steps]
-    place = names.index(look.step) if look.step is not None and look.step in names else 0
-    first = min(max(0, place - wanted // 2), count - wanted)
+    position = names.index(look.step) if look.step is not None and look.step in names else 0
+    first = min(max(0, position - wanted // 2), count - wanted)
     return first, first + wanted
 
 
 def shown(view: ClusterView, now: int, look: StorySelection) -> Story | None:
-    """Return the story to draw. A held story includes the facts that have arrived since it was selected."""
+    """Return the story to draw. A pinned story includes the facts that have arrived since it was
+    selected.
+    """
     index = TraceIndex(view.trace)
     story = look.story
     if story is None or story.began > now:
@@ -224,12 +237,12 @@ def shown(view: ClusterView, now: int, look: StorySelection) -> Story | None:
     if root is None:
         return story
     rebuilt = build_story(index, root, now)
-    # The trace drops its oldest facts, so the held story can be the more complete one.
+    # The trace drops its oldest facts, so the pinned story can be the more complete one.
     return rebuilt if len(rebuilt.steps) >= len(story.steps) and rebuilt != story else story
 
 
-def _kept(view: ClusterView, now: int, look: StorySelection) -> KeptStories:
-    return refresh_stories(look.kept, view, now, look.kept.key)
+def _kept(view: ClusterView, now: int, selection: StorySelection) -> KeptStories:
+    return refresh_stories(selection.kept, view, now, selection.kept.key)
 
 
 def _most_relevant(view: ClusterView, kept: KeptStories, now: int) -> Story | None:
@@ -242,7 +255,7 @@ def _most_relevant(view: ClusterView, kept: KeptStories, now: int) -> Story | No
 
 
 def held(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
-    """Hold the story that is shown."""
+    """Return a selection in which the currently displayed story is pinned."""
     return replace(look, story=shown(view, now, look))
 
 
@@ -251,54 +264,54 @@ def step_beside(view: ClusterView, now: int, look: StorySelection, step: int) ->
     story = shown(view, now, look)
     if story is None:
         return look
-    names = [each.id for each in story.steps]
+    names = [story_step.id for story_step in story.steps]
     if look.step is not None and look.step in names:
-        place = (names.index(look.step) + step) % len(names)
+        position = (names.index(look.step) + step) % len(names)
     else:
-        place = 0 if step > 0 else -1
-    return replace(look, story=story, step=names[place])
+        position = 0 if step > 0 else -1
+    return replace(look, story=story, step=names[position])
 
 
 def along(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
     """Select an effect (1) or a cause (-1) of the selected step, if it has one."""
     story = shown(view, now, look)
-    here = story.step(look.step) if story is not None else None
-    if story is None or here is None:
+    current = story.step(look.step) if story is not None else None
+    if story is None or current is None:
         return step_beside(view, now, look, step)
     if step > 0:
-        links = [each.id for each in story.steps if here.id in each.causes]
+        links = [story_step.id for story_step in story.steps if current.id in story_step.causes]
     else:
-        known = {each.id for each in story.steps}
-        links = [cause for cause in here.causes if cause in known][-1:]
-    return replace(look, story=story, step=links[0] if links else here.id)
+        known = {story_step.id for story_step in story.steps}
+        links = [cause for cause in current.causes if cause in known][-1:]
+    return replace(look, story=story, step=links[0] if links else current.id)
 
 
 def story_beside(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
     """Select the story that began after (1) or before (-1) the shown one."""
     index = TraceIndex(view.trace)
     story = shown(view, now, look)
-    roots = _about(index, now, look.only)[::-1]
+    roots = _filtered_roots(index, now, look.only)[::-1]
     if not roots:
         return look
     names = [fact.id for fact in roots]
     if story is None:
-        place = len(roots) - 1
+        position = len(roots) - 1
     elif story.root in names:
-        place = names.index(story.root) + step
+        position = names.index(story.root) + step
     else:
-        place = sum(root.at < story.began for root in roots) + min(0, step)
-    root = roots[min(max(0, place), len(roots) - 1)]
+        position = sum(root.at < story.began for root in roots) + min(0, step)
+    root = roots[min(max(0, position), len(roots) - 1)]
     return replace(look, story=build_story(index, root, now), step=None)
 
 
-def _about(index: TraceIndex, now: int, only: StoryTopic | None) -> list[Fact]:
+def _filtered_roots(index: TraceIndex, now: int, only: StoryTopic | None) -> list[Fact]:
     """Return the first facts of the stories that pass the filter, newest first."""
     return beginnings(index, now) if only is None else beginnings(index, now, ONLY_MAX, only)
 
 
 def _latest(index: TraceIndex, kept: KeptStories, now: int, only: StoryTopic) -> Story | None:
     """Return the latest complete story that passes the filter."""
-    if roots := _about(index, now - SETTLED_US, only):
+    if roots := _filtered_roots(index, now - SETTLED_US, only):
         return build_story(index, roots[0], now)
     stories = (*reversed(kept.yours), kept.detection)
     return next((s for s in stories if s and s.began <= now and topic_of(s) == only), None)
