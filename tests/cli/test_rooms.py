@@ -14,7 +14,7 @@ from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import ROOM_NAME_PATTERN, Token
 from cluster.snapshot import RoomRow, RoomState
 from tests.cli.scenarios import N1, N2, N10, judged, missing, place
-from tests.cli.test_calls import run
+from tests.cli.test_invocation import run
 from tui.cli.argument_types import ROOM_NAME
 from tui.cli.rooms import ROOM_ENDS
 from tui.cli.rooms_text import (

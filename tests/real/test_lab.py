@@ -16,7 +16,7 @@ from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError, LabFacts
 from cluster.membership.members import MemberState, NodeId
 from tests.real.stage import stage
-from tests.real.test_nothing_left import is_gone
+from tests.real.test_parent_exit import is_gone
 from tests.runtime.failures import raises_kind
 
 pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]

@@ -69,7 +69,7 @@ class Disk:
 
 @contextmanager
 def no_room(disk: Disk) -> Iterator[None]:
-    """The system lets no file grow much beyond the present size of the disk's."""
+    """Limit the file size to slightly more than the store's current size."""
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     size = (disk.path / "data.mdb").stat().st_size
     resource.setrlimit(resource.RLIMIT_FSIZE, (size + 4_096, hard))
