@@ -1,4 +1,4 @@
-"""The table of faults has a row for every word, and leads back from each."""
+"""Tests that the fault table covers every fault kind and command."""
 
 from typing import get_args
 
@@ -10,5 +10,5 @@ def test_every_fault_has_a_row_and_an_inverse() -> None:
     assert {fault.inverse for fault in FAULTS.values()} <= set(FAULTS)
 
 
-def test_every_order_but_undo_is_a_fault() -> None:
+def test_every_fault_command_except_undo_maps_to_a_fault() -> None:
     assert set(ORDERS) - {"undo"} <= set(BY_ORDER)

@@ -1,4 +1,4 @@
-"""Every message of the protocol has somebody who hears it."""
+"""Tests of the dispatch of protocol messages to their handlers."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ from tests.world import World
 KEY = b"key"
 
 
-def test_every_message_is_heard_by_one_machine() -> None:
+def test_every_message_type_has_one_handler() -> None:
     assert set(MESSAGE_HANDLERS) == set(get_args(Message))
 
 
-def test_writes_that_share_a_packet_are_heard_in_order_and_build_on_each_other() -> None:
+def test_writes_in_one_packet_are_applied_in_order() -> None:
     world = World(3)
     world.until(world.agreed, 10, "a ring")
     partition = partition_of(KEY, 64)

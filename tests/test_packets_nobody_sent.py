@@ -1,4 +1,4 @@
-"""A node survives anything that can be read, and what members of its own cluster say in clear or under a secret."""
+"""Fuzz tests of a node with corrupted packets, with and without a cluster secret."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.bench.fuzz import Fuzz
 
 
 @pytest.mark.parametrize("sealed", [False, True])
-def test_damaged_packets_never_raise_in_a_node(sealed: bool, tmp_path: Path) -> None:
+def test_corrupted_packets_never_crash_a_node(sealed: bool, tmp_path: Path) -> None:
     secret = tmp_path / "secret"
     secret.write_text("of more than 24 characters")
     fuzz = Fuzz(1, Keyring(secret) if sealed else None)

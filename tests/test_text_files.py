@@ -1,4 +1,4 @@
-"""Files with secrets, as people save them."""
+"""Tests of reading secret files in common encodings and line endings."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ SECRETS = [b"correct horse battery staple", b"an older one that still holds"]
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
 @pytest.mark.parametrize("end", ["\n", "\r\n"])
-def test_a_secret_is_the_same_however_its_file_was_saved(
+def test_secret_is_independent_of_encoding_and_line_endings(
     tmp_path: Path, encoding: str, end: str
 ) -> None:
     path = tmp_path / "secret"
@@ -28,7 +28,7 @@ def test_a_secret_may_be_any_bytes(tmp_path: Path) -> None:
 
 
 @pytest.mark.wording
-def test_half_a_letter_is_said_to_be_no_text(tmp_path: Path) -> None:
+def test_invalid_utf_16_is_reported_as_not_text(tmp_path: Path) -> None:
     path = tmp_path / "secret"
     path.write_bytes(b"\xff\xfe\x00\xdc\x41\x00")
     with pytest.raises(SecretError, match="not a valid text file"):

@@ -1,4 +1,4 @@
-"""Sentences about values that somebody wrote and that cannot be."""
+"""Tests of the error messages for values that fail validation."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Order(Struct):
     ],
 )
 @pytest.mark.wording
-def test_a_limit_is_told_in_words(body: str, said: str) -> None:
+def test_validation_error_describes_the_limit(body: str, said: str) -> None:
     with pytest.raises(UNDECODABLE) as caught:
         msgspec.json.decode(body, type=Order)
     assert describe_validation_error(caught.value) == said

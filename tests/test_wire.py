@@ -1,4 +1,4 @@
-"""The wire: what is said can be read again, and nothing else is ever taken for a message."""
+"""Tests of the wire codec and framing, including malformed input."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ PACKETS = (
 
 
 @pytest.mark.parametrize("packet", PACKETS)
-def test_a_packet_survives_the_wire(packet: Packet) -> None:
+def test_packet_round_trips_through_the_codec(packet: Packet) -> None:
     assert decode(encode(packet)) == packet
 
 
 @given(st.binary(max_size=300))
-def test_junk_is_one_error_and_nothing_else(junk: bytes) -> None:
+def test_arbitrary_bytes_raise_only_malformed_message_error(junk: bytes) -> None:
     try:
         decode(junk)
     except MalformedMessageError:
@@ -33,7 +33,7 @@ def test_junk_is_one_error_and_nothing_else(junk: bytes) -> None:
 
 
 @given(st.integers(0, 60), st.binary(min_size=1, max_size=4))
-def test_a_damaged_packet_is_one_error_or_another_packet(at: int, damage: bytes) -> None:
+def test_corrupted_packet_decodes_or_raises_malformed_message_error(at: int, damage: bytes) -> None:
     data = bytearray(encode(PACKETS[0]))
     data[at : at + len(damage)] = damage
     try:
@@ -42,13 +42,13 @@ def test_a_damaged_packet_is_one_error_or_another_packet(at: int, damage: bytes)
         pass
 
 
-def test_deeply_nested_junk_is_refused() -> None:
+def test_deeply_nested_input_is_rejected() -> None:
     with pytest.raises(MalformedMessageError):
         decode(b"\x91" * 100_000)
 
 
 @pytest.mark.parametrize("field", [2, 3, 4])
-def test_a_counter_that_could_not_be_counted_on_is_refused(field: int) -> None:
+def test_counter_that_would_overflow_is_rejected(field: int) -> None:
     values: list[object] = ["c", "n1", 7, 1, 99, False, [1, 4, "n2"], []]
     values[field] = 2**64 - 1
     with pytest.raises(MalformedMessageError):
@@ -56,7 +56,7 @@ def test_a_counter_that_could_not_be_counted_on_is_refused(field: int) -> None:
 
 
 @given(st.lists(st.binary(max_size=200), max_size=12), st.data())
-def test_frames_come_out_whole_however_the_bytes_arrive(
+def test_frames_are_reassembled_from_arbitrary_chunks(
     bodies: list[bytes], data: st.DataObject
 ) -> None:
     stream = b"".join(len(body).to_bytes(4, "big") + body for body in bodies)
@@ -69,15 +69,15 @@ def test_frames_come_out_whole_however_the_bytes_arrive(
     assert found == bodies
 
 
-def test_a_frame_over_the_limit_is_refused_before_it_arrives() -> None:
+def test_oversized_frame_is_rejected_by_its_header() -> None:
     deframer = Deframer(100)
     assert len(deframer.feed((100).to_bytes(4, "big") + b"x" * 100)) == 1
     with pytest.raises(MalformedMessageError, match="101"):
         deframer.feed((101).to_bytes(4, "big"))
 
 
-def test_a_long_frame_in_many_pieces_is_not_copied_for_each() -> None:
-    # 4 MiB in pieces of 64 bytes: copying what is held each time would move 128 GiB.
+def test_large_frame_is_not_copied_for_each_chunk() -> None:
+    # With 4 MiB in 64-byte chunks, copying the buffer for each chunk would move 128 GiB.
     body = bytes(4 << 20)
     stream = len(body).to_bytes(4, "big") + body
     deframer = Deframer()
@@ -87,20 +87,20 @@ def test_a_long_frame_in_many_pieces_is_not_copied_for_each() -> None:
     assert frames == 1
 
 
-def test_a_hint_for_nobody_that_could_be_is_refused_alone_and_among_others() -> None:
+def test_hint_with_an_invalid_node_name_is_rejected_even_in_a_compound() -> None:
     write = ReplicaWrite(1, 5, b"k", EMPTY, NodeId("n 2"))
     for body in (write, Compound((ReplicaWrite(1, 5, b"k", EMPTY), write))):
         with pytest.raises(MalformedMessageError):
             decode(encode(Packet("c", NodeId("n1"), 7, 1, 99, traced=False, body=body)))
 
 
-def test_a_frame_is_the_packet_after_its_length() -> None:
+def test_frame_is_a_length_prefix_followed_by_the_packet() -> None:
     framed = encode_frame(PACKETS[0])
     (frame,) = Deframer().feed(framed)
     assert decode(frame) == PACKETS[0]
 
 
-def test_a_stranger_s_first_frame_is_kept_shorter_than_those_that_follow() -> None:
+def test_first_frame_of_an_unknown_peer_has_a_lower_size_limit() -> None:
     with pytest.raises(MalformedMessageError):
         Deframer(100, first_frame_bytes_max=10).feed((11).to_bytes(4, "big"))
     deframer = Deframer(100, first_frame_bytes_max=10)

@@ -1,4 +1,4 @@
-"""Answers of a quiz room, and that saying something twice changes nothing."""
+"""Tests of the quiz room's messages, including their idempotence."""
 
 from __future__ import annotations
 
@@ -63,31 +63,31 @@ def answer(player: str, choice: int, question: int = 4) -> dict[str, object]:
     return {"player": player, "question": question, "choice": choice}
 
 
-def test_every_kind_is_known_by_the_name_it_gives_itself() -> None:
+def test_every_room_kind_is_registered_under_its_name() -> None:
     assert all(kind.name == name for name, kind in BEHAVIOURS.items())
     quiz: Behaviour[Quiz] = QUIZ
     assert BEHAVIOURS["quiz"].name == quiz.name
 
 
-def test_a_quiz_opens_with_nothing_or_with_a_title() -> None:
+def test_quiz_opens_with_or_without_a_title() -> None:
     assert opened() == opened(b"{}") == Quiz()
     assert opened(b'{"title": "Friday"}').title == "Friday"
 
 
 @pytest.mark.parametrize("argument", [b"[]", b'{"titel": "x"}', b'{"title": 3}', b"\xff", b"nope"])
-def test_a_quiz_does_not_open_with_what_makes_no_sense(argument: bytes) -> None:
+def test_quiz_rejects_an_invalid_open_argument(argument: bytes) -> None:
     with pytest.raises(UnknownMessageError):
         opened(argument)
 
 
-def test_joining_twice_is_the_same_as_once() -> None:
+def test_join_is_idempotent() -> None:
     once = call(opened(), "join", ADA)
     twice = call(once.state, "join", ADA)
     assert reply(once) == reply(twice) == {"players": 1}
     assert twice.state is once.state
 
 
-def test_a_full_room_refuses_with_a_sentence_and_keeps_who_is_in() -> None:
+def test_full_room_rejects_new_players_and_keeps_existing_ones() -> None:
     full = Quiz(players=frozenset(f"p{i}" for i in range(PLAYERS_MAX)))
     refused = call(full, "join", ADA)
     assert str(PLAYERS_MAX) in reply(refused)["full"]
@@ -95,7 +95,7 @@ def test_a_full_room_refuses_with_a_sentence_and_keeps_who_is_in() -> None:
     assert reply(call(full, "join", {"player": "p7"})) == {"players": PLAYERS_MAX}
 
 
-def test_who_has_no_place_in_a_full_room_cannot_answer_either() -> None:
+def test_full_room_rejects_an_answer_from_a_new_player() -> None:
     full = Quiz(players=frozenset(f"p{i}" for i in range(PLAYERS_MAX)))
     full = call(full, "ask", QUESTION).state
     refused = call(full, "answer", answer("ada", 1))
@@ -103,7 +103,7 @@ def test_who_has_no_place_in_a_full_room_cannot_answer_either() -> None:
     assert refused.state is full
 
 
-def test_a_question_is_told_to_watchers_without_its_answer() -> None:
+def test_question_is_published_without_its_answer() -> None:
     step = call(opened(), "ask", QUESTION)
     assert reply(step) == {"question": 4}
     assert published(step) == [
@@ -118,7 +118,7 @@ def test_a_question_is_told_to_watchers_without_its_answer() -> None:
     ]
 
 
-def test_a_question_not_above_the_current_one_changes_nothing() -> None:
+def test_question_number_must_exceed_the_current_one() -> None:
     state = with_question()
     for number in (4, 3):
         again = call(state, "ask", {**QUESTION, "number": number, "question": "another?"})
@@ -146,7 +146,7 @@ def test_a_wrong_answer_counts_and_scores_nothing() -> None:
     assert (scores["answers"], scores["right"], scores["scores"]) == (1, 0, {})
 
 
-def test_a_repeated_answer_is_known_after_the_next_question_and_late_after_two() -> None:
+def test_repeated_answer_is_recognized_for_one_more_question_and_then_late() -> None:
     state = call(with_question(), "answer", answer("ada", 1)).state
     state = call(state, "ask", {**QUESTION, "number": 5}).state
     assert reply(call(state, "answer", answer("ada", 1)))["again"] is True
@@ -157,11 +157,11 @@ def test_a_repeated_answer_is_known_after_the_next_question_and_late_after_two()
     assert late.state is state
 
 
-def test_nobody_can_answer_before_the_first_question() -> None:
+def test_answer_before_the_first_question_is_late() -> None:
     assert reply(call(opened(), "answer", answer("ada", 1))) == {"late": True}
 
 
-def test_a_question_with_a_time_is_closed_by_its_timer_and_told_with_the_best_five() -> None:
+def test_timed_question_closes_and_publishes_the_top_five() -> None:
     asked = call(opened(), "ask", {**QUESTION, "closes_ms": 15_000})
     assert asked.wakes == (RoomTimer("close", 15_000_000),)
     state = asked.state
@@ -179,13 +179,13 @@ def test_a_question_with_a_time_is_closed_by_its_timer_and_told_with_the_best_fi
     assert twice.publish == ()
 
 
-def test_a_question_without_a_time_ends_the_timer_of_the_one_before() -> None:
+def test_untimed_question_cancels_the_previous_timer() -> None:
     state = with_question(closes_ms=15_000)
     assert call(state, "ask", {**QUESTION, "number": 5}).wakes == (RoomTimer("close", -1),)
 
 
 @pytest.mark.parametrize(("passed_s", "left_s"), [(0, 15), (10, 5), (60, 0)])
-def test_a_room_that_found_a_new_home_closes_its_question_when_it_would_have(
+def test_moved_room_closes_its_question_at_the_original_deadline(
     passed_s: int, left_s: int
 ) -> None:
     state = with_question(closes_ms=15_000)
@@ -200,7 +200,7 @@ def test_a_room_without_an_open_question_wakes_without_a_timer() -> None:
         assert QUIZ.awake(state, moment()).wakes == (RoomTimer("close", -1),)
 
 
-def test_scores_tell_all_and_change_nothing() -> None:
+def test_scores_call_reports_the_full_state_without_changing_it() -> None:
     state = with_question()
     for player, choice in (("bob", 0), ("ada", 1), ("cleo", 1)):
         state = call(state, "answer", answer(player, choice)).state
@@ -222,7 +222,7 @@ def test_scores_tell_all_and_change_nothing() -> None:
     }
 
 
-def test_scores_before_the_first_question_show_none() -> None:
+def test_scores_have_no_question_before_the_first_one() -> None:
     assert reply(call(opened(), "scores", {}))["question"] is None
 
 
@@ -258,32 +258,34 @@ def test_a_quiz_asked_to_crash_crashes() -> None:
         b"[" * 100_000,
     ],
 )
-def test_a_call_that_makes_no_sense_is_refused_with_a_sentence(message: bytes) -> None:
+def test_invalid_call_is_rejected(message: bytes) -> None:
     with pytest.raises(UnknownMessageError):
         QUIZ.handle_call(with_question(), message, moment())
 
 
 @pytest.mark.parametrize("message", [b"", b"{}", b'{"join": {"player": "ada"}}', b'{"cheer": {}}'])
-def test_a_cast_that_makes_no_sense_is_refused_with_a_sentence(message: bytes) -> None:
+def test_invalid_cast_is_rejected(message: bytes) -> None:
     with pytest.raises(UnknownMessageError):
         QUIZ.handle_cast(opened(), message, moment())
 
 
-def test_a_timer_of_another_word_means_nothing() -> None:
+def test_unknown_timer_is_ignored() -> None:
     state = with_question(closes_ms=5)
     assert QUIZ.handle_info(state, "dance", moment()) == CallbackResult(state)
 
 
 @given(st.binary(max_size=200) | st.text(max_size=100).map(lambda text: text.encode()))
-def test_no_bytes_from_anybody_crash_a_quiz(message: bytes) -> None:
-    # Hypothesis also tries texts that it finds in our sources: some of them are good messages.
+def test_arbitrary_bytes_do_not_crash_a_quiz(message: bytes) -> None:
+    # Hypothesis also tries string constants from the source, some of which are valid messages.
     for handle in (QUIZ.handle_call, QUIZ.handle_cast):
         with suppress(UnknownMessageError, CrashAskedError):
             handle(with_question(), message, moment())
 
 
 @given(st.binary(max_size=200), st.integers(0, 400), st.binary(min_size=1, max_size=4))
-def test_bytes_that_are_no_quiz_are_refused_or_give_one(junk: bytes, at: int, patch: bytes) -> None:
+def test_corrupt_checkpoint_is_rejected_or_restores_a_valid_quiz(
+    junk: bytes, at: int, patch: bytes
+) -> None:
     state = call(with_question(), "answer", answer("ada", 1)).state
     whole = QUIZ.checkpoint(state)
     at %= len(whole)
@@ -295,13 +297,13 @@ def test_bytes_that_are_no_quiz_are_refused_or_give_one(junk: bytes, at: int, pa
         assert QUIZ.restored(QUIZ.checkpoint(restored)) == restored
 
 
-def test_a_full_room_after_ten_moves_fits_what_a_node_takes_for_a_state() -> None:
+def test_full_room_fits_the_state_size_limit_after_ten_moves() -> None:
     state = opened()
     players = [f"player-{i:04}".ljust(16, "x") for i in range(PLAYERS_MAX)]
     for number in range(1, 11):
         home = moment(f"{number}.node-{number}.{NOW:x}")
         state = call(state, "ask", {**QUESTION, "number": number}, home).state
-        # Two hundred score under each process; writing 20,000 answers one by one takes seconds.
+        # 200 players score in each process, because 20,000 separate answers would take seconds.
         for player in players[(number - 1) * 200 : number * 200]:
             state = call(state, "answer", answer(player, 1, number), home).state
     assert len(state.players) == PLAYERS_MAX

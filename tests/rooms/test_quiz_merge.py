@@ -1,7 +1,7 @@
-"""Two processes of one quiz that ran side by side become one, in whatever order they meet.
+"""Tests that diverged quiz states converge in any merge order.
 
-Histories are played on three processes that merge with each other now and then, as splits and
-moves do; what should come out is counted beside them, from the answers alone.
+Each history runs on three processes that merge occasionally, as they do after partitions and moves.
+The expected totals are computed independently from the answers.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ histories = st.lists(events, max_size=40)
 
 
 class Played(Struct):
-    """Three processes after a history, and what an honest observer counted meanwhile."""
+    """The states of three processes after a history, and the expected totals."""
 
     states: list[Quiz]
     points: dict[str, int]
@@ -54,7 +54,7 @@ def told(step_reply: bytes) -> dict[str, object]:
 
 
 def play(history: list[tuple[int, str, object]]) -> Played:
-    """Each side counts under its own actor; a restarted one gets a new one and all it knew."""
+    """Run a history. Each side has its own actor, and a restart keeps the state under a new actor."""
     played = Played([Quiz()] * SIDES, {}, 0, 0)
     lives = [0] * SIDES
     for side, event, detail in history:
@@ -108,7 +108,7 @@ def test_merging_diverged_quizzes_is_commutative_associative_and_idempotent(
 
 
 @given(histories)
-def test_after_all_have_met_every_counted_answer_point_and_cheer_is_there_once(
+def test_merged_quiz_counts_every_answer_point_and_cheer_once(
     history: list[tuple[int, str, object]],
 ) -> None:
     played = play(history)
@@ -120,7 +120,7 @@ def test_after_all_have_met_every_counted_answer_point_and_cheer_is_there_once(
 
 
 @given(histories)
-def test_a_quiz_comes_back_from_its_bytes_as_it_was(
+def test_quiz_round_trips_through_a_checkpoint(
     history: list[tuple[int, str, object]],
 ) -> None:
     for state in play(history).states:
@@ -129,7 +129,7 @@ def test_a_quiz_comes_back_from_its_bytes_as_it_was(
 
 
 @given(histories)
-def test_of_two_current_questions_the_higher_wins_and_closed_beats_open(
+def test_merge_prefers_the_higher_question_and_closed_over_open(
     history: list[tuple[int, str, object]],
 ) -> None:
     a, b, _ = play(history).states
@@ -162,7 +162,7 @@ def test_the_score_after_a_split_is_the_sum_of_both_sides() -> None:
     assert whole.question.number == 3
 
 
-def test_an_answer_given_on_the_other_side_of_a_split_is_known_after_it() -> None:
+def test_answer_from_the_other_side_of_a_partition_is_deduplicated() -> None:
     body = {"number": 1, "question": "?", "choices": CHOICES, "right": 0}
     start = QUIZ.handle_call(Quiz(), json.dumps({"ask": body}).encode(), moment("1.n1")).state
     message = b'{"answer": {"player": "ada", "question": 1, "choice": 0}}'

@@ -1,4 +1,4 @@
-"""The list of rooms, asked for while a node dies: no name is ever missing without a node named as silent."""
+"""Tests that a room list is complete unless it reports an unreachable node."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ ROOMS = [f"room-{i}" for i in range(30)]
 
 
 def rolls_while(show: Show, asker: NodeId, seconds: float) -> list[ClusterRooms]:
-    """What a node is told that asks twenty times a second."""
+    """List the rooms from one node twenty times per second, and return the responses."""
     asked: list[RequestId] = []
     for _ in range(int(seconds * 20)):
         asked.append(show.world.ask(asker, RoomsQuery()))
@@ -26,7 +26,7 @@ def rolls_while(show: Show, asker: NodeId, seconds: float) -> list[ClusterRooms]
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
-def test_a_name_is_missing_from_a_roll_only_if_a_node_is_said_to_be_silent(seed: int) -> None:
+def test_room_is_missing_from_the_list_only_if_a_node_is_reported_silent(seed: int) -> None:
     world = World(5, seed)
     world.until(world.agreed, 5, "a ring")
     show = Show(world)
@@ -45,7 +45,7 @@ def test_a_name_is_missing_from_a_roll_only_if_a_node_is_said_to_be_silent(seed:
 
 
 @pytest.mark.slow
-def test_a_node_that_left_is_not_missed_and_no_name_with_it() -> None:
+def test_room_list_is_complete_after_a_node_leaves() -> None:
     world = World(5, 1)
     world.until(world.agreed, 5, "a ring")
     show = Show(world)
@@ -61,7 +61,7 @@ def test_a_node_that_left_is_not_missed_and_no_name_with_it() -> None:
 
 
 @pytest.mark.slow
-def test_in_a_split_each_side_says_whom_it_cannot_ask_and_after_the_heal_nobody() -> None:
+def test_room_list_reports_unreachable_nodes_only_during_a_partition() -> None:
     world = World(4, 1)
     world.until(world.agreed, 5, "a ring")
     show = Show(world)
@@ -81,7 +81,7 @@ def test_in_a_split_each_side_says_whom_it_cannot_ask_and_after_the_heal_nobody(
     assert (roll.silent, roll.unasked, roll.removed) == ((), (), ())
 
 
-def test_a_member_that_was_removed_is_named_apart_from_the_dead() -> None:
+def test_removed_members_are_listed_separately_from_dead_members() -> None:
     world = World(4, 2)
     world.until(world.agreed, 5, "a ring")
     show = Show(world)
@@ -95,7 +95,7 @@ def test_a_member_that_was_removed_is_named_apart_from_the_dead() -> None:
     assert (roll.unasked, roll.removed) == ((), ("n4",))
 
 
-def test_a_node_cut_off_alone_says_that_its_rooms_wait_for_disks_until_it_is_back() -> None:
+def test_isolated_node_reports_its_rooms_as_blocked_until_it_reconnects() -> None:
     world = World(4, 3)
     world.until(world.agreed, 5, "a ring")
     show = Show(world)

@@ -1,4 +1,4 @@
-"""Rooms on whole nodes: found from anywhere, moved alive, started again with their state."""
+"""Tests of rooms in a simulated cluster: routing, live migration and recovery."""
 
 from __future__ import annotations
 
@@ -42,23 +42,23 @@ def test_a_room_is_found_from_every_node_in_one_hop(show: Show) -> None:
     assert show.scores("n2", "room-7") == {f"p-n{i}": 10 for i in range(1, 6)}
 
 
-def test_a_room_opened_twice_is_one_room(show: Show) -> None:
+def test_opening_a_room_is_idempotent(show: Show) -> None:
     assert show.open("n1", "room-7").made
     assert not show.open("n5", "room-7").made
     assert len(show.processes("room-7")) == 1
 
 
-def test_a_room_nobody_opened_is_not_there(show: Show) -> None:
+def test_unopened_room_is_not_found(show: Show) -> None:
     assert show.refused("n3", "nowhere", {"scores": {}}).status == 404
 
 
-def test_clients_may_not_write_where_rooms_do(show: Show) -> None:
+def test_clients_cannot_write_to_room_keys(show: Show) -> None:
     answer = show.world.call("n1", PutRequest(room_key("room-7"), b"x", "text/plain", {}))
     assert isinstance(answer, Refusal)
     assert answer.status == 400
 
 
-def test_the_rooms_of_a_dead_node_serve_again_elsewhere_with_every_answer(show: Show) -> None:
+def test_rooms_of_a_dead_node_restart_elsewhere_with_all_answers(show: Show) -> None:
     for room in ROOMS:
         show.open("n1", room)
         show.answer("n2", room, "ada")
@@ -75,7 +75,7 @@ def test_the_rooms_of_a_dead_node_serve_again_elsewhere_with_every_answer(show: 
     assert not show.world.told(NameLost)
 
 
-def test_a_call_made_while_the_node_is_dead_is_answered_by_the_next(show: Show) -> None:
+def test_call_to_a_dead_home_is_answered_by_its_successor(show: Show) -> None:
     show.open("n1", "room-7")
     victim = show.runner("room-7")
     other = next(n for n in ("n1", "n2") if n != victim)
@@ -85,7 +85,7 @@ def test_a_call_made_while_the_node_is_dead_is_answered_by_the_next(show: Show) 
     assert isinstance(answer, RoomResponse), answer
 
 
-def test_a_node_that_drains_gives_its_rooms_away_alive(show: Show) -> None:
+def test_draining_node_hands_over_its_rooms_live(show: Show) -> None:
     for room in ROOMS:
         show.open("n1", room)
         show.answer("n2", room, "ada")
@@ -103,7 +103,7 @@ def test_a_node_that_drains_gives_its_rooms_away_alive(show: Show) -> None:
         assert show.scores("n3", room) == {"ada": 10, "bob": 10}
 
 
-def test_a_node_that_leaves_goes_only_when_its_rooms_are_gone(show: Show) -> None:
+def test_leaving_node_exits_only_after_its_rooms_have_moved(show: Show) -> None:
     for room in ROOMS:
         show.open("n1", room)
     giver = show.runner("room-0")
@@ -115,7 +115,7 @@ def test_a_node_that_leaves_goes_only_when_its_rooms_are_gone(show: Show) -> Non
     assert len(show.world.told(RoomMoved)) >= 1
 
 
-def test_a_newcomer_gets_the_rooms_that_belong_to_it_and_no_others(show: Show) -> None:
+def test_join_moves_only_the_rooms_that_belong_to_the_new_node(show: Show) -> None:
     rooms = [f"room-{i}" for i in range(40)]
     for room in rooms:
         show.open("n1", room)
@@ -128,7 +128,7 @@ def test_a_newcomer_gets_the_rooms_that_belong_to_it_and_no_others(show: Show) -
     assert all(show.runner(room) == "n6" for room in moved)
 
 
-def test_two_sides_of_a_split_score_on_and_the_sum_remains(show: Show) -> None:
+def test_scores_from_both_sides_of_a_partition_are_summed(show: Show) -> None:
     show.open("n1", "room-7")
     show.answer("n1", "room-7", "ada")
     show.world.partition(("n1", "n2"), ("n3", "n4", "n5"))
@@ -147,7 +147,7 @@ def test_two_sides_of_a_split_score_on_and_the_sum_remains(show: Show) -> None:
     assert len(set(tokens)) == len(tokens)
 
 
-def test_a_process_that_was_paused_while_another_took_over_writes_nothing(show: Show) -> None:
+def test_paused_process_cannot_write_after_a_takeover(show: Show) -> None:
     show.open("n1", "room-7")
     old = show.runner("room-7")
     other = next(n for n in ("n1", "n2") if n != old)
@@ -163,7 +163,9 @@ def test_a_process_that_was_paused_while_another_took_over_writes_nothing(show: 
 
 
 @pytest.mark.parametrize(("keep", "left"), [("memory", {}), ("heir", {"ada": 10})])
-def test_a_crash_keeps_what_its_heir_keeps(show: Show, keep: str, left: dict[str, int]) -> None:
+def test_state_survives_a_crash_only_with_an_heir(
+    show: Show, keep: str, left: dict[str, int]
+) -> None:
     show.open("n1", "room-7", keep)
     show.answer("n2", "room-7", "ada")
     before = show.token("room-7")
@@ -181,7 +183,7 @@ def test_a_crash_of_a_room_with_checkpoints_loses_nothing(show: Show) -> None:
     assert show.scores("n2", "room-7") == {"ada": 10}
 
 
-def test_the_fourth_crash_in_five_seconds_takes_its_neighbours_along(show: Show) -> None:
+def test_fourth_crash_in_five_seconds_restarts_all_rooms_of_the_node(show: Show) -> None:
     for room in ROOMS:
         show.open("n1", room)
     home = show.runner("room-0")
@@ -195,7 +197,7 @@ def test_the_fourth_crash_in_five_seconds_takes_its_neighbours_along(show: Show)
     assert sorted(restarted) == sorted(mine)
 
 
-def test_a_full_mailbox_refuses_at_once(show: Show) -> None:
+def test_full_mailbox_rejects_calls_immediately(show: Show) -> None:
     show.open("n1", "room-7")
     home = show.runner("room-7")
     limit = show.world.config.rooms.mailbox_max
@@ -208,7 +210,7 @@ def test_a_full_mailbox_refuses_at_once(show: Show) -> None:
     assert len(answered) == limit
 
 
-def test_every_node_tells_the_same_of_all_rooms(show: Show) -> None:
+def test_every_node_returns_the_same_room_list(show: Show) -> None:
     for room in ROOMS:
         show.open("n1", room)
     rolls = [show.world.call(at, RoomsQuery()) for at in ("n1", "n4")]
@@ -217,7 +219,7 @@ def test_every_node_tells_the_same_of_all_rooms(show: Show) -> None:
     assert sorted(row.room for _, row in rolls[0].rooms) == sorted(ROOMS)
 
 
-def test_a_closed_room_is_gone_and_can_be_opened_anew(show: Show) -> None:
+def test_closed_room_is_gone_and_can_be_reopened_empty(show: Show) -> None:
     show.open("n1", "room-7")
     show.answer("n2", "room-7", "ada")
     assert isinstance(show.world.call("n3", RoomRequest("room-7", "close")), RoomResponse)
@@ -240,7 +242,7 @@ def test_rooms_come_back_when_every_node_was_killed(show: Show) -> None:
         assert show.scores("n3", room) == {"ada": 10}
 
 
-def test_fencing_is_told_and_both_ends_of_a_merge_are_named(show: Show) -> None:
+def test_name_conflict_reports_the_winner_and_the_loser(show: Show) -> None:
     show.open("n1", "room-7")
     show.world.partition(("n1", "n2"), ("n3", "n4", "n5"))
     show.world.run(5)
@@ -253,7 +255,7 @@ def test_fencing_is_told_and_both_ends_of_a_merge_are_named(show: Show) -> None:
     assert show.world.told(NameLost) or show.world.told(NameFenced)
 
 
-def test_a_room_publishes_only_while_somebody_listens(show: Show) -> None:
+def test_room_publishes_only_while_it_has_subscribers(show: Show) -> None:
     show.open("n1", "room-7")
     show.world.run(5)
     show.world.sent.clear()

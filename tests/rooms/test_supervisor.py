@@ -1,4 +1,4 @@
-"""Supervisors: what they bear, what they do when that is too much, and what an heir keeps."""
+"""Tests of the supervisor's restart limits and escalation, and of state heirs."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def crashes(
     return [supervisor.exited(room, start + i * every) for i, room in enumerate(rooms)]
 
 
-def test_three_crashes_in_five_seconds_are_borne_and_the_fourth_ends_all_rooms() -> None:
+def test_fourth_crash_in_five_seconds_escalates() -> None:
     verdicts = crashes(Supervisor(CONFIG), ["room-7"] * 4, every=SECOND)
     assert verdicts == [Restart(1), Restart(2), Restart(3), Escalate(4)]
 
@@ -39,55 +39,55 @@ def test_crashes_are_counted_over_all_rooms() -> None:
     assert verdicts == [Restart(1), Restart(2), Restart(3), Escalate(4)]
 
 
-def test_a_crash_every_two_seconds_is_borne_for_ever() -> None:
+def test_crash_every_two_seconds_never_escalates() -> None:
     verdicts = crashes(Supervisor(CONFIG), ["room-7"] * 100, every=2 * SECOND)
     assert verdicts[2:] == [Restart(3)] * 98
 
 
-def test_a_restart_as_old_as_the_window_still_counts_and_an_older_one_does_not() -> None:
+def test_restart_window_includes_its_boundary() -> None:
     for passed, expected in ((5 * SECOND, Escalate(4)), (5 * SECOND + 1, Restart(3))):
         supervisor = Supervisor(CONFIG)
         crashes(supervisor, ["a", "b", "c"], every=SECOND)
         assert supervisor.exited("d", passed) == expected
 
 
-def test_after_all_rooms_were_restarted_the_window_is_empty() -> None:
+def test_escalation_resets_the_restart_window() -> None:
     verdicts = crashes(Supervisor(CONFIG), ["room-7"] * 8)
     assert verdicts == [Restart(1), Restart(2), Restart(3), Escalate(4)] * 2
 
 
-def test_a_room_that_ended_all_rooms_three_times_is_given_up_the_fourth_time() -> None:
+def test_supervisor_gives_up_on_a_room_at_its_fourth_escalation() -> None:
     verdicts = crashes(Supervisor(CONFIG), ["room-7"] * 16)
     assert [v for v in verdicts if not isinstance(v, Restart)] == [Escalate(4)] * 3 + [GiveUp(4)]
 
 
-def test_a_second_poisoned_room_is_given_up_without_ending_all_rooms_again() -> None:
+def test_supervisor_gives_up_on_a_second_failing_room_without_escalating() -> None:
     supervisor = Supervisor(CONFIG)
     crashes(supervisor, ["room-7"] * 16)
     verdicts = crashes(supervisor, ["room-8"] * 4, start=SECOND)
     assert verdicts == [Restart(1), Restart(2), Restart(3), GiveUp(4)]
 
 
-def test_after_a_quiet_window_everything_is_borne_as_at_first() -> None:
+def test_quiet_window_resets_all_limits() -> None:
     supervisor = Supervisor(CONFIG)
     crashes(supervisor, ["room-7"] * 16)
     verdicts = crashes(supervisor, ["room-8"] * 4, start=6 * SECOND)
     assert verdicts == [Restart(1), Restart(2), Restart(3), Escalate(4)]
 
 
-def test_a_bystander_whose_one_crash_is_the_one_too_many_is_restarted() -> None:
+def test_room_whose_only_crash_exceeds_the_limit_is_restarted() -> None:
     supervisor = Supervisor(CONFIG)
     crashes(supervisor, ["poison"] * 15)
     assert isinstance(supervisor.exited("bystander", SECOND), Restart)
     assert supervisor.exited("poison", SECOND + MS) == GiveUp(4)
 
 
-def test_a_supervisor_that_bears_nothing_gives_up_at_once() -> None:
+def test_supervisor_with_zero_restarts_gives_up_immediately() -> None:
     assert Supervisor(replace(CONFIG, restarts_max=0)).exited("room-7", 0) == GiveUp(1)
 
 
 def otp(times: list[int], intensity: int, period: int) -> list[bool]:
-    """Which of these crashes end a supervisor that always comes back, as OTP counts them."""
+    """Return which crashes exceed the restart intensity under OTP's rules."""
     past: list[int] = []
     ended: list[bool] = []
     for now in times:
@@ -102,7 +102,7 @@ def otp(times: list[int], intensity: int, period: int) -> list[bool]:
     st.lists(st.tuples(st.integers(0, 2 * SECOND), st.sampled_from("abc")), max_size=60),
     st.integers(1, 4),
 )
-def test_who_is_taken_down_is_what_otp_says_of_both_supervisors(
+def test_decisions_match_two_nested_otp_supervisors(
     history: list[tuple[int, str]], intensity: int
 ) -> None:
     supervisor = Supervisor(replace(CONFIG, restarts_max=intensity))
@@ -125,7 +125,8 @@ def test_who_is_taken_down_is_what_otp_says_of_both_supervisors(
     expected = [Escalate if up else Restart for up in level_1[:before]]
     assert [type(verdict) for verdict in verdicts[:before]] == expected
     if before < len(verdicts):
-        # Here OTP ends the node. We give up who crashed most, now or at one of its next crashes.
+        # OTP would stop the node here. This supervisor gives up on the room that crashed most, now
+        # or at a later crash.
         assert not isinstance(verdicts[before], Escalate)
 
 
@@ -139,7 +140,7 @@ def _nth(level_1: list[bool], number: int) -> int:
         max_size=80,
     )
 )
-def test_nobody_is_given_up_while_another_has_crashed_more_often_in_the_window(
+def test_supervisor_gives_up_only_on_the_room_with_the_most_crashes(
     history: list[tuple[int, str]],
 ) -> None:
     supervisor = Supervisor(CONFIG)
@@ -155,7 +156,7 @@ def test_nobody_is_given_up_while_another_has_crashed_more_often_in_the_window(
             lately = [(at, r) for at, r in lately if r != room]
 
 
-def test_an_heir_hands_over_what_a_crashed_process_left_and_keeps_nothing() -> None:
+def test_heir_returns_the_state_of_a_crashed_process_once() -> None:
     heirs = StateHeirs[str](CONFIG)
     assert heirs.take_state("room-7") is None
     assert heirs.store_state("room-7", FIRST, "state")
@@ -163,7 +164,7 @@ def test_an_heir_hands_over_what_a_crashed_process_left_and_keeps_nothing() -> N
     assert heirs.take_state("room-7") is None
 
 
-def test_an_heir_takes_the_table_of_the_later_process_only() -> None:
+def test_heir_rejects_state_from_an_earlier_process() -> None:
     heirs = StateHeirs[str](CONFIG)
     assert heirs.store_state("room-7", SECOND_LIFE, "later")
     assert not heirs.store_state("room-7", FIRST, "earlier")
@@ -171,7 +172,7 @@ def test_an_heir_takes_the_table_of_the_later_process_only() -> None:
     assert heirs.take_state("room-7") == InheritedState(SECOND_LIFE, "same process, crashed again")
 
 
-def test_an_heir_forgets_a_room_that_lives_elsewhere() -> None:
+def test_heir_forgets_a_room_that_has_moved() -> None:
     heirs = StateHeirs[str](CONFIG)
     heirs.store_state("room-7", FIRST, "state")
     heirs.forget("room-7")
@@ -180,7 +181,7 @@ def test_an_heir_forgets_a_room_that_lives_elsewhere() -> None:
     assert len(heirs) == 0
 
 
-def test_an_heir_has_place_for_as_many_rooms_as_the_node() -> None:
+def test_heir_capacity_equals_the_room_limit() -> None:
     heirs = StateHeirs[str](replace(CONFIG, rooms_max=2))
     assert heirs.store_state("a", FIRST, "a")
     assert heirs.store_state("b", FIRST, "b")

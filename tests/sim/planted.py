@@ -1,7 +1,6 @@
-"""Seven bugs, planted at run time: what the simulator must find, and has found (see `test_planted`).
+"""Seven bugs that `test_planted` injects to check that the simulator detects them.
 
-Each plant patches one function of the protocol for the length of a `with`. There is no switch for
-any of them in the code itself.
+Each context manager patches one protocol function. The product has no switch for any of them.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from cluster.store.writes import Writes
 
 @contextmanager
 def acknowledge_before_fsync() -> Generator[None]:
-    """A replica says "on disk" when it has only asked for it."""
+    """Make a replica acknowledge a write before it is durable."""
     honest = Outbox.persist
 
     def hasty(self: Outbox, writes: Any, then: OnDisk | None = None) -> None:
@@ -40,7 +39,7 @@ def acknowledge_before_fsync() -> Generator[None]:
 
 @contextmanager
 def new_owner_readable_at_once() -> Generator[None]:
-    """A new owner answers reads before it has merged what the former owners hold."""
+    """Make a new owner serve reads before it has merged the data of the former owners."""
     honest = Transfers.refresh
 
     def hasty(self: Transfers, **how: Any) -> None:
@@ -54,7 +53,7 @@ def new_owner_readable_at_once() -> Generator[None]:
 
 @contextmanager
 def dead_accepted_from_push_pull() -> Generator[None]:
-    """A whole view that says "dead" is believed, as if it had been gossiped by who found out."""
+    """Accept a death from a push-pull exchange as if it had been gossiped."""
     honest = Membership.learn
 
     def credulous(self: Membership, claim: Any, via: Any, teller: Any) -> None:
@@ -71,7 +70,7 @@ def dead_accepted_from_push_pull() -> Generator[None]:
 
 @contextmanager
 def version_actor_reused_after_a_wipe() -> Generator[None]:
-    """A replica always mints under its own name."""
+    """Make a replica use its node name as the version actor, even after a wipe."""
 
     def forgetful(_held: Any, node: str, *_rest: Any) -> str:
         return f"{node}.0.0"
@@ -83,7 +82,7 @@ def version_actor_reused_after_a_wipe() -> Generator[None]:
 
 @contextmanager
 def update_forwarded_twice() -> Generator[None]:
-    """An update whose minter stays silent goes to the next one, as a put does."""
+    """Forward an update to the next replica after a timeout, as for a put."""
     honest = Writes.replace
 
     def eager(self: Writes, op: Operation, request: WriteRequest, silent: NodeId) -> None:
@@ -99,7 +98,7 @@ def update_forwarded_twice() -> Generator[None]:
 
 @contextmanager
 def refused_connection_means_nothing() -> Generator[None]:
-    """That a kernel refuses connections speeds no suspicion up."""
+    """Ignore refused connections when calculating the suspicion timeout."""
 
     def deaf(self: Suspicions, name: NodeId) -> None:
         return None
@@ -111,7 +110,7 @@ def refused_connection_means_nothing() -> Generator[None]:
 
 @contextmanager
 def hint_dropped_on_restart() -> Generator[None]:
-    """The notes of an earlier life are not read again."""
+    """Skip loading the stored hints after a restart."""
 
     def forgetful(self: Hints) -> None:
         return None

@@ -1,4 +1,4 @@
-"""The log of a world's clients: what a write had seen is whole, and a late answer counts."""
+"""Tests of the operation log of simulated clients."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def versions(*values: bytes | None) -> Versions:
     return Versions({s.actor: 1 for s in siblings}, tuple(siblings))
 
 
-def test_a_masterless_world_is_not_one_register_and_the_judge_says_why() -> None:
+def test_masterless_history_is_not_linearizable_because_of_siblings() -> None:
     print(f"seed {SEED}")
     trial = Trial(draw_options(SEED, "partitions", 8 * SECOND, 5))
     trial.run()
@@ -35,7 +35,7 @@ def test_a_masterless_world_is_not_one_register_and_the_judge_says_why() -> None
     assert judge.measures.acknowledged > 20
 
 
-def test_an_acknowledgement_after_the_client_gave_up_ends_the_operation_when_it_came() -> None:
+def test_acknowledgement_after_a_timeout_completes_the_operation() -> None:
     world = World(SEED, DEMO)
     for name in ("n1", "n2", "n3"):
         world.start(name, () if name == "n1" else ("n1",))
@@ -54,7 +54,7 @@ def test_an_acknowledgement_after_the_client_gave_up_ends_the_operation_when_it_
     assert op.ended > gave_up
 
 
-def test_a_tombstone_stands_for_every_delete_so_far_and_a_value_for_its_write() -> None:
+def test_observed_tombstones_and_values_map_to_their_operations() -> None:
     log = KeyLog()
     first = log.ask(1, "write", "r1", 10)
     delete = log.ask(1, "delete", "r1", 20, read=versions(first.value.encode()))
@@ -63,7 +63,7 @@ def test_a_tombstone_stands_for_every_delete_so_far_and_a_value_for_its_write() 
     assert (delete.saw, last.saw) == ((first.number,), (delete.number,))
 
 
-def test_past_its_bound_a_log_forgets_what_ended_first_and_says_so() -> None:
+def test_full_log_evicts_the_earliest_completed_operation_and_is_incomplete() -> None:
     log = KeyLog(kept_max=1)
     first, second, open_ = (log.ask(1, "write", "r1", at) for at in (1, 2, 3))
     log.end(second, "ok", 4)
@@ -75,7 +75,7 @@ def test_past_its_bound_a_log_forgets_what_ended_first_and_says_so() -> None:
     assert log.waiting_since() == 3
 
 
-def test_what_is_kept_of_an_operation_is_what_any_client_would_note() -> None:
+def test_logged_operation_converts_to_a_plain_client_operation() -> None:
     op = KeyLog().ask(1, "count", "c1", 10, amount=3)
     assert type(op.plain()) is ClientOperation
     assert op.plain().value == "3"

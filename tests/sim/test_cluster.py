@@ -1,4 +1,4 @@
-"""A cluster in a simulated world: what it says of itself must be what happened to it."""
+"""Tests of the `SimulatedCluster` helper."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def _cluster(world: World, size: int = 3) -> SimulatedCluster:
     return cluster
 
 
-def test_what_was_written_is_read_and_equal_at_all_owners() -> None:
+def test_written_values_are_readable_and_equal_on_all_owners() -> None:
     cluster = _cluster(World(1, DEMO))
     keys = [b"k%d" % number for number in range(100)]
     assert all(answer.written for answer in cluster.ask_all(("n1", PutRequest(k, k)) for k in keys))
@@ -27,7 +27,7 @@ def test_what_was_written_is_read_and_equal_at_all_owners() -> None:
     assert [answer.values for answer in answers] == [(key.decode(),) for key in keys]
 
 
-def test_a_dead_node_is_not_agreed_on_until_it_is_back() -> None:
+def test_cluster_does_not_agree_until_a_killed_node_restarts() -> None:
     cluster = _cluster(World(1, DEMO))
     cluster.world.kill("n3")
     assert not cluster.agreed()
@@ -38,7 +38,7 @@ def test_a_dead_node_is_not_agreed_on_until_it_is_back() -> None:
     assert cluster.hints_delivered()
 
 
-def test_every_packet_is_told_as_it_is_received() -> None:
+def test_observer_sees_every_delivered_packet() -> None:
     heard: list[Packet] = []
 
     def hear(_host: Host, packet: Packet) -> None:

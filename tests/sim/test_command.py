@@ -1,4 +1,4 @@
-"""`masterless sim`: options first, a summary, and for a broken promise the way back to it."""
+"""Tests of `masterless sim`: its output, exports, determinism check and shrinking."""
 
 from __future__ import annotations
 
@@ -41,11 +41,11 @@ def run(*words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=100, check=False)
 
 
-def test_the_command_knows_every_named_schedule() -> None:
+def test_command_accepts_every_named_schedule() -> None:
     assert SCHEDULES == NAMES
 
 
-def test_a_full_disk_leaves_the_histories_that_were_there(
+def test_full_disk_leaves_existing_history_files_intact(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     played = Trial(options_of(TrialOrder(1, "calm", 2 * SECOND, nodes=3)))
@@ -67,7 +67,7 @@ def test_a_full_disk_leaves_the_histories_that_were_there(
 
 @pytest.mark.slow
 @pytest.mark.wording
-def test_it_says_every_option_first_and_then_one_summary() -> None:
+def test_output_starts_with_the_options_and_ends_with_a_summary() -> None:
     ran = run("--check", "--seed", "1", "--faults", "kills", "--nodes", "3", "--for", "3s")
     assert ran.returncode == 0, ran.stderr
     lines = ran.stdout.splitlines()
@@ -78,7 +78,7 @@ def test_it_says_every_option_first_and_then_one_summary() -> None:
 
 
 @pytest.mark.slow
-def test_its_json_is_one_document() -> None:
+def test_json_output_is_one_document() -> None:
     ran = run("--check", "--seed", "1", "--faults", "calm", "--nodes", "3", "--for", "2", "--json")
     assert ran.returncode == 0, ran.stderr
     found = json.loads(ran.stdout)
@@ -118,7 +118,7 @@ def test_many_seeds_are_counted(tmp_path: Path) -> None:
         ["--check", "--elle", "/dev/null/elle"],
     ],
 )
-def test_a_wrong_call_is_one_sentence(words: list[str]) -> None:
+def test_invalid_arguments_produce_a_one_line_error(words: list[str]) -> None:
     ran = run(*words)
     assert ran.returncode == 2
     assert ran.stdout == ""
@@ -139,7 +139,7 @@ def interrupt_sweep() -> tuple[int, str, str, str]:
     return it.returncode, first_line, said, errors
 
 
-def test_an_interrupted_sweep_says_how_far_it_came() -> None:
+def test_interrupted_sweep_reports_its_progress() -> None:
     status, first_line, summary, errors = interrupt_sweep()
     assert status == 130
     assert "1..5000" in first_line
@@ -154,7 +154,7 @@ def test_wording_of_an_interrupted_sweep() -> None:
     assert re.match(r"interrupted after \d+ of 5000 seeds, 0 failed; ", summary)
 
 
-def test_two_processes_with_different_hash_seeds_play_the_same_world() -> None:
+def test_runs_are_identical_under_different_hash_seeds() -> None:
     with Sweep(2, twice=True) as crew:
         found = list(crew.play([SHORT, replace(SHORT, seed=2)]))
     assert [order.seed for order, _, _ in found] == [1, 2]
@@ -162,7 +162,7 @@ def test_two_processes_with_different_hash_seeds_play_the_same_world() -> None:
 
 
 @pytest.mark.slow
-def test_the_input_at_which_two_runs_part_is_named() -> None:
+def test_first_diverging_input_of_two_runs_is_reported() -> None:
     first = execute_trial_order(SHORT)
     assert (
         first_difference(
@@ -184,12 +184,12 @@ def test_the_input_at_which_two_runs_part_is_named() -> None:
 
 
 @pytest.mark.slow
-def test_shrinking_keeps_only_the_episodes_that_break_the_promise() -> None:
+def test_shrinking_keeps_only_the_episodes_that_cause_the_violation() -> None:
     order = TrialOrder(4, "hell", 40 * SECOND, nodes=6)
     whole = execute_trial_order(replace(order, lasting_us=SECOND)).result
 
     def run_it(tried: TrialOrder) -> Result:
-        """A world that breaks whenever episodes 3 and 7 are both played for 10 s."""
+        """Fake a run that fails whenever episodes 3 and 7 both run for 10 s."""
         only = tried.only if tried.only is not None else tuple(range(1, 31))
         broken = None
         if {3, 7} <= set(only) and tried.lasting_us >= 10 * SECOND:
@@ -208,7 +208,7 @@ def test_shrinking_keeps_only_the_episodes_that_break_the_promise() -> None:
     assert len(tries) <= 60
 
 
-def test_a_world_is_written_for_elle_cli_and_for_shiviz(tmp_path: Path) -> None:
+def test_run_is_exported_for_elle_cli_and_shiviz(tmp_path: Path) -> None:
     folder, trace = tmp_path / "new" / "elle", tmp_path / "trace"
     words = ("--once", "--seed", "1", "--nodes", "3", "--for", "4", "--faults", "calm")
     ran = run("--check", *words, "--elle", str(folder), "--shiviz", str(trace))

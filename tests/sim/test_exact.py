@@ -1,4 +1,4 @@
-"""The judge of counters and sets: each rule finds what breaks it, and lets what is right pass."""
+"""Tests that the counter and set invariant detects violations and accepts valid histories."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ COUNTER, SET = "c0", "s1"
 
 
 def made(*updates: Update) -> Versions:
-    """What a key holds after these updates."""
+    """Return the versions of a key after these updates."""
     held = EMPTY
     for update in updates:
         after = update_versions(held, "n1.1.1", update, 0, DataConfig())
@@ -32,7 +32,7 @@ def made(*updates: Update) -> Versions:
 
 
 class Story:
-    """Updates by hand, and the judge that hears of them."""
+    """Hand-written updates and the invariant that checks them."""
 
     def __init__(self, *, lost: bool = False) -> None:
         self.history = KeyLog()
@@ -41,7 +41,7 @@ class Story:
     def did(
         self, kind: OperationKind, *, amount: int = 1, value: str = "", after: Context | None = None
     ) -> KeyOperation:
-        """One update; acknowledged with what its record had seen, or of unknown outcome."""
+        """Record an update that is acknowledged with the given context, or has an unknown outcome."""
         key = COUNTER if kind == "count" else SET
         op = self.history.ask(1, kind, key, 0, amount=amount, value=value)
         op.outcome = "maybe"
@@ -70,7 +70,7 @@ def finds(act: Callable[[], object], code: ViolationCode, *data: str, **numbers:
 # --- counters --------------------------------------------------------------------------------------
 
 
-def test_a_counter_that_lost_or_doubled_an_acknowledged_addition_is_found() -> None:
+def test_lost_or_duplicated_increment_is_detected() -> None:
     story = Story()
     story.did("count", amount=3, after={"a": 1})
     story.did("count", amount=4, after={"a": 2})
@@ -79,7 +79,7 @@ def test_a_counter_that_lost_or_doubled_an_acknowledged_addition_is_found() -> N
         finds(lambda total=total: story.counts(total), "counter-out-of-range", low=7, high=7)
 
 
-def test_additions_of_unknown_outcome_widen_both_ends_by_their_sign() -> None:
+def test_indeterminate_increments_widen_the_valid_range_by_their_sign() -> None:
     story = Story()
     story.did("count", amount=5, after={"a": 1})
     story.did("count", amount=2)
@@ -90,14 +90,14 @@ def test_additions_of_unknown_outcome_widen_both_ends_by_their_sign() -> None:
         finds(lambda total=total: story.counts(total), "counter-out-of-range", low=1, high=7)
 
 
-def test_an_addition_that_was_answered_with_not_written_does_not_count() -> None:
+def test_rejected_increment_must_not_count() -> None:
     story = Story()
     story.did("count", amount=5, after={"a": 1})
     story.did("count", amount=2).outcome = "failed"
     finds(lambda: story.counts(7), "counter-out-of-range", low=5, high=5)
 
 
-def test_a_read_under_load_that_shows_more_than_anybody_added_is_found_at_once() -> None:
+def test_read_above_the_possible_total_is_detected_immediately() -> None:
     story = Story()
     story.did("count", amount=5, after={"a": 1})
     read = story.history.ask(1, "read", COUNTER, 1)
@@ -110,7 +110,7 @@ def test_a_read_under_load_that_shows_more_than_anybody_added_is_found_at_once()
     finds(lambda: told(6), "counter-out-of-range", low=0, high=5)
 
 
-def test_additions_that_lost_all_their_proofs_are_excused_and_counted() -> None:
+def test_updates_whose_replicas_were_all_destroyed_are_excused_and_counted() -> None:
     story = Story(lost=True)
     story.did("count", amount=5, after={"a": 1})
     story.did("add", after={"a": 1})
@@ -123,14 +123,14 @@ def test_additions_that_lost_all_their_proofs_are_excused_and_counted() -> None:
 # --- sets ------------------------------------------------------------------------------------------
 
 
-def test_an_acknowledged_element_that_is_gone_is_found() -> None:
+def test_lost_acknowledged_element_is_detected() -> None:
     story = Story()
     op = story.did("add", amount=2, after={"a": 1})
     story.holds(*op.elements)
     finds(lambda: story.holds(op.elements[0]), "element-lost", "n3")
 
 
-def test_an_element_may_be_gone_only_by_a_removal_that_may_have_seen_it() -> None:
+def test_element_may_be_missing_only_after_a_removal_that_could_observe_it() -> None:
     story = Story()
     op = story.did("add", after={"a": 1})
     story.did("remove", value=op.value, after={"b": 1})
@@ -142,17 +142,17 @@ def test_an_element_may_be_gone_only_by_a_removal_that_may_have_seen_it() -> Non
     story.holds(*op.elements)
 
 
-def test_an_element_whose_acknowledged_removal_had_seen_it_stays_away() -> None:
+def test_element_must_stay_removed_after_an_observed_removal() -> None:
     story = Story()
     op = story.did("add", after={"a": 1})
     story.did("remove", value=op.value, after={"b": 1})
-    story.holds(*op.elements)  # not seen: an addition wins over a concurrent removal
+    story.holds(*op.elements)  # not observed: an add wins over a concurrent removal
     story.did("remove", value=op.value, after={"a": 1, "b": 2})
     story.holds()
     finds(lambda: story.holds(*op.elements), "element-resurrected", SET)
 
 
-def test_an_element_of_unknown_outcome_may_be_there_or_not() -> None:
+def test_indeterminate_element_may_be_present_or_absent() -> None:
     story = Story()
     op = story.did("add")
     story.did("remove", value=op.value, after={"b": 1})
@@ -160,13 +160,13 @@ def test_an_element_of_unknown_outcome_may_be_there_or_not() -> None:
     story.holds(*op.elements)
 
 
-def test_an_element_that_nobody_added_is_found() -> None:
+def test_element_that_was_never_added_is_detected() -> None:
     story = Story()
     story.did("add", after={"a": 1})
     finds(lambda: story.holds("w1", "w9"), "unexplained-element", "w9", SET)
 
 
-def test_an_element_that_was_answered_with_not_written_is_found_also_in_earlier_reads() -> None:
+def test_rejected_element_is_detected_even_in_earlier_reads() -> None:
     story = Story()
     op = story.did("add")
     read = story.history.ask(1, "read", SET, 1)
@@ -177,7 +177,7 @@ def test_an_element_that_was_answered_with_not_written_is_found_also_in_earlier_
     finds(lambda: story.holds(*op.elements), "rejected-write-visible")
 
 
-def test_a_counter_that_shows_something_else_is_found() -> None:
+def test_counter_with_the_wrong_type_is_detected() -> None:
     story = Story()
     story.did("count", amount=1, after={"a": 1})
     finds(
@@ -185,7 +185,7 @@ def test_a_counter_that_shows_something_else_is_found() -> None:
     )
 
 
-def test_what_the_model_makes_of_a_set_satisfies_the_judge() -> None:
+def test_set_implementation_satisfies_the_invariant() -> None:
     story = Story()
     first = story.did("add", amount=2)
     second = story.did("add")

@@ -1,4 +1,4 @@
-"""Bugs that seeds found, told again by hand: one short story for each."""
+"""Regression tests for bugs that the simulator found."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ from tests.sim.test_world import agreed, asked, formed
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
-def test_a_delivered_hint_whose_disk_was_full_is_not_left_there_for_ever() -> None:
-    # `sim --faults disks --seed 1`: the note was forgotten in memory and stayed on disk.
+def test_delivered_hint_is_eventually_deleted_after_a_full_disk() -> None:
+    # From `sim --faults disks --seed 1`: the hint must leave the disk as well as memory.
     world = formed(4, 1)
     world.kill("n1")
     world.run(world.now + 2 * SECOND)
@@ -41,9 +41,9 @@ def test_a_delivered_hint_whose_disk_was_full_is_not_left_there_for_ever() -> No
     assert [host.name for host in keepers if host.disk.durable.hints] == []
 
 
-def test_a_write_whose_minter_has_no_room_for_its_hint_is_not_acknowledged_empty() -> None:
-    # `sim --faults disks --seed 12`: the refusal came before there was anything to send, so the
-    # next stand-in was sent an empty record, stored nothing, and was counted as a proof.
+def test_write_is_not_acknowledged_empty_when_the_hint_store_is_full() -> None:
+    # From `sim --faults disks --seed 12`: the first fallback node rejects the write before a
+    # version exists. The next one must not acknowledge an empty record.
     config = replace(DEMO, data=replace(DEMO.data, hints_max=1))
     world = World(1, config)
     for index in range(1, 6):
@@ -58,7 +58,7 @@ def test_a_write_whose_minter_has_no_room_for_its_hint_is_not_acknowledged_empty
         partition = partition_of(key, config.ring.partitions)
         ranked = ring.ranking(partition)
         if "n1" not in ranked[:3] or ranked[3] != "n5":
-            continue  # only where n5 is the first to stand in for n1
+            continue  # only keys for which n5 is the first fallback of n1
         answer = asked(world, "n5", PutRequest(key, b"v", w=3))
         if not isinstance(answer, WriteResponse) or answer.outcome != "ok":
             continue
@@ -70,9 +70,8 @@ def test_a_write_whose_minter_has_no_room_for_its_hint_is_not_acknowledged_empty
     assert acknowledged
 
 
-def test_who_left_and_is_started_again_on_its_old_disk_takes_its_place_again() -> None:
-    # `sim --faults hell --seed 109`: it remembered the ring it had left behind, without itself,
-    # and nothing ever made it look again.
+def test_node_that_left_rejoins_the_ring_when_restarted_on_its_old_disk() -> None:
+    # From `sim --faults hell --seed 109`: the stored ring doesn't include the node itself.
     world = formed(4, 1)
     world.start("n5", ("n1",))
     world.run(world.now + SECOND // 10)
@@ -83,8 +82,8 @@ def test_who_left_and_is_started_again_on_its_old_disk_takes_its_place_again() -
     assert world.until(lambda: agreed(world), 10 * SECOND)
 
 
-def test_two_stand_ins_that_know_nothing_do_not_make_a_key_absent() -> None:
-    # `sim --faults hell --seed 5`: all owners held the key and were merely slow to answer.
+def test_two_empty_fallback_nodes_do_not_make_a_key_absent() -> None:
+    # From `sim --faults hell --seed 5`: all owners have the key, but respond slowly.
     world = formed(6, 1)
     node = world.hosts[N2].node
     assert node is not None
@@ -99,8 +98,9 @@ def test_two_stand_ins_that_know_nothing_do_not_make_a_key_absent() -> None:
     assert [sibling.value for sibling in answer.versions.siblings] == [b"v"]
 
 
-def test_a_hint_for_a_member_that_has_left_meanwhile_goes_to_the_owners_of_today() -> None:
-    # `sim --faults hell --seed 21`: a write under an older ring noted it after the ring had gone on.
+def test_hint_for_a_member_that_has_left_goes_to_the_current_owners() -> None:
+    # From `sim --faults hell --seed 21`: a write under an older ring stores the hint after the ring
+    # has changed.
     world = formed(5, 1)
     world.leave("n4")
     assert world.until(lambda: world.hosts[NodeId("n4")].node is None, 20 * SECOND)
@@ -123,8 +123,8 @@ def test_a_hint_for_a_member_that_has_left_meanwhile_goes_to_the_owners_of_today
         assert world.hosts[owner].disk.record(partition, b"late") == record, owner
 
 
-def test_who_drained_and_has_places_again_is_not_waited_for_as_one_that_still_drains() -> None:
-    # `sim --faults hell --seed 11`: asked for the whole partition again and again, for ever.
+def test_undrained_node_is_not_awaited_as_a_draining_transfer_source() -> None:
+    # From `sim --faults hell --seed 11`: the transfer must not request the partition endlessly.
     world = formed(5, 1)
     node = world.hosts[N2].node
     assert node is not None
@@ -142,9 +142,9 @@ def test_who_drained_and_has_places_again_is_not_waited_for_as_one_that_still_dr
     assert choice.is_complete(transfer)
 
 
-def test_an_answer_to_an_earlier_life_answers_nothing_that_this_life_asked() -> None:
-    # `sim --faults hell --seed 246`: a read of one key returned what another key held, because a
-    # slow answer to the coordinator's life before had the number of that read.
+def test_response_to_an_earlier_epoch_does_not_match_a_current_request() -> None:
+    # From `sim --faults hell --seed 246`: a slow response to the coordinator's previous epoch has
+    # the same request number as a read of another key.
     world = formed(4, 1)
     node = world.hosts[N2].node
     assert node is not None
@@ -175,22 +175,22 @@ def test_an_answer_to_an_earlier_life_answers_nothing_that_this_life_asked() -> 
 
 
 @pytest.mark.slow
-def test_the_record_of_one_that_left_unheard_is_closed() -> None:
-    # Its farewell was lost in a split, so it was given up as dead, and nobody comes back.
+def test_incident_closes_for_a_node_whose_leave_message_was_lost() -> None:
+    # A partition drops the leave message, so the node is declared dead and never returns.
     result = run_trial(draw_options(342, "hell", 60 * SECOND))
     assert result.broken is None, result.broken
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [450, 486])
-def test_who_came_back_too_late_to_be_asked_does_not_count_as_asked(seed: int) -> None:
-    # Two of those that had taken the write: one silent, the other back just before the read was answered.
+def test_replica_that_returns_late_in_a_read_does_not_count_as_queried(seed: int) -> None:
+    # Of two replicas with the write, one is silent and one returns just before the read completes.
     result = run_trial(draw_options(seed, "hangs", 30 * SECOND))
     assert result.broken is None, result.broken.sentence
 
 
-def test_a_node_that_was_forgotten_before_it_knew_its_cluster_hears_of_it() -> None:
-    # `sim --faults lost --seed 22`: it had died in its first moments, on an empty disk, took nobody's word
-    # but that of the cluster it had been sent to, and so asked in vain for ever.
+def test_node_forgotten_before_it_learns_its_cluster_identity_is_notified() -> None:
+    # From `sim --faults lost --seed 22`: the node dies right after its first start, on an empty
+    # disk, and accepts messages only from the cluster of its seeds.
     result = run_trial(draw_options(22, "lost", 12 * SECOND, rooms=0))
     assert result.broken is None, result.broken.sentence

@@ -1,4 +1,4 @@
-"""The exported history of a world's clients: every operation is told once, in elle-cli's words."""
+"""Tests of the export of simulated client histories in elle-cli's format."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from cluster.store.versions import EMPTY, Versions, put
 SEED = 11
 
 
-def test_the_history_of_a_world_is_exported_whole() -> None:
+def test_exported_history_contains_every_operation() -> None:
     print(f"seed {SEED}")
     trial = Trial(draw_options(SEED, "partitions", 8 * SECOND, 5))
     trial.run()
@@ -34,7 +34,7 @@ def test_the_history_of_a_world_is_exported_whole() -> None:
         assert sum(row["type"] == "invoke" for row in rows) == export.operations
 
 
-def test_reads_of_typed_values_show_what_people_see() -> None:
+def test_reads_of_typed_values_are_exported_as_plain_values() -> None:
     history = KeyLog()
     changes: list[tuple[OperationKind, str, Update]] = [
         ("count", "c", CounterAdd(3)),
@@ -58,7 +58,7 @@ def test_reads_of_typed_values_show_what_people_see() -> None:
     ]
 
 
-def test_a_read_of_several_values_shows_them_all_and_one_of_none_shows_nothing() -> None:
+def test_read_exports_siblings_as_a_list_and_an_absent_key_as_null() -> None:
     history = KeyLog()
     one = put(EMPTY, {}, "n1", b"a", "", 1)
     two = put(one, {}, "n2", b"b", "", 1)
@@ -71,7 +71,7 @@ def test_a_read_of_several_values_shows_them_all_and_one_of_none_shows_nothing()
     assert ends == ["a", ["a", "b"], None, None]
 
 
-def test_a_client_that_gave_up_is_a_process_never_heard_of_again() -> None:
+def test_client_gets_a_new_process_number_after_a_timeout() -> None:
     history = KeyLog()
     lost = history.ask(1, "write", "k", 10)
     history.end(lost, "maybe", 20)

@@ -1,4 +1,4 @@
-"""Each judge finds the violation it is there for, and lets what is right pass."""
+"""Tests that each invariant detects its violation and accepts valid behaviour."""
 
 from __future__ import annotations
 
@@ -103,13 +103,13 @@ def reuse_a_dot() -> InvariantBrokenError:
     return finds("dots", lambda: store(b"w2"))
 
 
-def test_a_dot_that_stands_for_two_values_is_found() -> None:
+def test_dot_reused_for_two_values_is_detected() -> None:
     error = reuse_a_dot()
     assert error.code == "dot-reused"
     assert "n1.1.1:1" in error.sentence
 
 
-# --- words ---------------------------------------------------------------------------------------
+# --- facts ---------------------------------------------------------------------------------------
 
 
 def fact(payload: Payload, node: NodeId = N1, epoch: int = 5, seq: int = 1) -> Fact:
@@ -149,7 +149,7 @@ def judge_of_words(own: int | None = None) -> FactInvariant:
     return judge
 
 
-def test_a_boot_epoch_used_twice_is_found() -> None:
+def test_reused_boot_epoch_is_detected() -> None:
     words = judge_of_words()
     started = NodeStarted("demo", 1, 0)
     words.on_fact(fact(started, epoch=5))
@@ -157,37 +157,37 @@ def test_a_boot_epoch_used_twice_is_found() -> None:
     finds("epochs", lambda: words.on_fact(fact(started, epoch=6)))
 
 
-def test_an_incarnation_that_falls_is_found() -> None:
+def test_decreasing_incarnation_is_detected() -> None:
     words = judge_of_words()
     words.on_fact(fact(pulse(3), seq=1))
     finds("incarnations", lambda: words.on_fact(fact(pulse(2), seq=2)))
 
 
-def test_facts_with_a_gap_in_their_numbers_are_found() -> None:
+def test_gap_in_fact_sequence_numbers_is_detected() -> None:
     words = judge_of_words()
     words.on_fact(fact(pulse(1), seq=1))
     finds("facts", lambda: words.on_fact(fact(pulse(1), seq=3)))
 
 
-def test_a_death_taken_from_a_push_pull_is_found() -> None:
+def test_death_accepted_from_a_push_pull_is_detected() -> None:
     dead = MemberChanged(claim(N2, 0, MemberState.DEAD), MemberState.ALIVE, "pushpull", N3)
     finds("membership", lambda: judge_of_words().on_fact(fact(dead)))
 
 
-def test_a_belief_that_goes_back_is_found() -> None:
+def test_regressing_member_state_is_detected() -> None:
     words = judge_of_words()
     words.on_fact(fact(MemberChanged(claim(N2, 4, MemberState.DEAD), None, "gossip", N3), seq=1))
     back = MemberChanged(claim(N2, 3, MemberState.ALIVE), MemberState.DEAD, "gossip", N3)
     finds("membership", lambda: words.on_fact(fact(back, seq=2)))
 
 
-def test_an_incarnation_raised_by_somebody_else_is_found() -> None:
+def test_incarnation_raised_by_another_node_is_detected() -> None:
     raised = MemberChanged(claim(N2, 4, MemberState.ALIVE), None, "gossip", N3)
     judge_of_words(own=4).on_fact(fact(raised))
     finds("incarnations", lambda: judge_of_words(own=3).on_fact(fact(raised)))
 
 
-def test_different_owners_for_equal_members_are_found() -> None:
+def test_different_rings_for_equal_members_are_detected() -> None:
     words = judge_of_words()
     table = RingTable("aa", (N1, N2), 2, 1, ((0,), (1,)))
     words.on_fact(fact(RingChanged(table, 0, 0), node=N1))
@@ -213,19 +213,19 @@ def acknowledge_too_early() -> InvariantBrokenError:
     partition = partition_of(RAW, DEMO.ring.partitions)
     write = (PutRecord(partition, RAW, Record(versions)),)
     made.hosts[N1].disk.durable.apply(write)
-    made.hosts[N2].disk.persist(Persist(999, write))  # asked for, not durable
+    made.hosts[N2].disk.persist(Persist(999, write))  # requested, but not durable
     error = finds("durability", lambda: answers.wrote(op, response))
     made.hosts[N2].disk.durable.apply(write)
     answers.wrote(op, response)
     return error
 
 
-def test_an_acknowledgement_that_is_not_on_w_disks_is_found() -> None:
+def test_acknowledgement_with_fewer_than_w_durable_replicas_is_detected() -> None:
     error = acknowledge_too_early()
     assert (error.code, error.numbers) == ("write-not-durable", {"copies": 1, "needed": 2})
 
 
-def test_a_write_that_was_answered_with_not_written_is_not_found_later() -> None:
+def test_rejected_write_that_becomes_visible_is_detected() -> None:
     answers = judge_of_answers(world(1))
     op = answers.log.ask(1, "write", KEY, 0)
     answers.judge_key(KEY, held(sibling(op.value.encode())), "read 2")
@@ -235,12 +235,12 @@ def test_a_write_that_was_answered_with_not_written_is_not_found_later() -> None
     finds("outcome", lambda: answers.judge_key(KEY, held(sibling(op.value.encode())), "read 3"))
 
 
-def test_a_value_that_nobody_wrote_is_found() -> None:
+def test_unwritten_value_is_detected() -> None:
     answers = judge_of_answers(world(1))
     finds("values", lambda: answers.judge_key(KEY, held(sibling(b"w77")), "read 1"))
 
 
-def test_a_sibling_beside_what_its_writer_had_read_is_found() -> None:
+def test_superseded_value_that_remains_a_sibling_is_detected() -> None:
     answers = judge_of_answers(world(1))
     first = answers.log.ask(1, "write", KEY, 0)
     second = answers.log.ask(1, "write", KEY, 1, read=Versions({"n1.1.1": 1}, ()))
@@ -268,13 +268,13 @@ def lose_a_write_at_one_node() -> InvariantBrokenError:
     return finds("survival", lambda: judge.judge_key(KEY, EMPTY, "n3"))
 
 
-def test_an_acknowledged_write_that_is_gone_is_found() -> None:
+def test_lost_acknowledged_write_is_detected() -> None:
     error = lose_a_write_at_one_node()
     assert error.code == "write-lost"
     assert "n3" in error.sentence
 
 
-def test_a_write_superseded_by_one_that_had_not_seen_it_is_found() -> None:
+def test_write_superseded_by_a_concurrent_write_is_detected() -> None:
     history = KeyLog()
     acknowledged(history)
     blind = acknowledged(history)
@@ -283,7 +283,7 @@ def test_a_write_superseded_by_one_that_had_not_seen_it_is_found() -> None:
     finds("survival", lambda: judge.judge_key(KEY, final, "n3"))
 
 
-def test_a_write_superseded_by_one_that_had_seen_it_has_not_been_lost() -> None:
+def test_write_superseded_by_a_causally_later_write_is_not_lost() -> None:
     history = KeyLog()
     first = acknowledged(history)
     second = acknowledged(history, saw=held(sibling(first)))
@@ -291,7 +291,7 @@ def test_a_write_superseded_by_one_that_had_seen_it_has_not_been_lost() -> None:
     SurvivalInvariant(judged(log=history)).judge_key(KEY, held(sibling(third, "n3.1.1")), "n3")
 
 
-def test_a_write_whose_proofs_all_lost_their_disks_is_excused_and_counted() -> None:
+def test_write_whose_replicas_were_all_destroyed_is_excused_and_counted() -> None:
     history = KeyLog()
     acknowledged(history)
     judge = SurvivalInvariant(judged(log=history, lost=True))
@@ -299,7 +299,7 @@ def test_a_write_whose_proofs_all_lost_their_disks_is_excused_and_counted() -> N
     assert judge.excused == 1
 
 
-def test_a_deleted_value_that_comes_back_is_found() -> None:
+def test_resurrected_value_is_detected() -> None:
     history = KeyLog()
     value = acknowledged(history)
     delete = history.ask(1, "delete", KEY, 0, read=held(sibling(value)))
@@ -310,7 +310,7 @@ def test_a_deleted_value_that_comes_back_is_found() -> None:
     finds("resurrection", lambda: judge.judge_key(KEY, held(sibling(value)), "n3"))
 
 
-# --- the one judge's word -------------------------------------------------------------------------
+# --- history check --------------------------------------------------------------------------------
 
 
 @cache
@@ -325,7 +325,7 @@ def lose_a_write_from_the_history() -> InvariantBrokenError:
     return error
 
 
-def test_the_one_judge_finds_a_lost_write_and_excuses_one_whose_disks_were_lost() -> None:
+def test_history_check_detects_a_lost_write_unless_its_disks_were_destroyed() -> None:
     error = lose_a_write_from_the_history()
     assert error.code == "write-lost"
 
@@ -342,7 +342,7 @@ def show_an_unwritten_value() -> InvariantBrokenError:
     return finds("judged", lambda: judge.judge_all({KEY: strange}))
 
 
-def test_the_one_judge_finds_a_value_from_nowhere_and_lets_what_is_right_pass() -> None:
+def test_history_check_detects_an_unexplained_value() -> None:
     error = show_an_unwritten_value()
     assert error.code == "unexplained-value"
     assert "junk" in error.sentence
@@ -351,7 +351,7 @@ def test_the_one_judge_finds_a_value_from_nowhere_and_lets_what_is_right_pass() 
 # --- bounds, deletions, incidents ----------------------------------------------------------------
 
 
-def test_a_queue_past_its_bound_is_found() -> None:
+def test_queue_over_its_limit_is_detected() -> None:
     made = world(1)
     QueueInvariant(judged(made)).look()
     for number in range(200):
@@ -361,7 +361,7 @@ def test_a_queue_past_its_bound_is_found() -> None:
     assert "timers" in error.sentence
 
 
-def test_a_record_dropped_before_an_owner_has_it_is_found() -> None:
+def test_record_dropped_before_an_owner_has_it_is_detected() -> None:
     made = world(4)
     ring = made.hosts[N1].node.placement.ring
     partition, owners = next((p, o) for p, o in enumerate(ring.owners) if "n1" not in o)
@@ -376,14 +376,14 @@ def test_a_record_dropped_before_an_owner_has_it_is_found() -> None:
     judge.on_persist(host, drop)
 
 
-def test_a_crash_without_an_incident_or_an_incident_that_stays_open_is_found() -> None:
+def test_missing_or_unclosed_incident_is_detected() -> None:
     made = world(3)
     judge = IncidentInvariant(judged(made))
     made.watchers.append(judge.on_fact)
     finds("detection", lambda: judge.check_detection("n3", made.now, SECOND))
     killed_at = made.now
     made.emit(FaultInjected("kill", N3))
-    made.run(made.now + 2 * SECOND)  # told of, but nobody was killed: nobody will notice
+    made.run(made.now + 2 * SECOND)  # the fault is only reported, so no node detects it
     finds("detection", lambda: judge.check_detection("n3", killed_at, SECOND))
 
 
@@ -405,7 +405,7 @@ def serve_a_missing_key() -> InvariantBrokenError:
     return error
 
 
-def test_an_owner_that_answers_for_what_it_does_not_have_is_found() -> None:
+def test_owner_that_serves_a_key_it_lacks_is_detected() -> None:
     error = serve_a_missing_key()
     assert error.code == "owner-lacks-key"
     assert KEY in error.sentence

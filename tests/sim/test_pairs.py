@@ -1,4 +1,4 @@
-"""The do/don't pairs: in every seed each claim holds, and the figures are what the rules give."""
+"""Tests that the claims and figures of the do/don't pairs hold."""
 
 from __future__ import annotations
 
@@ -53,10 +53,10 @@ def test_the_claims_of_every_pair_hold_over_many_seeds(name: str, number: int) -
     judged(play(name, 100 + number))
 
 
-# --- who is alive ------------------------------------------------------------------------------
+# --- failure detection -------------------------------------------------------------------------
 
 
-def test_a_pause_is_a_death_by_timeout_and_a_suspicion_refuted_by_swim() -> None:
+def test_pause_causes_a_death_under_heartbeats_but_not_under_swim() -> None:
     record = judged(play("missed-heartbeat", SEED))
     wrong, right = values(record, "replicas-moved")
     assert wrong > 100
@@ -64,16 +64,16 @@ def test_a_pause_is_a_death_by_timeout_and_a_suspicion_refuted_by_swim() -> None
     assert values(record, "ring-changes")[1] == 0
 
 
-def test_one_broken_link_kills_who_is_judged_alone_and_nobody_who_is_asked_for() -> None:
+def test_broken_link_causes_false_deaths_only_without_indirect_probes() -> None:
     record = judged(play("own-link", SEED))
     assert values(record, "false-deaths") == (8, 0)
     assert values(record, "direct-acks") == (0, 0)
     missed = values(record, "missed-pings")[1]
-    # Three others are asked each time, and there is one way that is broken.
+    # Each probe uses three proxies, and only one path is broken.
     assert values(record, "indirect-acks")[1] >= 2 * missed
 
 
-def test_a_kill_is_known_at_once() -> None:
+def test_crash_evidence_more_than_halves_the_detection_time() -> None:
     record = play_once("death-alike", SEED)
     wrong, right = values(judged(record), "detection-kill")
     assert wrong > 2 * right
@@ -90,9 +90,9 @@ def test_wording_separates_quoted_figures_from_measured_ones() -> None:
 
 
 @pytest.mark.slow
-def test_asking_all_doubles_with_the_nodes_and_asking_one_hardly_grows() -> None:
+def test_all_to_all_pings_grow_with_the_cluster_and_swim_pings_do_not() -> None:
     record = judged(play("asking-all", SEED))
-    # Each of 16 pings 15 others, or one, in each period; a ping more or less at either edge.
+    # Each of 16 nodes pings 15 peers, or one, per period, give or take a ping at each end.
     periods = SECOND / pairs_detection.PERIOD_US
     everybody, one = values(record, "total-pings")
     assert everybody == pytest.approx(16 * 15 * periods, rel=0.02)
@@ -101,7 +101,7 @@ def test_asking_all_doubles_with_the_nodes_and_asking_one_hardly_grows() -> None
     assert wrong > 5 * right
 
 
-def test_the_naive_ways_differ_from_the_demo_in_their_judgement_alone() -> None:
+def test_naive_configs_differ_from_the_demo_only_in_failure_detection() -> None:
     demo = QUIET.membership
     probing = {"probe_period_us": demo.probe_period_us, "health_max": demo.health_max}
     unasked = pairs_detection.NO_PROBES
@@ -120,7 +120,7 @@ def test_the_naive_ways_differ_from_the_demo_in_their_judgement_alone() -> None:
 
 
 @pytest.mark.slow
-def test_a_timer_makes_two_masters_and_loses_writes_and_a_majority_does_neither() -> None:
+def test_timeout_failover_has_two_masters_and_loses_writes_unlike_majority() -> None:
     record = judged(play("two-masters", SEED))
     lost, kept = values(record, "lost-writes")
     assert lost > 50
@@ -132,11 +132,11 @@ def test_a_timer_makes_two_masters_and_loses_writes_and_a_majority_does_neither(
 
 
 @pytest.mark.slow
-def test_an_unbounded_queue_ends_service_and_a_bounded_one_keeps_it() -> None:
+def test_unbounded_queue_stops_serving_under_overload_unlike_a_bounded_one() -> None:
     outcome = judged(run_one_queue(PairRun(SEED), lasting_us=3 * SECOND))
     wrong, right = values(outcome, "acknowledged-late")
     assert wrong == 0
-    assert right > 15  # what one process gets done, a fifth of what arrives
+    assert right > 15  # the capacity of one process, a fifth of the arrivals
     wrong, right = values(outcome, "queue-growth")
     assert wrong > 50 * abs(right)
 
@@ -148,7 +148,7 @@ def test_the_slope_of_a_line_is_found() -> None:
 
 
 @pytest.mark.slow
-def test_a_queue_without_a_bound_grows_and_stages_that_ask_keep_theirs() -> None:
+def test_backpressure_bounds_pipeline_queues_and_latency() -> None:
     outcome = judged(run_three_queues(PairRun(SEED), lasting_us=2 * SECOND))
     wrong, right = values(outcome, "longest-queue")
     assert wrong > 20 * right > 0
@@ -156,7 +156,7 @@ def test_a_queue_without_a_bound_grows_and_stages_that_ask_keep_theirs() -> None
     assert wrong > 4 * right > 0
 
 
-def test_grouping_by_node_sends_4_messages_where_one_a_subscriber_sends_240() -> None:
+def test_grouping_by_node_sends_4_messages_instead_of_240() -> None:
     record = judged(play("per-subscriber", SEED))
     assert values(record, "wire-messages") == (240, 4)
     assert values(record, "deliveries") == (300, 300)
@@ -164,7 +164,7 @@ def test_grouping_by_node_sends_4_messages_where_one_a_subscriber_sends_240() ->
 
 
 @pytest.mark.slow
-def test_peers_with_few_links_reach_all_in_order() -> None:
+def test_sparse_overlay_reaches_all_peers_in_order() -> None:
     outcome = judged(run_full_mesh(PairRun(SEED), peers=200))
     mesh, few = values(outcome, "links")
     assert mesh == 200 * 199 / 2
@@ -176,31 +176,31 @@ def test_peers_with_few_links_reach_all_in_order() -> None:
     assert wasted >= 2 > 0.3 > hardly
 
 
-# --- copies ------------------------------------------------------------------------------------
+# --- replication -------------------------------------------------------------------------------
 
 
 @pytest.mark.slow
-def test_a_sixth_node_moves_most_keys_by_modulo_and_a_sixth_of_the_copies_on_the_ring() -> None:
+def test_sixth_node_moves_most_keys_under_modulo_and_a_sixth_on_the_ring() -> None:
     outcome = judged(run_modulo(PairRun(SEED), keys=1_000))
     wrong, right = values(outcome, "moved-share")
     assert wrong > 4 * right > 4 * 14
 
 
-def test_one_token_a_node_shares_the_circle_badly_and_partitions_share_it_well() -> None:
+def test_partitions_balance_load_better_than_one_token_per_node() -> None:
     wrong, right = values(judged(play("one-token", SEED)), "max-load")
     assert wrong == pytest.approx(2.28, abs=0.25)  # the harmonic number of five
     assert 1 <= right < 1.2
 
 
 @pytest.mark.slow
-def test_what_one_disk_acknowledged_is_gone_with_it_and_what_two_did_is_not() -> None:
+def test_disk_loss_loses_writes_with_w_1_but_not_with_w_2() -> None:
     record = judged(play("write-one", SEED))
     assert values(record, "acknowledged") == (100, 100)
     assert values(record, "lost-writes") == (100, 0)
 
 
 @pytest.mark.slow
-def test_a_write_that_asks_for_every_owner_waits_in_vain_and_a_stand_in_takes_it() -> None:
+def test_strict_write_to_all_owners_times_out_while_a_sloppy_quorum_succeeds() -> None:
     record = judged(play("one-down", SEED))
     assert values(record, "acknowledged") == (0, 100)
     wrong, right = values(record, "slowest-response")
@@ -210,7 +210,7 @@ def test_a_write_that_asks_for_every_owner_waits_in_vain_and_a_stand_in_takes_it
 
 
 @pytest.mark.slow
-def test_an_old_backup_is_found_by_trees_and_by_nothing_else() -> None:
+def test_only_anti_entropy_repairs_an_old_backup() -> None:
     record = judged(play("hints-alone", SEED))
     wrong, right = values(record, "differing-roots")
     assert wrong > 0
@@ -223,7 +223,7 @@ def test_an_old_backup_is_found_by_trees_and_by_nothing_else() -> None:
 
 
 @pytest.mark.slow
-def test_the_later_write_wins_over_acknowledged_ones_and_dots_keep_them_all() -> None:
+def test_last_write_wins_loses_acknowledged_writes_and_dots_keep_them() -> None:
     record = judged(play("wall-clock", SEED))
     wrong, right = values(record, "survivors")
     assert wrong < 150
@@ -234,7 +234,7 @@ def test_the_later_write_wins_over_acknowledged_ones_and_dots_keep_them_all() ->
 # --- rooms --------------------------------------------------------------------------------------
 
 
-def test_a_coin_loses_one_side_of_a_split_and_the_rule_loses_none() -> None:
+def test_random_conflict_resolution_loses_points_and_merging_does_not() -> None:
     record = judged(play("random-twin", SEED))
     wrong, right = values(record, "points-after-heal")
     acknowledged = values(record, "points-acknowledged")[1]
@@ -245,7 +245,7 @@ def test_a_coin_loses_one_side_of_a_split_and_the_rule_loses_none() -> None:
 
 
 @pytest.mark.slow
-def test_a_deploy_by_kill_loses_what_is_in_memory_and_one_by_drain_loses_nothing() -> None:
+def test_deploy_by_kill_loses_in_memory_state_and_deploy_by_drain_does_not() -> None:
     record = judged(play("kill-deploy", SEED))
     wrong, right = values(record, "lost-in-memory")
     assert wrong > 100
@@ -263,7 +263,7 @@ def test_every_pair_is_registered_under_its_name() -> None:
 
 
 @pytest.mark.wording
-def test_every_pair_says_what_not_to_do_and_what_to_do() -> None:
+def test_every_pair_has_a_do_and_a_dont() -> None:
     for pair in PAIRS.values():
         assert pair.dont.startswith("Don't ")
         assert pair.do.startswith("Do ")
@@ -271,7 +271,7 @@ def test_every_pair_says_what_not_to_do_and_what_to_do() -> None:
         assert pair.do.endswith(".")
 
 
-def test_a_claim_about_nothing_does_not_hold() -> None:
+def test_claim_over_an_empty_sample_does_not_hold() -> None:
     assert not check("none was lost", (0, "==", 0, "keys"), of=(0, "keys")).held
     assert check("none was lost", (0, "==", 0, "keys"), of=(1, "keys")).held
     assert not check("none was lost", (1, "==", 0, "keys"), of=(1, "keys")).held
@@ -283,7 +283,7 @@ def record_with_broken_claim() -> PairRecord:
     return replace(record, claims=(*record.claims, broken))
 
 
-def test_a_broken_claim_makes_the_record_not_fine() -> None:
+def test_broken_claim_fails_the_record() -> None:
     record = record_with_broken_claim()
     assert not record.passed
     assert not pair_document([record])["fine"]
@@ -297,7 +297,7 @@ def test_wording_of_a_broken_claim() -> None:
     assert lines[-1] == "  3 of 4 checks passed"
 
 
-def test_without_a_name_the_command_lists_them() -> None:
+def test_command_lists_the_pairs_without_a_name() -> None:
     ran = run()
     assert ran.returncode == 0, ran.stderr
     for pair in PAIRS.values():
@@ -324,7 +324,7 @@ def test_the_json_of_a_pair_is_its_record() -> None:
     assert msgspec.convert(row, PairRecord) == play("one-token", 5)
 
 
-def test_a_wrong_call_is_one_sentence() -> None:
+def test_invalid_arguments_produce_a_one_line_error() -> None:
     ran = run("modulo", "--seed", "x")
     assert ran.returncode == 2
     assert ran.stdout == ""

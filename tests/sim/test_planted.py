@@ -1,6 +1,6 @@
-"""The simulator finds what it is there for: seven planted bugs, each found anew.
+"""Tests that the simulator detects seven injected bugs.
 
-The seed that finds one fails with it and passes without it: the judges neither sleep nor cry wolf.
+The seed that detects a bug must pass without it, which rules out false positives.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from tests.sim import planted
 
 LASTING_US = 15 * SECOND
 SEEDS_MAX = 200
-"""The bar: each is found within this many."""
+"""Number of seeds within which each bug must be detected."""
 Plant = Callable[[], AbstractContextManager[None]]
 
 
@@ -34,10 +34,10 @@ Plant = Callable[[], AbstractContextManager[None]]
         (planted.hint_dropped_on_restart, "hell", "liveness", 2),
     ],
 )
-def test_a_planted_bug_is_found_and_only_while_it_is_planted(
+def test_injected_bug_is_detected_and_the_same_seed_passes_without_it(
     plant: Plant, faults: FaultsName, judge: str, known: int
 ) -> None:
-    """`known`: a seed that found it. When the code has changed, another one may."""
+    """`known` is a seed that has detected the bug. Other seeds are tried if it doesn't."""
     for seed in (known, *range(1, SEEDS_MAX + 1)):
         with plant():
             sick = run_trial(draw_options(seed, faults, LASTING_US))

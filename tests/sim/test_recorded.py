@@ -1,4 +1,4 @@
-"""`sim --record`: a world as a recording, hurt at the moments that were asked for."""
+"""Tests of `sim --record`, which records a simulation with faults at given times."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tui.recording.writer import Writer
 WORLD = ["sim", "--seed", "3", "--nodes", "3", "--rooms", "0", "--for", "9"]
 
 
-def test_faults_come_at_their_moments_and_the_same_words_make_the_same_recording(
+def test_faults_occur_on_schedule_and_recordings_are_reproducible(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     one, two = tmp_path / "one.rec", tmp_path / "the same again.rec"
@@ -32,7 +32,7 @@ def test_faults_come_at_their_moments_and_the_same_words_make_the_same_recording
         assert recording.end_us - recording.begin_us >= 8_900_000
         fault = next(mark for mark in recording.marks if mark.kind == "fault")
         assert (fault.t - recording.begin_us) / 1e6 == pytest.approx(5.5, abs=0.1)
-    # The words that it ends with make a page.
+    # The output ends with a command that exports a web page.
     told = capsys.readouterr().out.splitlines()[-1]
     assert shlex.quote(str(two)) in told
     assert f"--export {shlex.quote(str(two.with_suffix('.html')))}" in told
@@ -50,7 +50,7 @@ INVALID_ARGUMENTS = [
 
 
 @pytest.mark.parametrize("words", [words for words, _ in INVALID_ARGUMENTS])
-def test_what_cannot_be_recorded_is_one_sentence_and_leaves_no_file(
+def test_invalid_arguments_produce_a_one_line_error_and_no_file(
     words: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "a.rec"
@@ -60,7 +60,7 @@ def test_what_cannot_be_recorded_is_one_sentence_and_leaves_no_file(
     assert not file.exists()
 
 
-def test_an_older_recording_is_not_written_over(
+def test_existing_recording_is_not_overwritten(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "a.rec"
@@ -84,7 +84,7 @@ def small_disk(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("small_disk")
-def test_a_full_disk_leaves_what_was_written(
+def test_full_disk_leaves_a_readable_partial_recording(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "a.rec"

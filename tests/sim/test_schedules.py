@@ -1,4 +1,4 @@
-"""Options and schedules: drawn from the seed alone, inside the premise of every promise."""
+"""Tests that options and fault schedules depend only on the seed and stay within the fault model."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ def test_equal_seeds_draw_equal_options_and_schedules(name: FaultsName) -> None:
     assert options != draw_options(8, name, MINUTE)
 
 
-def test_every_named_schedule_but_calm_hurts_somebody() -> None:
+def test_every_schedule_except_calm_injects_faults() -> None:
     for name in NAMES:
         hurt = sum(len(draw_episodes(draw_options(seed, name, MINUTE))) for seed in range(5))
         assert bool(hurt) == (name != "calm"), name
 
 
-def test_hell_holds_every_kind_of_fault_that_any_schedule_holds() -> None:
+def test_hell_includes_every_fault_kind() -> None:
     everything = {family.kind for name in NAMES for family in fault_rates(name)}
     assert {family.kind for family in fault_rates("hell")} == everything
     drawn = {
@@ -48,14 +48,14 @@ def test_fewer_than_w_nodes_ever_lose_a_disk(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_a_shorter_run_is_hurt_as_the_longer_one_was(seed: int) -> None:
+def test_shorter_run_has_a_prefix_of_the_faults_of_a_longer_run(seed: int) -> None:
     long = draw_options(seed, "hell", MINUTE)
     short = replace(long, lasting_us=20 * SECOND)
     count = len(draw_episodes(short))
     assert draw_episodes(short) == draw_episodes(long)[:count]
 
 
-def test_only_a_kill_that_nothing_obscures_is_clean() -> None:
+def test_only_a_kill_without_overlapping_faults_is_clean() -> None:
     world = World(1, DEMO)
     hand, start = EpisodeInjector(world, ()), world.now
 
@@ -64,10 +64,10 @@ def test_only_a_kill_that_nothing_obscures_is_clean() -> None:
 
     hand.begun = [
         begun("kill", 1, 3),
-        begun("kill", 10, 1),  # back before it has to be known
+        begun("kill", 10, 1),  # restarts before the detection deadline
         begun("kill", 20, 4),
-        begun("pause", 21, 1),  # obscures the one before
-        begun("kill", 26, 3),  # and the one after
+        begun("pause", 21, 1),  # masks the previous kill
+        begun("kill", 26, 3),  # also masked by the pause
         begun("kill", 40, 3),
     ]
 
@@ -76,12 +76,12 @@ def test_only_a_kill_that_nothing_obscures_is_clean() -> None:
         return [kill.number for _, kill in found]
 
     world.run(start + 41 * SECOND)
-    assert clean() == [1]  # of the last one nobody need know yet
+    assert clean() == [1]  # the last kill has not reached its detection deadline
     world.run(start + 42 * SECOND)
     assert clean() == [1, 40]
 
 
-def test_some_of_the_episodes_can_be_played_alone() -> None:
+def test_subset_of_episodes_can_be_selected() -> None:
     options = draw_options(3, "hell", MINUTE)
     everything = draw_episodes(options)
     some = draw_episodes(replace(options, only=(2, 5)))

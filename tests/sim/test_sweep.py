@@ -1,6 +1,7 @@
-"""A minute of hell for each of many seeds, played twice. MASTERLESS_SEEDS=1..2000 plays more of them.
+"""Runs the `hell` schedule for a minute on many seeds, twice each.
 
-By hand, with progress: `masterless sim --check --seeds 1..2000`.
+Set MASTERLESS_SEEDS=1..2000 for more seeds, or run `masterless sim --check --seeds 1..2000` to see
+progress.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ SEEDS = "1..40"
 
 @pytest.mark.slow
 @pytest.mark.timeout(4 * 3_600)
-def test_minutes_of_hell_break_no_promise() -> None:
+def test_hell_schedule_violates_no_invariant_on_many_seeds() -> None:
     first, last = os.environ.get("MASTERLESS_SEEDS", SEEDS).split("..")
     orders = [TrialOrder(seed, "hell", 60 * SECOND) for seed in range(int(first), int(last) + 1)]
     failures: list[str] = []

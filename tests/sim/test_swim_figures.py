@@ -26,46 +26,48 @@ from tests.bench.swim_worlds import (
 
 
 @pytest.mark.parametrize(("members", "seconds"), [(30, 1.8), (100, 2.0), (1000, 2.2)])
-def test_the_formula_is_the_one_on_serfs_page(members: int, seconds: float) -> None:
+def test_convergence_formula_matches_the_figures_published_by_serf(
+    members: int, seconds: float
+) -> None:
     assert serf_formula_s(members, 0.9999, LAN.membership) == pytest.approx(seconds)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("members", [30, 100])
-def test_news_is_everywhere_no_later_than_serfs_formula_says(members: int) -> None:
+def test_gossip_converges_within_the_time_that_serf_predicts(members: int) -> None:
     runs = [run[0] for seed in range(3) for run in spread_s(members, seed, (0.9999,), 3)]
     assert median(runs) <= serf_formula_s(members, 0.9999, LAN.membership), runs
 
 
 @pytest.mark.slow
-def test_a_death_is_first_noticed_after_about_e_over_e_minus_one_periods() -> None:
+def test_death_is_first_detected_after_about_e_over_e_minus_one_periods() -> None:
     waits = [w for seed in range(8) for w in periods_to_suspicion(24, seed, 4)]
     assert mean(waits) == pytest.approx(e / (e - 1), abs=0.4), waits
     assert max(waits) <= 8, waits
 
 
 @pytest.mark.slow
-def test_what_a_member_sends_does_not_grow_with_the_cluster() -> None:
+def test_load_per_member_does_not_grow_with_the_cluster() -> None:
     small, large = load(8, 1, 10), load(128, 1, 10)
     assert large.datagrams == pytest.approx(small.datagrams, rel=0.05)
     assert large.busiest <= 2 * large.datagrams
 
 
 @pytest.mark.slow
-def test_lifeguard_accuses_fewer_healthy_members_than_swim_under_the_same_stress() -> None:
+def test_lifeguard_has_fewer_false_positives_than_swim() -> None:
     stress = Stress(24, 10, 16_384 * MS, 1 * MS, 120)
     tried = ("SWIM", "LHA-Suspicion", "Lifeguard")
     found = {v: [accusations(stress, lifeguard(v), seed) for seed in (1, 2)] for v in tried}
     wrong = {variant: sum(run.all for run in runs) for variant, runs in found.items()}
     believed = {variant: sum(run.healthy for run in runs) for variant, runs in found.items()}
-    for count in (wrong, believed):  # at all observers, and at those that were well themselves
+    for count in (wrong, believed):  # at all observers, and at healthy observers only
         assert count["SWIM"] >= 100, count
         assert count["Lifeguard"] * 50 <= count["SWIM"], count
         assert count["LHA-Suspicion"] <= count["SWIM"], count
 
 
 @pytest.mark.slow
-def test_whoever_is_stopped_as_a_whole_makes_no_healthy_observer_believe_in_a_death() -> None:
+def test_fully_paused_members_cause_no_false_positives_at_healthy_observers() -> None:
     stress = Stress(24, 10, 16_384 * MS, 1 * MS, 120, "stopped")
     found = accusations(stress, lifeguard("SWIM"), 1)
     assert found.all, found

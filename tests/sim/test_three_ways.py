@@ -1,4 +1,4 @@
-"""One quiz room written three ways: whatever the order of steps, all three come out right."""
+"""Tests that a quiz room is correct under any interleaving with actors, channels or transactions."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ SEEDS = range(20)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_every_seed_s_claims_hold(seed: int) -> None:
+def test_claims_hold_for_every_seed(seed: int) -> None:
     record = play("three-ways", seed)
     assert record.passed, [claim.text for claim in record.claims if not claim.held]
 
 
 @pytest.mark.parametrize("make", WAYS)
-def test_scores_are_those_of_the_answers_in_any_order(make: type[ActorRoom]) -> None:
+def test_scores_are_correct_under_any_interleaving(make: type[ActorRoom]) -> None:
     for seed in SEEDS:
         told = run_room(make, seed)
         scores = [0] * TEAMS
@@ -49,7 +49,7 @@ def test_scores_are_those_of_the_answers_in_any_order(make: type[ActorRoom]) -> 
         assert told.last.torn == 0
 
 
-def test_with_nothing_between_them_some_orders_are_worse_than_others_and_none_is_good() -> None:
+def test_unsynchronized_room_loses_updates_on_every_seed() -> None:
     lost = [run_room(UnguardedRoom, seed).lost for seed in SEEDS]
     assert min(lost) > 0
     assert len(set(lost)) > 10
@@ -60,7 +60,7 @@ def test_equal_seeds_give_equal_histories() -> None:
     assert run_room(TransactionRoom, 5) != run_room(TransactionRoom, 6)
 
 
-def test_each_waits_where_it_says() -> None:
+def test_each_concurrency_model_waits_in_its_expected_place() -> None:
     actor, channels, memory = (
         run_room(make, 7) for make in (ActorRoom, ChannelRoom, TransactionRoom)
     )
@@ -71,7 +71,7 @@ def test_each_waits_where_it_says() -> None:
     assert memory.last.retries > 0 == actor.last.retries == channels.last.retries
 
 
-def test_a_transaction_commits_only_what_was_not_changed_meanwhile() -> None:
+def test_transaction_commits_only_without_conflicts() -> None:
     a, b = VersionedNumber(), VersionedNumber()
     first, second, other = Transaction(), Transaction(), Transaction()
     first.add(a, 1)
@@ -89,14 +89,14 @@ def test_a_transaction_commits_only_what_was_not_changed_meanwhile() -> None:
     assert not reader.commit(), "what was only read must still be so"
 
 
-def test_a_transaction_sees_what_it_wrote_and_nobody_else_does() -> None:
+def test_uncommitted_writes_are_visible_only_to_their_transaction() -> None:
     ref, attempt = VersionedNumber(), Transaction()
     attempt.add(ref, 2)
     attempt.add(ref, 3)
     assert (attempt.get(ref), ref.value) == (5, 0)
 
 
-def test_tasks_that_never_rest_are_an_error_and_those_that_wait_for_ever_are_left() -> None:
+def test_endless_task_is_an_error_and_a_blocked_task_is_not() -> None:
     def restless() -> Task:
         while True:
             yield go

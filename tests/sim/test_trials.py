@@ -1,6 +1,6 @@
-"""Whole trials: under every named schedule of faults no invariant breaks, with rooms and without.
+"""Tests that no invariant is violated under any named fault schedule, with or without rooms.
 
-The long run is `test_sweep.py`, or `masterless sim --check --seeds 1..2000`.
+For a longer run, use `test_sweep.py` or `masterless sim --check --seeds 1..2000`.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def test_no_invariant_breaks(faults: FaultsName, seed: int) -> None:
         assert len(trial.rooms.names.open) >= ROOMS // 2
 
 
-def test_some_worlds_have_rooms_and_some_have_none_and_all_else_is_the_same() -> None:
+def test_rooms_are_drawn_independently_of_other_options() -> None:
     drawn = [draw_options(seed, "calm", LASTING_US) for seed in range(1, 41)]
     assert {bool(options.rooms.count) for options in drawn} == {True, False}
     for options in drawn:
@@ -43,7 +43,7 @@ def test_some_worlds_have_rooms_and_some_have_none_and_all_else_is_the_same() ->
         assert not without.rooms.count
 
 
-def test_a_reported_failure_names_its_report_and_draws_its_own_faults() -> None:
+def test_reported_failure_links_its_issue_and_has_a_distinct_schedule() -> None:
     assert set(REPORTED_FAILURES) == set(REPORTED_FAILURE_NODES)
     plans = {name: draw_episodes(draw_options(1, name, 40 * SECOND)) for name in REPORTED_FAILURES}
     assert all(plans.values())
@@ -54,8 +54,8 @@ def test_a_reported_failure_names_its_report_and_draws_its_own_faults() -> None:
 
 
 @pytest.mark.slow
-def test_in_a_long_split_both_halves_run_the_same_rooms() -> None:
-    # Else these worlds would pass because nothing happens in them.
+def test_long_partition_runs_the_same_rooms_on_both_sides() -> None:
+    # Otherwise, these runs could pass without exercising a merge.
     trial = Trial(draw_options(3, "twins", 25 * SECOND, rooms=ROOMS))
     twins: set[str] = set()
 

@@ -1,4 +1,4 @@
-"""A watched world is a function of its setup and its acts, however its time was cut and stepped."""
+"""Tests that an interactive simulation depends only on its setup and commands, not on step sizes."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from cluster.sim.watch import ManualFault, Play, Rewind, Setup, StepOnce, WatchA
 from cluster.sim.world import START
 
 LONG_US = 10_000_000
-"""Real time that no order of these tests needs."""
+"""Real-time budget that no command in these tests exhausts."""
 
 
 def play(theatre: WatchSession, until: int, thin: int = 1) -> list[Fact]:
-    """Everything told until a moment."""
+    """Run until the given time, and return all facts."""
     facts: list[Fact] = []
     while True:
         answer = theatre.answer(Play(until, LONG_US, thin))
@@ -39,12 +39,12 @@ def play(theatre: WatchSession, until: int, thin: int = 1) -> list[Fact]:
 
 
 def digest(theatre: WatchSession) -> str:
-    """What the world came to."""
+    """Return the digest of the simulation's state."""
     return theatre.watched.world.digest()
 
 
 def do(theatre: WatchSession, verb: str, name: str = "") -> WatchAnswer:
-    """An act that is not refused."""
+    """Send a command that must be accepted."""
     answer = theatre.answer(ManualFault(verb, name))
     assert not answer.refused, answer.refused
     return answer
@@ -53,9 +53,7 @@ def do(theatre: WatchSession, verb: str, name: str = "") -> WatchAnswer:
 @pytest.mark.slow
 @settings(max_examples=12)
 @given(st.lists(st.integers(1, 900 * MS), max_size=12), st.lists(st.booleans(), max_size=8))
-def test_how_the_time_is_cut_into_orders_does_not_matter(
-    cuts: list[int], steps: list[bool]
-) -> None:
+def test_step_sizes_do_not_affect_the_result(cuts: list[int], steps: list[bool]) -> None:
     whole = play(straight := WatchSession(Setup(11, 4, "kills", 30 * SECOND)), START + 9 * SECOND)
     cut: list[Fact] = []
     theatre = WatchSession(Setup(11, 4, "kills", 30 * SECOND))
@@ -72,7 +70,7 @@ def test_how_the_time_is_cut_into_orders_does_not_matter(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
-def test_going_back_by_the_seed_finds_the_very_same_world(seed: int) -> None:
+def test_rewind_reproduces_the_same_state(seed: int) -> None:
     rng = Random(seed)
     theatre = WatchSession(Setup(seed, 5, "hell", 30 * SECOND))
     facts = play(theatre, START + 6 * SECOND)
@@ -91,7 +89,7 @@ def test_going_back_by_the_seed_finds_the_very_same_world(seed: int) -> None:
 
 
 @pytest.mark.slow
-def test_what_is_done_after_going_back_makes_another_future() -> None:
+def test_commands_after_a_rewind_replace_the_old_future() -> None:
     theatre = WatchSession(Setup(5, 5))
     play(theatre, START + 8 * SECOND)
     do(theatre, "kill", "n3")
@@ -104,7 +102,7 @@ def test_what_is_done_after_going_back_makes_another_future() -> None:
     assert digest(theatre) != killed
 
 
-def test_while_the_past_is_played_again_nothing_can_be_done() -> None:
+def test_faults_are_rejected_during_a_rewind() -> None:
     theatre = WatchSession(Setup(5, 4))
     play(theatre, START + 5 * SECOND)
     do(theatre, "kill", "n2")
@@ -114,7 +112,7 @@ def test_while_the_past_is_played_again_nothing_can_be_done() -> None:
 
 
 @pytest.mark.slow
-def test_nor_where_nothing_was_done_that_must_be_done_again() -> None:
+def test_commands_are_rejected_during_a_rewind_without_faults_to_replay() -> None:
     theatre = WatchSession(Setup(5, 4))
     play(theatre, START + 6 * SECOND)
     theatre.answer(Rewind(START + 5 * SECOND))
@@ -128,7 +126,7 @@ def test_nor_where_nothing_was_done_that_must_be_done_again() -> None:
 
 
 @pytest.mark.slow
-def test_every_act_has_its_inverse() -> None:
+def test_every_manual_fault_can_be_undone() -> None:
     theatre = WatchSession(Setup(2, 5))
     world = theatre.watched.world
     play(theatre, START + 5 * SECOND)
@@ -156,7 +154,7 @@ def test_every_act_has_its_inverse() -> None:
 
 
 @pytest.mark.slow
-def test_a_schedule_shows_as_it_hits() -> None:
+def test_scheduled_faults_are_reported_as_facts() -> None:
     theatre = WatchSession(Setup(3, 5, "hell", 60 * SECOND))
     facts = play(theatre, START + 30 * SECOND)
     kinds = {f.payload.kind for f in facts if isinstance(f.payload, FaultInjected)}
@@ -164,7 +162,7 @@ def test_a_schedule_shows_as_it_hits() -> None:
     assert any(isinstance(f.payload, FaultHealed) for f in facts)
 
 
-def test_a_step_tells_one_fact_and_an_event_is_less() -> None:
+def test_step_advances_by_one_event_or_to_the_next_fact() -> None:
     theatre = WatchSession(Setup(4, 5))
     play(theatre, START + 6 * SECOND)
     before = theatre.watched.world.handled
@@ -174,7 +172,7 @@ def test_a_step_tells_one_fact_and_an_event_is_less() -> None:
     assert answer.facts
 
 
-def test_of_thinned_messages_both_ends_are_told_or_neither() -> None:
+def test_sampling_reports_both_ends_of_a_message_or_neither() -> None:
     theatre = WatchSession(Setup(4, 5))
     facts = play(theatre, START + 8 * SECOND, thin=7)
     sent = {
@@ -192,7 +190,7 @@ def test_of_thinned_messages_both_ends_are_told_or_neither() -> None:
 
 
 @pytest.mark.slow
-def test_in_a_calm_world_every_acknowledged_answer_is_read_back() -> None:
+def test_every_acknowledged_answer_is_readable_without_faults() -> None:
     theatre = WatchSession(Setup(6, 5))
     facts = play(theatre, START + 40 * SECOND)
     last = [f.payload for f in facts if isinstance(f.payload, WorkloadCounted)][-1]
@@ -203,7 +201,7 @@ def test_in_a_calm_world_every_acknowledged_answer_is_read_back() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
-def test_after_all_faults_nothing_acknowledged_is_missing(seed: int) -> None:
+def test_no_acknowledged_answer_is_lost_after_kills(seed: int) -> None:
     theatre = WatchSession(Setup(seed, 5, "kills", 20 * SECOND))
     facts = play(theatre, START + 80 * SECOND)
     last = [f.payload for f in facts if isinstance(f.payload, WorkloadCounted)][-1]
@@ -211,7 +209,7 @@ def test_after_all_faults_nothing_acknowledged_is_missing(seed: int) -> None:
     assert last.audited
 
 
-def test_links_between_some_are_cut_and_mended_by_hand() -> None:
+def test_links_can_be_cut_and_healed_manually() -> None:
     theatre = WatchSession(Setup(4, 5))
     play(theatre, START + 6 * SECOND)
     assert theatre.answer(ManualFault("cut", "n1,n2")).rejection == ""
@@ -229,7 +227,7 @@ def test_links_between_some_are_cut_and_mended_by_hand() -> None:
     assert theatre.answer(ManualFault("heal")).rejection == "nothing-to-undo"
 
 
-def test_a_watched_world_can_be_of_any_architecture() -> None:
+def test_interactive_simulation_supports_other_architectures() -> None:
     theatre = WatchSession(Setup(4, 3, architecture="majority"))
     facts = play(theatre, START + 8 * SECOND)
     assert any(isinstance(fact.payload, TermBegan) for fact in facts)
@@ -237,7 +235,7 @@ def test_a_watched_world_can_be_of_any_architecture() -> None:
     assert theatre.answer(ManualFault("leave", "n3")).rejection == ""
 
 
-def test_who_asks_for_no_load_gets_none() -> None:
+def test_zero_rate_generates_no_load() -> None:
     theatre = WatchSession(Setup(4, 3, answers_per_s=0))
     play(theatre, START + 8 * SECOND)
     assert not theatre.watched.players.acknowledged
@@ -247,9 +245,7 @@ def test_who_asks_for_no_load_gets_none() -> None:
     assert theatre.watched.players.acknowledged
 
 
-def test_a_lossy_network_loses_as_much_as_was_said_for_newcomers_too_until_it_is_taken_back() -> (
-    None
-):
+def test_packet_loss_applies_to_new_nodes_too_until_it_is_undone() -> None:
     theatre = WatchSession(Setup(5, 3, answers_per_s=0))
     play(theatre, START + 3 * SECOND)
     network = theatre.watched.world.network

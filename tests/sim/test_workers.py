@@ -1,4 +1,4 @@
-"""Workers answer, tell how far they are, fail with a sentence, and never outlive who started them."""
+"""Tests of worker processes: responses, progress, failures and exit with the parent."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def die(code: int) -> int:
     raise SystemExit(code)
 
 
-def test_a_worker_tells_of_its_progress_before_it_answers() -> None:
+def test_worker_reports_progress_before_its_response() -> None:
     worker, told = WorkerProcess[Sum, int](f"{HERE}:add", int), list[str]()
     try:
         assert worker.ask(Sum([1, 2]), told.append) == 3
@@ -65,7 +65,7 @@ def test_a_worker_tells_of_its_progress_before_it_answers() -> None:
         worker.stop()
 
 
-def test_a_class_remembers_what_it_was_asked() -> None:
+def test_class_based_worker_keeps_state_between_requests() -> None:
     worker = WorkerProcess[int, int](f"{HERE}:Total", int)
     try:
         assert [worker.ask(2), worker.ask(3)] == [2, 5]
@@ -73,7 +73,7 @@ def test_a_class_remembers_what_it_was_asked() -> None:
         worker.stop()
 
 
-def test_a_worker_that_dies_is_an_error_and_no_silence() -> None:
+def test_worker_death_raises_an_error() -> None:
     worker = WorkerProcess[int, int](f"{HERE}:die", int)
     try:
         with pytest.raises(WorkerDiedError):
@@ -90,7 +90,7 @@ def test_a_pool_answers_every_request_of_every_queue() -> None:
 
 
 @pytest.mark.parametrize("busy", [True, False])
-def test_a_worker_ends_with_its_parent_also_in_the_middle_of_its_work(busy: bool) -> None:
+def test_worker_exits_with_its_parent_even_when_busy(busy: bool) -> None:
     command = [sys.executable, "-c", f"{SERVE}('{HERE}:sleep')"]
     with subprocess.Popen(
         command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE

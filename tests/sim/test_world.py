@@ -1,4 +1,4 @@
-"""The simulated world itself: time, chance, disks and links behave as they say."""
+"""Tests of the simulator's clocks, randomness, disks and network."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def a_stormy_minute(seed: int) -> str:
     return f"{world.digest()} {world.delivered}"
 
 
-def test_equal_seeds_give_equal_worlds_whatever_the_hash_seed() -> None:
+def test_equal_seeds_give_equal_runs_under_any_hash_seed() -> None:
     told = [
         subprocess.run(
             [sys.executable, "-c", STORY],
@@ -84,7 +84,7 @@ def test_equal_seeds_give_equal_worlds_whatever_the_hash_seed() -> None:
     assert told[0] != a_stormy_minute(12)
 
 
-def test_what_was_acknowledged_is_read_after_a_crash() -> None:
+def test_acknowledged_write_survives_a_crash() -> None:
     world = formed(3, seed=1)
     assert isinstance(asked(world, "n1", PutRequest(b"k", b"v")), WriteResponse)
     for name in ("n1", "n2", "n3"):
@@ -97,7 +97,7 @@ def test_what_was_acknowledged_is_read_after_a_crash() -> None:
     assert [s.value for s in answer.versions.siblings] == [b"v"]
 
 
-def test_a_killed_node_is_declared_dead_and_a_two_second_pause_kills_nobody() -> None:
+def test_killed_node_is_declared_dead_but_a_two_second_pause_is_tolerated() -> None:
     world = formed(5, seed=2)
     world.pause("n2")
     world.run(world.now + 2 * SECOND)
@@ -113,7 +113,7 @@ def sees_everywhere(world: World, subject: NodeId, state: MemberState) -> bool:
     return all(node.members.state(subject) is state for node in nodes)
 
 
-def test_through_a_cut_nothing_passes_and_nothing_is_refused() -> None:
+def test_cut_link_drops_packets_and_connection_refusals() -> None:
     world = formed(3, seed=3)
     world.network.partition((N1,), (N2, N3))
     world.kill("n2")
@@ -138,7 +138,7 @@ def record(value: bytes) -> Record:
     return Record(put(EMPTY, {}, "n1.1.1", value, "", 0))
 
 
-def test_a_crash_loses_what_was_not_committed() -> None:
+def test_crash_loses_uncommitted_writes() -> None:
     disk = Disk()
     disk.open()
     assert disk.persist(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
@@ -152,7 +152,7 @@ def test_a_crash_loses_what_was_not_committed() -> None:
 
 
 @pytest.mark.parametrize("silent", [False, True])
-def test_a_machine_that_is_gone_refuses_nothing_and_is_missed_later(silent: bool) -> None:
+def test_vanished_machine_is_detected_later_than_a_crashed_process(silent: bool) -> None:
     world = formed(3, 1)
     node = world.hosts[N1].node
     assert node is not None
@@ -168,7 +168,7 @@ def test_a_machine_that_is_gone_refuses_nothing_and_is_missed_later(silent: bool
     assert world.until(dead, 4 * SECOND)
 
 
-def test_a_full_disk_refuses_all_that_waits_and_undoes_it() -> None:
+def test_full_disk_rejects_and_rolls_back_all_pending_writes() -> None:
     disk = Disk()
     disk.open()
     disk.persist(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
@@ -180,7 +180,7 @@ def test_a_full_disk_refuses_all_that_waits_and_undoes_it() -> None:
     assert disk.load(0, b"b") is None
 
 
-def test_a_rotten_record_reads_as_absent_until_it_is_written_again() -> None:
+def test_corrupt_record_reads_as_absent_until_it_is_rewritten() -> None:
     disk = Disk()
     disk.open()
     disk.persist(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
@@ -197,7 +197,7 @@ def test_a_rotten_record_reads_as_absent_until_it_is_written_again() -> None:
     assert disk.corrupt_keys() == []
 
 
-def test_a_busy_stream_that_loses_packets_goes_on() -> None:
+def test_busy_stream_makes_progress_under_packet_loss() -> None:
     network = Network(Random(4), LinkConditions(loss=0.3))
     sent = range(0, 60 * SECOND, 10_000)
     late = [network.stream(N1, N2, at) - at for at in sent]

@@ -1,4 +1,4 @@
-"""A world of five nodes that agree on one ring."""
+"""A fixture with five simulated nodes that agree on one ring."""
 
 from __future__ import annotations
 

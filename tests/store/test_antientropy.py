@@ -1,4 +1,4 @@
-"""Anti-entropy: copies that drifted apart are found and become equal, and nothing is lost by it."""
+"""Tests of anti-entropy: diverged replicas are detected and repaired without data loss."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def fill(world: World, count: int, size: int = 1) -> None:
 
 
 def lose(world: World, name: NodeId, key: bytes) -> None:
-    """A record vanishes from a disk, and nobody is told."""
+    """Silently remove a record from a node's disk."""
     world.change_disk(name, DropRecord(partition_of(key, 64), key))
 
 
@@ -61,7 +61,7 @@ def copies(world: World, key: bytes) -> list[Versions | None]:
 
 
 def equal(world: World, keys: int) -> bool:
-    """All owners' disks hold the same of every key, and hold it."""
+    """Return whether all owners store equal versions of every key."""
     return all(
         all(copy is not None and copy == held[0] for copy in held)
         for held in (copies(world, b"key%d" % i) for i in range(keys))
@@ -69,7 +69,7 @@ def equal(world: World, keys: int) -> bool:
 
 
 def clean(world: World) -> bool:
-    """Every node has found its trees equal to those of every other owner."""
+    """Return whether every node has found its trees equal to those of all co-owners."""
     likenesses = [like for node in world.live() for like in node.antientropy.comparisons()]
     return bool(likenesses) and all(like.clean and not like.moving for like in likenesses)
 
@@ -82,10 +82,10 @@ def received(world: World, packet: Packet) -> Received:
     return Received(packet, world.hosts[packet.sender].address, 100)
 
 
-# --- the tree itself -----------------------------------------------------------------------------
+# --- Merkle trees --------------------------------------------------------------------------------
 
 
-def test_a_fingerprint_covers_what_is_held_and_not_who_minted_here() -> None:
+def test_fingerprint_covers_the_key_and_value_but_not_the_context_order() -> None:
     one = put(EMPTY, {}, "n1.1.1", b"v", "", 7)
     other = put(EMPTY, {}, "n1.1.1", b"w", "", 7)
     assert fingerprint(b"k", one) != fingerprint(b"k", other)
@@ -107,8 +107,8 @@ def test_every_leaf_is_one_range_of_positions(leaves: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_tree_that_follows_the_writes_says_what_one_built_from_the_disk_says(seed: int) -> None:
-    """Also when writes come between two pages of the build."""
+def test_incrementally_updated_tree_equals_a_rebuilt_tree(seed: int) -> None:
+    """This also holds when writes arrive between two pages of the rebuild."""
     print(f"seed {seed}")
     rng = Random(seed)
     config = replace(DEMO, repair=replace(DEMO.repair, page_bytes=300, rebuild_period_us=SECOND))
@@ -130,7 +130,7 @@ def test_a_tree_that_follows_the_writes_says_what_one_built_from_the_disk_says(s
     assert any(roots)
 
 
-def test_a_boot_reads_its_disk_in_bounded_pages_and_compares_nothing_before(world: World) -> None:
+def test_trees_are_built_in_bounded_pages_at_boot_before_any_comparison(world: World) -> None:
     fill(world, 200, size=400)
     world.kill("n2")
     world.start("n2")
@@ -146,7 +146,7 @@ def test_a_boot_reads_its_disk_in_bounded_pages_and_compares_nothing_before(worl
 # --- comparing -----------------------------------------------------------------------------------
 
 
-def test_equal_copies_cost_each_pair_one_small_pair_of_messages_a_period(world: World) -> None:
+def test_equal_replicas_cost_one_exchange_per_node_pair_and_period(world: World) -> None:
     fill(world, 100)
     world.until(lambda: clean(world), 3 * PERIOD, "clean trees")
     before = len(world.sent)
@@ -160,7 +160,7 @@ def test_equal_copies_cost_each_pair_one_small_pair_of_messages_a_period(world: 
     assert not any(isinstance(b, LeafKeys) for b in said)
 
 
-def test_a_lost_record_comes_back_by_itself_within_two_periods(world: World) -> None:
+def test_lost_record_is_repaired_within_two_periods(world: World) -> None:
     fill(world, 100)
     world.until(lambda: clean(world), 3 * PERIOD, "clean trees")
     victim = world.owners(b"key7")[0]
@@ -176,7 +176,7 @@ def test_a_lost_record_comes_back_by_itself_within_two_periods(world: World) -> 
     )
 
 
-def test_copies_that_diverged_are_merged_in_both_directions(world: World) -> None:
+def test_diverged_replicas_are_merged_in_both_directions(world: World) -> None:
     fill(world, 60)
     a, b, _ = world.owners(b"key3")
     partition = partition_of(b"key3", 64)
@@ -194,8 +194,8 @@ def test_copies_that_diverged_are_merged_in_both_directions(world: World) -> Non
     assert {s.value for s in response.versions.siblings} >= {b"left", b"right"}
 
 
-def test_a_disk_that_lost_everything_but_its_memory_is_filled_again(world: World) -> None:
-    """It believes that it lacks nothing: only the trees can tell."""
+def test_node_that_silently_lost_its_records_is_repaired(world: World) -> None:
+    """The node's metadata is intact, so only the tree comparison can detect the loss."""
     fill(world, 300)
     world.kill("n2")
     world.hosts[NodeId("n2")].disk.durable.records.clear()
@@ -238,7 +238,7 @@ def test_every_step_of_a_comparison_is_bounded() -> None:
     assert any(isinstance(b, LeafRecords) and b.upto for b in said)
 
 
-def test_a_peer_that_falls_silent_does_not_hold_up_the_comparison_with_others(
+def test_unresponsive_peer_does_not_block_comparisons_with_other_peers(
     world: World,
 ) -> None:
     fill(world, 50)
@@ -250,7 +250,7 @@ def test_a_peer_that_falls_silent_does_not_hold_up_the_comparison_with_others(
     assert {like.peer for like in fresh} == {"n2", "n3", "n4"}
 
 
-def test_a_comparison_waits_while_clients_are_served_but_not_for_ever() -> None:
+def test_comparison_yields_to_client_load_for_a_bounded_time() -> None:
     repair = replace(DEMO.repair, busy_operations=-1, busy_rounds_max=8)
     world = World(3, config=replace(DEMO, repair=repair))
     world.until(world.agreed, 5, "a ring")
@@ -260,7 +260,7 @@ def test_a_comparison_waits_while_clients_are_served_but_not_for_ever() -> None:
     assert any(isinstance(b, TreeRoots) for b in bodies(world, 0))
 
 
-def test_a_partition_being_filled_does_not_count_as_equal(world: World) -> None:
+def test_partition_in_transfer_does_not_count_as_equal(world: World) -> None:
     fill(world, 100)
     world.until(lambda: clean(world), 3 * PERIOD)
     node = world.node("n3")
@@ -287,7 +287,7 @@ def compare_under_another_ring(world: World) -> TreeLeaves:
     return answer
 
 
-def test_a_comparison_under_another_ring_is_refused(world: World) -> None:
+def test_comparison_under_a_different_ring_is_rejected(world: World) -> None:
     answer = compare_under_another_ring(world)
     assert "n1" in answer.refused
     assert answer == TreeLeaves(5, answer.refused)
@@ -306,7 +306,7 @@ def compare_a_leaf_out_of_range(world: World) -> LeafRecords:
     return answer
 
 
-def test_keys_of_a_leaf_that_no_tree_has_are_refused(world: World) -> None:
+def test_request_for_an_out_of_range_leaf_is_rejected(world: World) -> None:
     answer = compare_a_leaf_out_of_range(world)
     assert answer.refused
     assert answer == LeafRecords(6, answer.refused)
@@ -318,7 +318,7 @@ def test_wording_of_rejected_comparisons(world: World) -> None:
     assert compare_a_leaf_out_of_range(world).refused == "no such leaf"
 
 
-def test_keys_that_no_client_may_write_are_not_taken_from_others_either(world: World) -> None:
+def test_invalid_keys_from_peers_are_not_stored(world: World) -> None:
     ring = world.node("n1").placement.ring
     partition = next(p for p, names in enumerate(ring.owners) if "n1" in names)
     versions = put(EMPTY, {}, "n2.1.1", b"v", "", 7)
@@ -332,7 +332,7 @@ def test_keys_that_no_client_may_write_are_not_taken_from_others_either(world: W
     assert held == [False, True, False]
 
 
-def test_writes_on_their_way_are_not_taken_for_differences(world: World) -> None:
+def test_in_flight_writes_are_not_mistaken_for_differences(world: World) -> None:
     fill(world, 50)
     world.until(lambda: clean(world), 3 * PERIOD)
     before = len(world.facts)
@@ -345,7 +345,7 @@ def test_writes_on_their_way_are_not_taken_for_differences(world: World) -> None
     world.until(lambda: clean(world) and equal(world, 50), 2 * PERIOD, "clean trees")
 
 
-def test_refused_writes_do_not_leave_a_tree_that_speaks_of_them(world: World) -> None:
+def test_failed_disk_writes_do_not_remain_in_the_tree(world: World) -> None:
     fill(world, 50)
     for name in world.owners(b"key1")[:2]:
         world.hosts[name].disk.full = True
@@ -362,7 +362,7 @@ def test_refused_writes_do_not_leave_a_tree_that_speaks_of_them(world: World) ->
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_after_faults_and_lost_records_all_copies_become_equal(seed: int) -> None:
+def test_replicas_converge_after_faults_and_lost_records(seed: int) -> None:
     print(f"seed {seed}")
     rng = Random(seed)
     world = World(5, seed)

@@ -1,8 +1,7 @@
-"""Typed values over diverged replicas: whatever arrives, in any order and twice, all agree.
+"""Property tests that CRDT replicas converge under reordering and duplication.
 
-A machine plays a key as the store does (records that merge, one actor for each holding, deletes)
-and beside it the same history by deltas alone. What an honest observer would say is computed from
-the history: which changes each change had seen.
+State machines model a key as the store does, with merging records, actors and deletes, and replay
+the same history as deltas. The expected value is computed from the causal history.
 """
 
 from __future__ import annotations
@@ -79,7 +78,7 @@ def test_every_type_has_updates_to_try() -> None:
 
 @st.composite
 def diverged(draw: st.DrawFn, kind: TypeName) -> list[State]:
-    """Three replicas after changes and one-way syncs, each with a history the others half know."""
+    """Generate three replicas after random updates and one-way merges."""
     held = [TYPES[kind].empty] * REPLICAS
     counts = [0] * REPLICAS
     for at, other, update in draw(
@@ -109,7 +108,7 @@ def test_joins_commute_associate_and_are_idempotent(kind: TypeName) -> None:
 
 
 @pytest.mark.parametrize("kind", TYPES)
-def test_deltas_in_any_order_and_twice_make_the_whole_state(kind: TypeName) -> None:
+def test_reordered_and_duplicated_deltas_produce_the_full_state(kind: TypeName) -> None:
     @settings(suppress_health_check=[HealthCheck.large_base_example])
     @given(st.data())
     def holds(data: st.DataObject) -> None:
@@ -138,7 +137,7 @@ def test_deltas_in_any_order_and_twice_make_the_whole_state(kind: TypeName) -> N
     holds()
 
 
-def test_a_gap_in_what_was_seen_waits_and_closes() -> None:
+def test_gap_in_seen_dots_is_kept_until_it_is_filled() -> None:
     late = seen_dots([("a", 3), ("a", 1), ("b", 2)])
     assert late == SeenDots({"a": 1}, (("a", 3), ("b", 2)))
     assert not late.covers(("a", 2))
@@ -147,7 +146,7 @@ def test_a_gap_in_what_was_seen_waits_and_closes() -> None:
 
 
 class Key(RuleBasedStateMachine):
-    """One key of the store with counter changes, and what each change and delete had seen."""
+    """A counter in the store, with the causal history of each update and delete."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -155,11 +154,11 @@ class Key(RuleBasedStateMachine):
         self.serial = 0
         self.mine = [""] * REPLICAS
         self.added: dict[int, int] = {}
-        """Every addition ever acknowledged, by its number."""
+        """Every acknowledged increment, by number."""
         self.knows: list[frozenset[int]] = [frozenset()] * REPLICAS
-        """Which of them each replica knows of."""
+        """The increments that each replica has seen."""
         self.deleted: set[int] = set()
-        """Those that a delete has seen."""
+        """The increments that a delete has observed."""
 
     def _actor(self, at: int) -> str:
         if not self.mine[at]:
@@ -208,7 +207,7 @@ class Key(RuleBasedStateMachine):
 
 
 class KeyWithDeletes(Key):
-    """The same with deletes of what one replica shows: nothing unseen may be lost."""
+    """A counter with deletes, which must not remove unobserved increments."""
 
     @rule(at=replicas)
     def delete(self, at: int) -> None:
@@ -218,8 +217,8 @@ class KeyWithDeletes(Key):
 
     @invariant()
     def the_sum_is_exact(self) -> None:
-        # What an actor had added comes back with its concurrent additions (see `counter`), so the
-        # amounts are judged only where all are positive: nothing unseen is lost, nothing invented.
+        # An actor's deleted increments return with its concurrent increments (see `counter`), so
+        # the bounds are checked only if all amounts are positive.
         if any(amount < 0 for amount in self.added.values()):
             return
         unseen = sum(a for n, a in self.added.items() if n not in self.deleted)
@@ -239,13 +238,13 @@ TestADeleteLosesNothingUnseen.settings = TestACounterIsExact.settings
 
 
 class SetKey(RuleBasedStateMachine):
-    """A set in the store. The oracle: an addition stands until something that saw it removes it."""
+    """A set in the store. An element is expected until a removal has observed its addition."""
 
     def __init__(self) -> None:
         super().__init__()
         self.held = [EMPTY] * REPLICAS
         self.adds: list[dict[int, object]] = [{} for _ in range(REPLICAS)]
-        """By replica: the additions it knows to stand, number -> element."""
+        """The live additions that each replica has seen, as a map from number to element."""
         self.gone: list[set[int]] = [set() for _ in range(REPLICAS)]
         self.number = 0
 
@@ -317,13 +316,13 @@ def test_an_update_of_a_field_wins_over_its_concurrent_removal() -> None:
     assert plain(join(removed, updated_field)) == {"tags": ["new"]}
 
 
-def test_two_types_of_one_field_made_apart_are_both_shown() -> None:
+def test_concurrent_field_updates_of_different_types_are_both_kept() -> None:
     a = apply(TYPES["map"].empty, MapUpdate("x", CounterAdd(2)), ("a", 1))
     b = apply(TYPES["map"].empty, MapUpdate("x", SetAdd(("e",))), ("b", 1))
     assert plain(join(a, b)) == {"x": {"counter": 2, "set": ["e"]}}
 
 
-def test_a_later_setting_wins_over_what_it_saw_however_wrong_the_clocks_are() -> None:
+def test_causally_later_lww_write_wins_despite_clock_skew() -> None:
     ahead = apply(TYPES["lww"].empty, LwwSet("ahead"), ("a", 1), 9_000)
     behind = apply(ahead, LwwSet("behind"), ("b", 1), 5)
     assert plain(join(ahead, behind)) == "behind"
@@ -336,7 +335,7 @@ def update(held: Versions, change: Update, actor: str = "n1.1.1") -> Versions:
     return after
 
 
-def test_one_key_holds_one_type_until_a_put_with_its_context_replaces_it() -> None:
+def test_key_keeps_its_type_until_a_put_with_its_context_replaces_it() -> None:
     counted = update(EMPTY, CounterAdd(2))
     refused = update_versions(counted, "n1.1.1", SetAdd(("x",)), 1, LIMITS)
     assert isinstance(refused, UpdateRejection)
@@ -350,7 +349,7 @@ def test_one_key_holds_one_type_until_a_put_with_its_context_replaces_it() -> No
     assert typed(update(deleted, SetAdd(("x",)))) == ("set", ["x"])
 
 
-def test_two_types_made_apart_are_a_conflict_and_not_one_of_them() -> None:
+def test_concurrent_values_of_different_types_are_a_conflict() -> None:
     both = merge(update(EMPTY, CounterAdd(1)), update(EMPTY, SetAdd(("x",)), "n2.1.1"))
     assert typed(both) is None
     refused = update_versions(both, "n1.1.1", CounterAdd(1), 1, LIMITS)
@@ -358,13 +357,13 @@ def test_two_types_made_apart_are_a_conflict_and_not_one_of_them() -> None:
     assert refused.code == "type-conflict"
 
 
-def test_bytes_under_a_type_of_ours_that_are_no_state_are_no_typed_value() -> None:
+def test_invalid_bytes_with_a_crdt_content_type_are_not_a_typed_value() -> None:
     for blob in (b"", b"\xc1", b"\x92\x81\xa1x\x01\x92\x80\x90"):
         forged = put(EMPTY, {}, "n1.1.1", blob, "application/vnd.masterless.counter", 1)
         assert typed(forged) is None
 
 
-def test_what_would_grow_past_its_limits_is_refused_and_taking_away_never_is() -> None:
+def test_growth_past_a_limit_is_rejected_but_removal_is_allowed() -> None:
     limits = DataConfig(set_elements_max=3, map_fields_max=2, value_bytes_max=400)
     full = update(EMPTY, SetAdd((1, 2, 3)))
     refused = update_versions(full, "n1.1.1", SetAdd((4,)), 1, limits)
@@ -383,7 +382,7 @@ def test_what_would_grow_past_its_limits_is_refused_and_taking_away_never_is() -
     assert (long.code, extract_data(long.why)[0]) == ("value-too-long", "400")
 
 
-def test_a_counter_that_would_not_fit_the_wire_is_refused() -> None:
+def test_counter_overflow_is_rejected() -> None:
     held = EMPTY
     for _ in range(512):
         after = update_versions(held, "n1.1.1", CounterAdd(2**53), 1, LIMITS)
@@ -395,7 +394,7 @@ def test_a_counter_that_would_not_fit_the_wire_is_refused() -> None:
 
 
 @given(st.binary(max_size=12) | st.binary(max_size=6).map(lambda blob: b"\x91\xa4" + blob))
-def test_any_bytes_that_claim_to_be_a_typed_value_are_one_or_a_plain_value(blob: bytes) -> None:
+def test_arbitrary_bytes_with_a_crdt_content_type_never_raise(blob: bytes) -> None:
     for name in TYPES:
         held = put(EMPTY, {}, "n1.1.1", blob, PREFIX + name, 0)
         typed(held)

@@ -1,4 +1,4 @@
-"""Giving up places: others take over first, and nothing leaves with the leaver."""
+"""Tests of draining and leaving: a node transfers all of its data before it exits."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def world() -> World:
     return made
 
 
-def test_a_leaver_goes_only_when_all_it_held_is_readable_elsewhere(world: World) -> None:
+def test_leaving_node_exits_only_after_its_data_is_readable_elsewhere(world: World) -> None:
     request = world.ask("n3", LeaveCommand())
     left: list[int] = []
 
@@ -64,8 +64,8 @@ def test_a_leaver_goes_only_when_all_it_held_is_readable_elsewhere(world: World)
         assert read(world, "n1", b"key%d" % i) == {b"v%d" % i}
 
 
-def test_what_only_the_leaver_has_acknowledged_does_not_leave_with_it() -> None:
-    """Three nodes: nobody gains a place, so nobody would fetch anything from the leaver."""
+def test_write_stored_only_on_the_leaving_node_survives() -> None:
+    """With three nodes, no node gains a partition, so no transfer fetches the write."""
     world = World(3)
     world.until(world.agreed, 5, "a ring")
     world.partition(("n3",), ("n1", "n2"))
@@ -73,7 +73,7 @@ def test_what_only_the_leaver_has_acknowledged_does_not_leave_with_it() -> None:
         assert put(world, "n3", b"alone%d" % i, b"v", w=1).replicas == ("n3",)
     world.heal()
     world.hosts[NodeId("n3")].disk.durable.hints.clear()
-    world.kill("n3")  # without its notes only its records are left
+    world.kill("n3")  # removes the hints, so that only the records remain
     world.start("n3")
     world.until(world.agreed, 10, "one view")
     request = world.ask("n3", LeaveCommand())
@@ -83,7 +83,7 @@ def test_what_only_the_leaver_has_acknowledged_does_not_leave_with_it() -> None:
         assert read(world, "n1", b"alone%d" % i) == {b"v"}
 
 
-def test_writes_go_on_while_a_node_leaves_and_none_is_lost(world: World) -> None:
+def test_no_write_is_lost_while_a_node_leaves(world: World) -> None:
     asked: dict[RequestId, bytes] = {}
     world.ask("n3", LeaveCommand())
     for i in range(200):
@@ -99,8 +99,8 @@ def test_writes_go_on_while_a_node_leaves_and_none_is_lost(world: World) -> None
         assert read(world, "n4", key) == {key}
 
 
-def test_busy_clients_do_not_keep_a_node_from_leaving() -> None:
-    """Comparisons of hash trees yield to them, for half a minute at a time."""
+def test_client_load_does_not_prevent_a_leave() -> None:
+    """Background tree comparisons yield to clients for up to half a minute."""
     repair = replace(DEMO.repair, busy_operations=-1, exchange_period_us=120 * SECOND)
     world = World(3, config=replace(DEMO, repair=repair))
     world.until(world.agreed, 5, "a ring")
@@ -119,14 +119,14 @@ def test_a_lone_node_leaves_without_hanging() -> None:
     assert gone(world, "n1")
 
 
-def test_when_all_leave_at_once_nobody_waits_for_the_others(world: World) -> None:
+def test_all_nodes_can_leave_at_once(world: World) -> None:
     requests = [world.ask(f"n{i}", LeaveCommand()) for i in range(1, 6)]
     world.until(lambda: all(r in world.replies for r in requests), 4, "everybody to leave")
     assert all(gone(world, f"n{i}") for i in range(1, 6))
 
 
 @pytest.mark.parametrize("pause_s", [0.3, 2])
-def test_a_cluster_stopped_one_node_after_the_other_rests_on_as_many_disks_as_a_write_needs(
+def test_sequential_shutdown_leaves_each_key_on_a_write_quorum_of_disks(
     world: World, pause_s: float
 ) -> None:
     names = [f"n{i}" for i in range(1, 6)]
@@ -146,7 +146,7 @@ def test_a_cluster_stopped_one_node_after_the_other_rests_on_as_many_disks_as_a_
         assert read(world, "n1", b"key%d" % i) == {b"v%d" % i}
 
 
-def test_a_leaver_gives_up_after_its_time_and_says_so() -> None:
+def test_leave_times_out_and_reports_what_it_waited_for() -> None:
     world = loaded(slow(2_000), nodes=4)
     request = world.ask("n3", LeaveCommand())
     took = world.until(lambda: request in world.replies, 10, "n3 to leave")
@@ -156,7 +156,7 @@ def test_a_leaver_gives_up_after_its_time_and_says_so() -> None:
     assert any(p.row.waiting_on for p in world.told(DrainProgressed, by="n3"))
 
 
-def test_a_drained_node_stays_as_a_coordinator_without_places(world: World) -> None:
+def test_drained_node_coordinates_requests_without_owning_partitions(world: World) -> None:
     assert world.call("n3", DrainCommand(on=True)) is None
     world.until(lambda: ends(world, "n3") == ["drained"], 5, "n3 to be drained")
     node = world.node("n3")
@@ -169,7 +169,7 @@ def test_a_drained_node_stays_as_a_coordinator_without_places(world: World) -> N
     assert (row.done, row.leaving, row.partitions, row.waiting_on) == (True, False, 0, "")
 
 
-def test_a_drained_node_is_still_drained_after_a_restart_and_can_take_places_again(
+def test_drain_survives_a_restart_and_can_be_reverted(
     world: World,
 ) -> None:
     world.call("n3", DrainCommand(on=True))
@@ -184,7 +184,7 @@ def test_a_drained_node_is_still_drained_after_a_restart_and_can_take_places_aga
         assert read(world, "n3", b"key%d" % i) == {b"v%d" % i}
 
 
-def test_a_false_accusation_does_not_end_a_drain(world: World) -> None:
+def test_false_death_declaration_does_not_end_a_drain(world: World) -> None:
     world.call("n3", DrainCommand(on=True))
     world.until(lambda: ends(world, "n3") == ["drained"], 5, "n3 to be drained")
     world.pause("n3")
@@ -194,7 +194,7 @@ def test_a_false_accusation_does_not_end_a_drain(world: World) -> None:
     assert all("n3" not in n.placement.ring.members for n in world.live())
 
 
-def test_a_leaver_hands_its_hints_to_other_keepers(world: World) -> None:
+def test_leaving_node_hands_its_hints_to_other_nodes(world: World) -> None:
     world.kill("n2")
     world.until(lambda: world.all_see("n2", MemberState.DEAD), 5)
     for i in range(120):
@@ -217,7 +217,7 @@ def test_a_leaver_hands_its_hints_to_other_keepers(world: World) -> None:
         assert held.replica.read(partition_of(key, 64), key).siblings
 
 
-def test_who_left_for_good_does_not_bring_back_what_was_deleted_since(world: World) -> None:
+def test_node_that_left_restarts_empty_and_resurrects_no_data(world: World) -> None:
     request = world.ask("n3", LeaveCommand())
     world.until(lambda: request in world.replies, 5, "n3 to leave")
     world.start("n3")
@@ -228,7 +228,7 @@ def test_who_left_for_good_does_not_bring_back_what_was_deleted_since(world: Wor
         assert read(world, "n3", b"key%d" % i) == {b"v%d" % i}
 
 
-def test_who_returns_with_an_empty_disk_is_not_ready_before_it_is_filled(world: World) -> None:
+def test_node_with_an_empty_disk_is_not_ready_until_transfers_finish(world: World) -> None:
     request = world.ask("n3", LeaveCommand())
     world.until(lambda: request in world.replies, 5, "n3 to leave")
     world.start("n3", ("n1",))
@@ -244,7 +244,7 @@ def test_who_returns_with_an_empty_disk_is_not_ready_before_it_is_filled(world: 
     assert not world.node("n3").transfers.filling
 
 
-def test_two_leave_and_one_joins_at_once(world: World) -> None:
+def test_two_leaves_and_a_join_can_overlap(world: World) -> None:
     requests = [world.ask(name, LeaveCommand()) for name in ("n2", "n4")]
     world.start("n6", ("n1",))
     world.until(lambda: all(r in world.replies for r in requests), 8, "both to leave")
@@ -254,7 +254,7 @@ def test_two_leave_and_one_joins_at_once(world: World) -> None:
         assert read(world, "n6", b"key%d" % i) == {b"v%d" % i}
 
 
-def test_a_leaver_says_whose_cancelled_transfer_it_waits_for() -> None:
+def test_drain_reports_the_cancelled_transfer_that_blocks_it() -> None:
     world = loaded(slow(), nodes=4)
     world.call("n3", DrainCommand(on=True))
     world.until(lambda: any(running(world, n) for n in ("n1", "n2", "n4")), 5)

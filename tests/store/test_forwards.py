@@ -1,4 +1,4 @@
-"""Writes passed on: what may be said when one node refuses and another was asked before."""
+"""Tests of the outcome of a write that is forwarded more than once."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from cluster.store.ring import partition_of
 from tests.world import World
 
 
-def test_a_refusal_by_the_second_says_nothing_about_what_the_first_has_written() -> None:
-    # `sim --faults hell --seed 312`: "not written" was answered, and a later read showed it.
+def test_write_is_indeterminate_if_only_the_second_forward_is_rejected() -> None:
+    # From `sim --faults hell --seed 312`: the first forward might have been applied.
     world = World(5)
     world.until(world.agreed, 10)
     ring = world.node("n1").placement.ring
     keys = (b"k%d" % number for number in range(999))
     key = next(k for k in keys if "n1" not in ring.owners[partition_of(k, ring.partitions)])
     owners = ring.owners[partition_of(key, ring.partitions)]
-    for owner in owners:  # forwards are written down as sent, their answers never come back
+    for owner in owners:  # forwards are recorded as sent, but get no responses
         world.cut(owner, "n1")
     request = world.ask("n1", PutRequest(key, b"v"))
     world.run(0.4)

@@ -1,4 +1,4 @@
-"""Hints that expire, copies that go home, and reads that do not wait for the slow."""
+"""Tests of hint expiry, removal of surplus replicas, and speculative reads."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from cluster.store.ring import partition_of
 from tests.world import World
 
 STUBBORN = replace(DEMO.membership, evict_after_us=600 * SECOND)
-"""Nobody is taken off the ring: its owners stay away, and stay owners."""
+"""Membership settings under which dead nodes stay on the ring."""
 
 
 def ring(size: int = 5, hint_window_us: int = 0) -> World:
@@ -61,7 +61,7 @@ def test_a_hint_is_not_dropped_on_restart() -> None:
         assert world.node(name).hints.depths() == before[name]
 
 
-def test_a_hint_expires_loudly_and_its_record_still_comes_home() -> None:
+def test_hint_expiry_is_reported_and_the_record_still_reaches_its_owner() -> None:
     world = ring(hint_window_us=3 * SECOND)
     gone = world.owners(b"key0")[0]
     world.kill(gone)
@@ -84,7 +84,7 @@ def test_a_hint_expires_loudly_and_its_record_still_comes_home() -> None:
     world.until(lambda: all(holders(world, k) == set(world.owners(k)) for k in keys(40)), 10)
 
 
-def test_a_hint_within_its_window_is_kept() -> None:
+def test_unexpired_hint_is_kept() -> None:
     world = ring(hint_window_us=60 * SECOND)
     gone = world.owners(b"key0")[0]
     world.kill(gone)
@@ -95,8 +95,8 @@ def test_a_hint_within_its_window_is_kept() -> None:
     assert world.told(HintsExpired) == []
 
 
-def test_the_third_of_three_nodes_gets_what_was_written_while_it_was_away() -> None:
-    """No fourth node could keep its hints."""
+def test_three_node_cluster_delivers_hints_to_a_restarted_node() -> None:
+    """The cluster has no fallback node that could store the hints."""
     world = World(3, config=replace(DEMO, membership=STUBBORN))
     world.until(world.agreed, 5, "a ring")
     world.kill("n3")
@@ -110,10 +110,10 @@ def test_the_third_of_three_nodes_gets_what_was_written_while_it_was_away() -> N
     world.until(lambda: world.drained(), 3)
 
 
-# --- copies of others ----------------------------------------------------------------------------
+# --- surplus replicas ----------------------------------------------------------------------------
 
 
-def test_a_former_owner_drops_its_copies_once_every_owner_has_them() -> None:
+def test_former_owner_drops_its_replicas_once_every_owner_has_them() -> None:
     world = ring(4)
     for key in keys(120):
         put(world, "n1", key, b"v")
@@ -132,7 +132,7 @@ def test_a_former_owner_drops_its_copies_once_every_owner_has_them() -> None:
         assert {s.value for s in response.versions.siblings} == {b"v"}
 
 
-def test_no_copy_is_dropped_while_one_owner_is_away() -> None:
+def test_no_replica_is_dropped_while_an_owner_is_down() -> None:
     world = ring(4)
     for key in keys(120):
         put(world, "n1", key, b"v")
@@ -140,14 +140,14 @@ def test_no_copy_is_dropped_while_one_owner_is_away() -> None:
     world.until(lambda: len(world.node("n1").placement.ring.members) == 5, 10)
     world.kill("n5")
     before = {key: holders(world, key) - {NodeId("n5")} for key in keys(120)}
-    world.run(6)  # shorter than it takes to be removed
+    world.run(6)  # shorter than the eviction timeout
     foreign = [key for key in keys(120) if "n5" in world.owners(key)]
     assert foreign
     for key in foreign:
         assert holders(world, key) - {NodeId("n5")} == before[key]
 
 
-def test_at_every_moment_of_a_handover_each_key_is_on_as_many_disks_as_before() -> None:
+def test_replica_count_never_drops_during_a_rebalance() -> None:
     world = ring(4)
     for key in keys(100):
         put(world, "n1", key, b"v")
@@ -160,7 +160,7 @@ def test_at_every_moment_of_a_handover_each_key_is_on_as_many_disks_as_before() 
     assert world.told(CopiesDropped)
 
 
-def test_a_write_during_a_handover_is_not_dropped_with_the_old_copy() -> None:
+def test_write_during_a_rebalance_is_not_dropped_with_the_old_replica() -> None:
     world = ring(4)
     for key in keys(60):
         put(world, "n1", key, b"old")
@@ -204,7 +204,7 @@ def test_one_slow_replica_does_not_slow_a_read(speculative: bool) -> None:
         assert took >= DEMO.data.replica_timeout_us
 
 
-def test_reads_that_are_answered_in_time_ask_nobody_else() -> None:
+def test_timely_reads_send_no_speculative_requests() -> None:
     world = ring()
     for key in keys(20):
         put(world, "n1", key, b"v")
@@ -214,7 +214,7 @@ def test_reads_that_are_answered_in_time_ask_nobody_else() -> None:
     assert sum(p.rates.speculated for p in world.told(PulseReported)) == 0
 
 
-def test_a_speculative_read_still_proves_what_was_asked_of_it() -> None:
+def test_speculative_read_still_satisfies_the_requested_quorum() -> None:
     world = ring()
     put(world, "n1", b"key", b"v")
     world.run(0.5)

@@ -1,4 +1,4 @@
-"""Copies left behind by a ring change come home before they go."""
+"""Tests that replicas misplaced by a ring change reach their owners before they are dropped."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ def values(world: World, name: str, key: bytes) -> set[bytes | None]:
     return {sibling.value for sibling in answer.versions.siblings}
 
 
-def test_a_write_taken_by_owners_of_a_smaller_ring_reaches_those_of_the_larger_one() -> None:
-    # Two splits that overlap: first the ring goes on without n1 and n4, then n5 is cut off from
-    # it, and what n2 and n3 take as owners is known to no owner of the whole ring.
+def test_write_accepted_under_a_smaller_ring_reaches_the_owners_in_the_full_ring() -> None:
+    # Two partitions overlap: n1 and n4 are removed from the ring, and then n5 is isolated. The
+    # writes that n2 and n3 accept as owners reach no owner in the full ring.
     world = World(5)
     world.until(world.agreed, 10)
     whole = world.node("n2").placement.ring
@@ -61,7 +61,7 @@ def test_a_write_taken_by_owners_of_a_smaller_ring_reaches_those_of_the_larger_o
     assert values(world, "n1", theirs[0]) == {b"taken"}
 
 
-def test_a_copy_goes_only_when_every_owner_has_it() -> None:
+def test_misplaced_replica_is_dropped_only_when_every_owner_has_it() -> None:
     world = World(4)
     world.until(world.agreed, 10)
     for i in range(60):
@@ -82,7 +82,7 @@ def test_a_copy_goes_only_when_every_owner_has_it() -> None:
         assert holders == set(ring.owners[partition])
 
 
-def test_while_an_owner_is_away_misplaced_copies_stay() -> None:
+def test_misplaced_replicas_stay_while_an_owner_is_down() -> None:
     world = World(4)
     world.until(world.agreed, 10)
     keys = [b"k%d" % i for i in range(60)]
@@ -105,9 +105,9 @@ def test_while_an_owner_is_away_misplaced_copies_stay() -> None:
     assert waiting, "no copy had to wait for n2: choose other keys"
 
 
-def test_a_former_owners_copy_does_not_go_with_the_last_hint_it_kept() -> None:
-    # `sim --faults hell --seed 192`: n1 had proved a write as an owner, gave its place up, handed
-    # its hints over and dropped its copy with them: one disk was left, and that one rotted.
+def test_former_owner_keeps_its_replica_when_it_hands_over_its_last_hint() -> None:
+    # From `sim --faults hell --seed 192`: n1 acknowledges a write as an owner and then drains.
+    # Dropping the replica with the hint would leave the write on one disk.
     world = World(4)
     world.until(world.agreed, 10)
     n1, n2 = NodeId("n1"), NodeId("n2")
@@ -125,7 +125,7 @@ def test_a_former_owners_copy_does_not_go_with_the_last_hint_it_kept() -> None:
     versions = world.node("n1").replica.read(partition, key)
     world.kill("n2")
     world.run(2)
-    # Nobody else could stand in: n1 keeps the hint for n2 beside its own copy.
+    # There is no fallback node, so n1 stores the hint for n2 with its own replica.
     other = world.node("n3")
     write = ReplicaWrite(7, partition, key, versions, n2)
     packet = Packet("masterless", other.name, other.epoch, 10**6, world.now, False, write)

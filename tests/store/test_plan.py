@@ -1,4 +1,4 @@
-"""A plan says what the nodes will do, because both follow from the member set alone."""
+"""Tests of rebalance plans, which depend only on the member set."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def ring_of(members: tuple[NodeId, ...], partitions: int = 64) -> Ring:
     return build_ring(members, partitions, 3, SLACK)
 
 
-def test_a_join_fills_exactly_the_places_that_the_ring_with_it_gives_it() -> None:
+def test_join_plan_moves_exactly_the_replicas_that_the_new_ring_requires() -> None:
     found = plan(ring_of(FIVE), (N9,), (), 3, SLACK, KEYS)
     after = ring_of((*FIVE, N9))
     places = [(p, o) for p, owners in enumerate(after.owners) for o in owners]
@@ -35,7 +35,7 @@ def test_a_join_fills_exactly_the_places_that_the_ring_with_it_gives_it() -> Non
     assert found.digest_after == after.digest
 
 
-def test_a_drain_moves_what_the_node_holds_and_little_else() -> None:
+def test_drain_plan_moves_the_replicas_of_the_node_and_few_others() -> None:
     held = ring_of(FIVE).load()[N3]
     found = plan(ring_of(FIVE), (), (N3,), 3, SLACK, KEYS)
     assert held <= len(found.moves) <= 1.2 * held
@@ -45,7 +45,7 @@ def test_a_drain_moves_what_the_node_holds_and_little_else() -> None:
     assert found.balance_after <= 1.10
 
 
-def test_too_few_nodes_left_is_said() -> None:
+def test_plan_reports_under_replication() -> None:
     three = plan(ring_of(FIVE), (), (N1, N2), 3, SLACK, KEYS)
     assert three.short_after == 0
     two = plan(ring_of((N1, N2, N3)), (), (N3,), 3, SLACK, KEYS)
@@ -53,7 +53,7 @@ def test_too_few_nodes_left_is_said() -> None:
     assert two.moves == ()
 
 
-def test_keys_nobody_told_are_unknown_not_zero() -> None:
+def test_missing_key_counts_are_unknown_rather_than_zero() -> None:
     found = plan(ring_of(FIVE), (N9,), (), 3, SLACK, {})
     assert found.keys is None
     assert all(m.keys is None for m in found.moves)
@@ -67,7 +67,7 @@ def test_keys_nobody_told_are_unknown_not_zero() -> None:
         ((), FIVE, "no-members"),
     ],
 )
-def test_a_change_that_makes_no_sense_is_one_sentence(
+def test_invalid_change_is_rejected_with_a_code(
     joins: tuple[NodeId, ...], drains: tuple[NodeId, ...], code: str
 ) -> None:
     with pytest.raises(PlanError) as caught:
@@ -76,7 +76,7 @@ def test_a_change_that_makes_no_sense_is_one_sentence(
 
 
 @given(st.integers(3, 9), st.sets(st.integers(0, 8), max_size=2), st.integers(0, 2))
-def test_places_are_neither_lost_nor_invented(size: int, gone: set[int], come: int) -> None:
+def test_plan_conserves_the_number_of_replicas(size: int, gone: set[int], come: int) -> None:
     members = tuple(NodeId(f"m{i}") for i in range(size))
     drains = tuple(members[i] for i in sorted(gone) if i < size - 1)
     joins = tuple(NodeId(f"j{i}") for i in range(come))

@@ -1,4 +1,4 @@
-"""Reads and writes: what is acknowledged, what it proves, and that nothing acknowledged is lost."""
+"""Tests of quorum reads and writes, and of the durability of acknowledged writes."""
 
 from __future__ import annotations
 
@@ -65,14 +65,14 @@ def test_a_write_is_acknowledged_only_after_two_disks_have_it(world: World) -> N
     assert response.primaries == len(response.replicas)
 
 
-def test_any_node_takes_a_write_and_any_node_reads_it(world: World) -> None:
+def test_any_node_coordinates_reads_and_writes(world: World) -> None:
     for i, at in enumerate(["n1", "n2", "n3", "n4", "n5"]):
         write(world, at, b"key%d" % i, b"v%d" % i)
     for i, at in enumerate(["n5", "n4", "n3", "n2", "n1"]):
         assert read(world, at, b"key%d" % i) == {b"v%d" % i}
 
 
-def test_a_replica_says_written_only_after_its_disk_did(world: World) -> None:
+def test_replica_acknowledges_only_after_the_write_is_durable(world: World) -> None:
     owner = world.owners(b"key")[0]
     other = next(name for name in world.hosts if name != owner)
     versions = put(EMPTY, {}, "x.1.1", b"v", "", 0)
@@ -103,7 +103,7 @@ def test_two_blind_writes_are_kept_as_siblings_and_a_read_context_resolves_them(
     assert read(world, "n5", b"key") == {b"blue"}
 
 
-def test_a_delete_leaves_nothing_to_read_and_keeps_what_it_did_not_see(world: World) -> None:
+def test_delete_removes_only_the_versions_that_it_observed(world: World) -> None:
     context = write(world, "n1", b"key", b"red").context
     deleted = world.call("n2", DeleteRequest(b"key", context))
     assert isinstance(deleted, WriteResponse)
@@ -114,7 +114,7 @@ def test_a_delete_leaves_nothing_to_read_and_keeps_what_it_did_not_see(world: Wo
     assert b"late" in read(world, "n5", b"key")
 
 
-def test_a_write_goes_on_while_an_owner_is_dead_and_comes_home_as_a_hint(world: World) -> None:
+def test_write_for_a_dead_owner_succeeds_and_is_delivered_as_a_hint(world: World) -> None:
     gone = world.owners(b"key0")[0]
     world.kill(gone)
     world.until(lambda: world.all_see(gone, MemberState.DEAD), 5)
@@ -132,7 +132,7 @@ def test_a_write_goes_on_while_an_owner_is_dead_and_comes_home_as_a_hint(world: 
     assert held == [i for i in range(40) if gone in world.owners(b"key%d" % i)]
 
 
-def test_no_write_fails_while_a_node_is_killed_between_two_of_its_heartbeats(world: World) -> None:
+def test_no_write_fails_before_a_killed_node_is_detected(world: World) -> None:
     pending: list[RequestId] = []
     for i in range(100):
         if i == 30:
@@ -144,7 +144,7 @@ def test_no_write_fails_while_a_node_is_killed_between_two_of_its_heartbeats(wor
     assert outcomes == {"ok"}
 
 
-def test_a_minority_of_reachable_replicas_says_not_written() -> None:
+def test_write_without_enough_reachable_replicas_is_rejected() -> None:
     world = World(1)
     response = world.call("n1", PutRequest(b"key", b"v"))
     assert isinstance(response, Refusal)
@@ -152,7 +152,7 @@ def test_a_minority_of_reachable_replicas_says_not_written() -> None:
     assert isinstance(world.call("n1", PutRequest(b"key", b"v", w=1)), WriteResponse)
 
 
-def test_primaries_only_writes_fail_honestly_when_primaries_are_away(world: World) -> None:
+def test_primary_only_write_fails_when_the_primaries_are_down(world: World) -> None:
     first, second, _ = world.owners(b"key")
     world.kill(first)
     world.kill(second)
@@ -165,7 +165,7 @@ def test_primaries_only_writes_fail_honestly_when_primaries_are_away(world: Worl
     assert strict.primaries < 2
 
 
-def test_full_disks_acknowledge_nothing_and_one_full_disk_is_stood_in_for(world: World) -> None:
+def test_full_disks_acknowledge_nothing_and_one_full_disk_gets_a_fallback(world: World) -> None:
     for host in world.hosts.values():
         host.disk.full = True
     response = world.call("n1", PutRequest(b"key", b"v"))
@@ -177,7 +177,7 @@ def test_full_disks_acknowledge_nothing_and_one_full_disk_is_stood_in_for(world:
     assert write(world, "n1", b"key", b"w").outcome == "ok"
 
 
-def test_a_full_disk_is_not_offered_the_same_hints_in_a_storm(world: World) -> None:
+def test_hint_delivery_to_a_full_disk_is_rate_limited(world: World) -> None:
     full = world.owners(b"key")[0]
     world.hosts[full].disk.full = True
     assert write(world, "n1", b"key", b"v").outcome == "ok"
@@ -202,7 +202,7 @@ def test_a_stale_replica_is_repaired_by_a_read(world: World) -> None:
     assert world.hosts[stale].disk.load(partition, b"key") is not None
 
 
-def test_keys_and_values_past_their_limits_are_refused_with_413(world: World) -> None:
+def test_oversized_keys_and_values_are_rejected_with_413(world: World) -> None:
     for request in (
         PutRequest(b"k" * 1_025, b"v"),
         PutRequest(b"k", b"v" * 1_048_577),
@@ -213,10 +213,10 @@ def test_keys_and_values_past_their_limits_are_refused_with_413(world: World) ->
         assert response.status == 413
 
 
-def test_a_key_with_too_many_unresolved_values_refuses_more_before_storing_them(
+def test_write_is_rejected_when_the_siblings_would_grow_too_large(
     world: World,
 ) -> None:
-    """Found by a breaker: ten blind writes of 1 MB made a key that no frame could carry."""
+    """Ten blind writes of 1 MB would make the record larger than a frame."""
     outcomes: list[int] = []
     for _ in range(10):
         response = world.call("n1", PutRequest(b"key", b"x" * 1_000_000))
@@ -235,7 +235,7 @@ def test_a_key_with_too_many_unresolved_values_refuses_more_before_storing_them(
     assert response.status == 409
 
 
-def test_contexts_that_no_read_gave_cannot_grow_a_key_out_of_its_messages(world: World) -> None:
+def test_forged_contexts_cannot_grow_a_record_without_bound(world: World) -> None:
     outcomes: list[int] = []
     for i in range(4):
         context = {f"x{i}.{n}": 1 for n in range(500)}
@@ -274,7 +274,7 @@ def test_a_new_owner_is_readable_only_after_merging_from_two_holders(world: Worl
         assert read(world, "n6", b"key%d" % i) == {b"v%d" % i}
 
 
-def test_a_waiting_transfer_says_what_it_waits_for() -> None:
+def test_blocked_transfer_reports_what_it_waits_for() -> None:
     world = World(3)
     world.until(world.agreed, 5, "a ring")
     world.kill("n2")
@@ -287,8 +287,8 @@ def test_a_waiting_transfer_says_what_it_waits_for() -> None:
     assert world.node("n4").transfers.filling
 
 
-def test_three_nodes_left_of_five_fill_every_partition_and_then_fall_silent(world: World) -> None:
-    """Found by a user who killed two nodes: the survivors waited for each other for ever."""
+def test_three_survivors_of_five_finish_all_transfers_and_stop_fetching(world: World) -> None:
+    """The survivors must not wait for each other as transfer sources."""
     for i in range(60):
         write(world, "n1", b"key%d" % i, b"v%d" % i)
     world.kill("n3")
@@ -304,7 +304,7 @@ def test_three_nodes_left_of_five_fill_every_partition_and_then_fall_silent(worl
         assert read(world, "n2", b"key%d" % i) == {b"v%d" % i}
 
 
-def test_a_transfer_that_can_only_wait_asks_nobody_again(world: World) -> None:
+def test_blocked_transfer_sends_few_requests(world: World) -> None:
     for name in ("n2", "n3", "n4"):
         world.kill(name)
     world.until(lambda: world.all_see("n4", MemberState.DEAD), 5)
@@ -317,8 +317,7 @@ def test_a_transfer_that_can_only_wait_asks_nobody_again(world: World) -> None:
     assert len(fetches) <= 6 * sum(len(n.transfers.filling) for n in world.live())
 
 
-def test_a_source_that_refuses_is_not_asked_in_a_storm() -> None:
-    """Found by seed 203: a refused page was asked for again at once, and refused again."""
+def test_retries_of_a_rejected_page_are_rate_limited() -> None:
     world = World(4)
     world.until(world.agreed, 5, "a ring")
     world.kill("n2")
@@ -329,8 +328,7 @@ def test_a_source_that_refuses_is_not_asked_in_a_storm() -> None:
     assert len(asked) <= counted <= 600
 
 
-def test_hints_of_an_earlier_life_go_home_after_a_restart(world: World) -> None:
-    """A keeper killed while it holds hints found them again but never looked at them."""
+def test_stored_hints_are_delivered_after_a_restart(world: World) -> None:
     gone = world.owners(b"key0")[0]
     world.kill(gone)
     world.until(lambda: world.all_see(gone, MemberState.DEAD), 5)
@@ -345,7 +343,7 @@ def test_hints_of_an_earlier_life_go_home_after_a_restart(world: World) -> None:
     world.until(lambda: world.drained(), 10, "the keeper to deliver")
 
 
-def test_a_removed_member_that_returns_is_refilled_before_it_may_answer(world: World) -> None:
+def test_removed_member_that_returns_is_refilled_before_it_serves_reads(world: World) -> None:
     for i in range(60):
         write(world, "n1", b"key%d" % i, b"old")
     world.kill("n2")
@@ -362,7 +360,7 @@ def test_a_removed_member_that_returns_is_refilled_before_it_may_answer(world: W
         assert read(world, "n2", b"key%d" % i) == {b"new"}
 
 
-def test_both_sides_of_a_split_stay_writable_and_lose_nothing(world: World) -> None:
+def test_both_sides_of_a_partition_stay_writable_and_lose_nothing(world: World) -> None:
     world.partition(("n1", "n2"), ("n3", "n4", "n5"))
     world.run(15)
     for i in range(50):
@@ -417,15 +415,15 @@ def test_nothing_acknowledged_is_lost_under_random_faults(seed: int) -> None:
         assert value in read(world, rng.choice(sorted(world.hosts)), key)
 
 
-def test_quorum_defaults_make_reads_and_writes_meet() -> None:
+def test_default_read_and_write_quorums_overlap() -> None:
     assert DEMO.data.read_quorum + DEMO.data.write_quorum > DEMO.ring.replicas
 
 
-# --- what was never written ------------------------------------------------------------------------
+# --- absent keys -----------------------------------------------------------------------------------
 
 
 def asked(world: World, at: str, key: bytes) -> str:
-    """What a reader is told: a value, "absent" or "no quorum"."""
+    """Read a key, and return "found", "absent" or "no quorum"."""
     response = world.call(at, GetRequest(key))
     if isinstance(response, Refusal):
         return response.error
@@ -442,7 +440,7 @@ def power_cut(world: World, back: tuple[str, ...]) -> None:
     world.until(lambda: all(world.all_see(name, MemberState.DEAD) for name in gone), 8)
 
 
-def test_no_acknowledged_key_reads_as_absent_while_its_owners_are_away(world: World) -> None:
+def test_acknowledged_key_never_reads_as_absent_while_its_owners_are_down(world: World) -> None:
     for i in range(100):
         write(world, "n1", b"key%d" % i, b"v")
         world.call("n2", UpdateRequest(b"count%d" % i, CounterAdd(3)))
@@ -459,14 +457,14 @@ def test_no_acknowledged_key_reads_as_absent_while_its_owners_are_away(world: Wo
 
 
 def out_of_reach(world: World, at: str, key: bytes) -> tuple[str, ...]:
-    """Whom an answer that a key is absent names as not asked."""
+    """Return the nodes that an "absent" response lists as unreachable."""
     response = world.call(at, GetRequest(key))
     assert isinstance(response, ReadResponse)
     assert response.versions == EMPTY
     return response.out_of_reach
 
 
-def test_what_was_never_written_is_absent_while_two_owners_of_everything_answer(
+def test_unwritten_key_is_absent_while_a_quorum_of_its_owners_responds(
     world: World,
 ) -> None:
     world.kill("n5")
@@ -482,11 +480,11 @@ def test_what_was_never_written_is_absent_while_two_owners_of_everything_answer(
             assert out_of_reach(world, "n1", b"none%d" % i) == ("n4", "n5")
 
 
-def test_neither_side_of_a_split_denies_what_the_other_may_have_taken_since(world: World) -> None:
+def test_absent_response_during_a_partition_lists_the_unreachable_side(world: World) -> None:
     large, small = ("n3", "n4", "n5"), ("n1", "n2")
     world.partition(small, large)
     denied = 0
-    for since_s in (0, 3, 15):  # before the others are taken for dead, after it, and off the ring
+    for since_s in (0, 3, 15):  # before the other side is dead, after that, and after its removal
         world.run(since_s)
         for i in range(30):
             for at, other, beyond in (("n1", "n4", small), ("n4", "n1", large)):
@@ -501,14 +499,14 @@ def test_neither_side_of_a_split_denies_what_the_other_may_have_taken_since(worl
 
 
 @pytest.mark.parametrize("split_s", [3, 15], ids=["taken for dead", "off the ring"])
-def test_who_came_back_while_a_read_was_on_its_way_has_not_denied_the_key(
+def test_node_that_returns_during_a_read_is_still_listed_as_unreachable(
     world: World, split_s: int
 ) -> None:
     world.partition(("n1", "n2", "n3"), ("n4", "n5"))
     world.run(split_s)
     keys = [key for i in range(10) if write(world, "n4", key := b"key%d" % i, b"v").outcome == "ok"]
     world.heal()
-    world.cut("n3", "n1")  # reads wait for it while the others come back
+    world.cut("n3", "n1")  # reads wait for this node while the others return
     reads: list[RequestId] = []
     for _ in range(100):
         reads += [world.ask("n1", GetRequest(key)) for key in keys]
@@ -520,7 +518,7 @@ def test_who_came_back_while_a_read_was_on_its_way_has_not_denied_the_key(
     assert [a for a in denied if not {"n4", "n5"} <= set(a.out_of_reach)] == []
 
 
-def test_a_key_that_only_stand_ins_have_is_found_when_its_owners_return(world: World) -> None:
+def test_key_stored_only_on_fallback_nodes_is_found_when_its_owners_return(world: World) -> None:
     power_cut(world, ("n1", "n2"))
     lone = [b"key%d" % i for i in range(100) if not {"n1", "n2"} & set(world.owners(b"key%d" % i))]
     assert lone
@@ -536,7 +534,7 @@ def test_a_key_that_only_stand_ins_have_is_found_when_its_owners_return(world: W
         world.run(0.02)
 
 
-def test_a_counter_that_only_stand_ins_changed_is_not_shown_as_the_whole(world: World) -> None:
+def test_partial_counter_on_fallback_nodes_is_not_returned_as_the_total(world: World) -> None:
     keys = [b"count%d" % i for i in range(100)]
     for key in keys:
         world.call("n1", UpdateRequest(key, CounterAdd(100)))
@@ -548,8 +546,8 @@ def test_a_counter_that_only_stand_ins_changed_is_not_shown_as_the_whole(world: 
         assert isinstance(response, Refusal) or typed(response.versions) == ("counter", 101)
 
 
-def test_former_owners_do_not_say_that_a_key_was_never_written() -> None:
-    """A reader that still follows the ring before asks members that have given their copies away."""
+def test_former_owners_do_not_report_a_key_as_absent() -> None:
+    """A coordinator with an outdated ring queries nodes that have dropped their replicas."""
     world = World(4)
     world.until(world.agreed, 5, "a ring")
     for i in range(100):
@@ -563,7 +561,7 @@ def test_former_owners_do_not_say_that_a_key_was_never_written() -> None:
     assert "absent" not in {asked(world, "n1", b"key%d" % i) for i in range(100)}
 
 
-def test_a_node_tells_how_many_operations_failed_in_the_last_ten_seconds() -> None:
+def test_node_reports_the_operations_that_failed_in_the_last_ten_seconds() -> None:
     world = World(3)
     world.until(world.agreed, 5, "a ring")
     write(world, "n1", b"key", b"blue")

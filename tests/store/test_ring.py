@@ -1,4 +1,4 @@
-"""The ring's promises: balance, little movement, and the same answer everywhere."""
+"""Tests of the ring: balance, minimal movement and determinism."""
 
 from random import Random
 
@@ -22,7 +22,7 @@ def moved(before: tuple[tuple[NodeId, ...], ...], after: tuple[tuple[NodeId, ...
     return sum(len(set(b) - set(a)) for a, b in zip(before, after, strict=True))
 
 
-def test_one_to_twenty_named_nodes_stay_inside_the_load_and_movement_bounds_at_q_1024() -> None:
+def test_load_and_movement_are_bounded_for_up_to_twenty_nodes() -> None:
     before = None
     for size in range(3, 21):
         ring = build_ring(tuple(NodeId(f"n{i}") for i in range(1, size + 1)), 1024, 3, SLACK)
@@ -45,7 +45,7 @@ def test_any_member_set_is_balanced_and_one_departure_moves_little(
         gone = members[len(members) // 2]
         rest = tuple(m for m in members if m != gone)
         after = build_ring(rest, 1024, 3, SLACK)
-        # What the departed held must move; nothing else should, but for the tighter cap.
+        # Only the departed node's replicas move, plus a few because of the load cap.
         assert moved(ring.owners, after.owners) <= 1.20 * max(ring.load()[gone], mean)
 
 
@@ -62,14 +62,14 @@ def test_owners_are_distinct_members_and_do_not_depend_on_the_order_of_names(
         assert sorted(ranked) == sorted(members)
 
 
-def test_fewer_members_than_replicas_own_everything() -> None:
+def test_every_member_owns_all_partitions_if_there_are_fewer_members_than_replicas() -> None:
     ring = build_ring((NodeId("a"), NodeId("b")), 64, 3, SLACK)
     assert ring.replicas == 2
     assert all(set(owners) == {"a", "b"} for owners in ring.owners)
 
 
 def test_owners_are_the_same_in_every_process() -> None:
-    # Written down once: a change here would make old and new nodes disagree about every key.
+    # These values are pinned, because a change would make releases disagree about owners.
     ring = build_ring(tuple(NodeId(f"n{i}") for i in range(1, 6)), 64, 3, SLACK)
     assert ring.digest == "24be93dc"
     assert ring.owners[0] == ("n4", "n5", "n2")
@@ -77,13 +77,13 @@ def test_owners_are_the_same_in_every_process() -> None:
 
 
 @given(st.binary(min_size=1, max_size=64))
-def test_a_partition_is_a_range_of_the_circle(key: bytes) -> None:
+def test_partition_is_a_contiguous_hash_range(key: bytes) -> None:
     assert partition_of(key, 64) == key_hash(key) // (2**32 // 64)
 
 
 @pytest.mark.parametrize("steps", [120, pytest.param(1_000, marks=pytest.mark.slow)])
 def test_many_joins_and_leaves_keep_the_load_and_movement_bounds(steps: int) -> None:
-    """DESIGN 4, for 3 to 20 nodes at Q = 1,024: load always, movement on average."""
+    """With 3 to 20 nodes and 1,024 partitions, load is always bounded, and movement on average."""
     seed = 1
     print(f"seed {seed}")
     rng = Random(seed)
@@ -103,7 +103,7 @@ def test_many_joins_and_leaves_keep_the_load_and_movement_bounds(steps: int) -> 
         after = build_ring(tuple(rng.sample(members, len(members))), 1024, 3, SLACK)
         mean = 1024 * 3 / len(members)
         assert max(after.load().values()) / mean <= 1.10
-        # Optimum: a joiner takes a fair share; what a leaver held must go elsewhere.
+        # At best, a join moves one fair share, and a leave moves the replicas of that node.
         (changed,) = set(ring.members) ^ set(after.members)
         best = mean if grow else ring.load()[changed]
         share.append(moved(ring.owners, after.owners) / best)

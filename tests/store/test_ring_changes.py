@@ -1,4 +1,4 @@
-"""Several joins and leaves at once, in any order, also while partitions are being filled."""
+"""Tests of overlapping joins and leaves, including during transfers."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ SLOW = replace(
     ring=replace(DEMO.ring, partitions=16),
     data=replace(DEMO.data, transfer_page_bytes=1_000, transfer_bytes_per_s=100_000),
 )
-"""Small pages and a narrow budget: rings change in the middle of transfers."""
+"""Small pages and low bandwidth, so that the ring changes during transfers."""
 
 
 class Churn:
-    """A world in which members come and go while clients write."""
+    """A cluster whose members join and leave while clients write."""
 
     def __init__(self, seed: int) -> None:
         self.rng = Random(seed)
@@ -38,11 +38,11 @@ class Churn:
         self.stale = 0
 
     def present(self) -> list[NodeId]:
-        """Nodes that are here to stay."""
+        """Return the nodes that are not leaving."""
         return [n.name for n in self.world.live() if n.name not in self.leaving]
 
     def change(self) -> None:
-        """A few joins and leaves within moments of each other."""
+        """Start a few joins and leaves in quick succession."""
         for _ in range(self.rng.randint(1, 3)):
             names = self.present()
             if len(names) > 3 and self.rng.random() < 0.5:
@@ -63,7 +63,7 @@ class Churn:
         self.count()
 
     def count(self) -> None:
-        """What has been acknowledged so far."""
+        """Collect the writes that have been acknowledged so far."""
         for request, key in self.asked.items():
             answer = self.world.replies.get(request)
             if isinstance(answer, WriteResponse) and answer.outcome == "ok":
@@ -71,7 +71,7 @@ class Churn:
         self.acked = sorted(set(self.acked))
 
     def read(self, count: int) -> None:
-        """Count answers that miss what was acknowledged before."""
+        """Count the reads that miss an acknowledged write."""
         for key in self.rng.sample(self.acked, min(count, len(self.acked))):
             if not self.sees(self.rng.choice(self.present()), key):
                 self.stale += 1
@@ -79,12 +79,12 @@ class Churn:
     def sees(self, at: NodeId, key: bytes) -> bool:
         answer = self.world.call(at, GetRequest(key))
         if not isinstance(answer, ReadResponse):
-            return True  # refused: it does not claim to know
+            return True  # a rejection is not a stale read
         return any(s.value == key * 4 for s in answer.versions.siblings)
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_no_acknowledged_write_is_lost_or_hidden_while_members_come_and_go(seed: int) -> None:
+def test_no_acknowledged_write_is_lost_or_hidden_during_churn(seed: int) -> None:
     print(f"seed {seed}")
     churn = Churn(seed)
     world = churn.world
@@ -95,7 +95,7 @@ def test_no_acknowledged_write_is_lost_or_hidden_while_members_come_and_go(seed:
     world.until(world.agreed, 60, "calm")
     world.run(1)
     churn.count()
-    assert len(churn.acked) >= 175  # what a leaver was asked last may have no answer
+    assert len(churn.acked) >= 175  # the last requests to a leaving node might get no response
     assert churn.stale == 0
     for key in churn.acked:
         assert churn.sees(churn.rng.choice(churn.present()), key), key
@@ -107,8 +107,8 @@ def ring_of(*names: str) -> Ring:
     return build_ring(tuple(map(NodeId, names)), 16, 3, SLOW.ring.load_slack)
 
 
-def test_a_former_owner_vouches_only_for_those_who_own_since_it_ceased_to() -> None:
-    """It never saw the writes of the ring between: for a later owner it is not a whole holder."""
+def test_former_owner_is_a_complete_source_only_for_its_direct_successors() -> None:
+    """The former owner missed the writes under the intermediate ring, which later owners need."""
     world = World(4, config=SLOW)
     world.until(world.agreed, 20, "a ring")
     source = world.node("n1").transfers.source

@@ -1,4 +1,4 @@
-"""Disks that give back what nobody wrote: it is told, counted, and healed by the other owners."""
+"""Tests that corrupt records are reported, counted and repaired from other replicas."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def grown(facts: list[Fact]) -> World:
     return world
 
 
-def test_rotten_records_are_told_counted_and_healed_without_any_read_by_a_client() -> None:
+def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> None:
     facts: list[Fact] = []
     world = grown(facts)
     disk = world.host("n2").disk
@@ -57,7 +57,7 @@ def test_rotten_records_are_told_counted_and_healed_without_any_read_by_a_client
     assert pulses[-1].rotted == 10
 
 
-def test_a_read_that_meets_rot_answers_from_the_others_and_the_record_is_healed() -> None:
+def test_read_of_a_corrupt_record_uses_other_replicas_and_triggers_repair() -> None:
     facts: list[Fact] = []
     world = grown(facts)
     node = world.host("n2").node
@@ -77,7 +77,7 @@ def test_a_read_that_meets_rot_answers_from_the_others_and_the_record_is_healed(
     assert world.until(lambda: not disk.corrupt_keys(), 2 * DEMO.repair.exchange_period_us)
 
 
-def test_a_node_whose_memory_rotted_starts_as_if_it_knew_nothing_and_doubts_all() -> None:
+def test_node_with_corrupt_metadata_restarts_and_refills_every_partition() -> None:
     world = Small(4)
     world.until(world.agreed, 5, "a ring")
     for i in range(KEYS):
@@ -85,7 +85,7 @@ def test_a_node_whose_memory_rotted_starts_as_if_it_knew_nothing_and_doubts_all(
     world.run(0.5)
     world.kill("n1")
     world.hosts[NodeId("n1")].disk.durable.metas["memory"] = b"\xc1 nonsense"
-    world.start("n1")  # without seeds: nothing but its memory knew the others
+    world.start("n1")  # without seeds, so only the corrupt metadata lists the peers
     assert len(world.node("n1").transfers.filling) == 64
     assert RecordCorrupted("memory", -1, 1) in world.told(RecordCorrupted, by="n1")
     world.until(world.agreed, 30, "the others to find it again")

@@ -1,4 +1,4 @@
-"""Tombstones: they go when nobody can bring an older value back, and not a moment before."""
+"""Tests that a tombstone is reaped only when no node can resurrect an older value."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def holders(world: World, key: bytes) -> list[str]:
     return [n for n, host in sorted(world.hosts.items()) if host.disk.record(place(key), key)]
 
 
-def test_a_deleted_key_is_forgotten_everywhere_after_its_grace_and_may_be_written_again(
+def test_tombstone_is_reaped_after_the_grace_period_and_the_key_is_reusable(
     world: World,
 ) -> None:
     for i in range(30):
@@ -101,7 +101,7 @@ def test_a_deleted_key_is_forgotten_everywhere_after_its_grace_and_may_be_writte
     assert [s.value for s in found(world, "n5", b"key0").siblings] == [b"again"]
 
 
-def test_a_member_that_is_away_keeps_every_tombstone_and_the_wait_names_it(world: World) -> None:
+def test_down_member_blocks_reaping_and_is_reported(world: World) -> None:
     key = b"key"
     gone = world.owners(key)[2]
     put(world, "n1", key, b"old")
@@ -110,7 +110,7 @@ def test_a_member_that_is_away_keeps_every_tombstone_and_the_wait_names_it(world
     at = world.live()[0].name
     world.until(lambda: world.all_see(gone, MemberState.DEAD), 5)
     delete(world, at, key)
-    world.run(4 * GRACE_S)  # long past the grace, and past its removal from the ring
+    world.run(4 * GRACE_S)  # past the grace period and the member's removal from the ring
     assert world.sees(at, gone) is MemberState.REMOVED
     assert holders(world, key) != []
     assert world.told(TombstonesReaped) == []
@@ -123,7 +123,7 @@ def test_a_member_that_is_away_keeps_every_tombstone_and_the_wait_names_it(world
     world.until(lambda: not holders(world, key), 20, "the tombstone to go")
 
 
-def test_a_wiped_member_has_nothing_to_bring_back(world: World) -> None:
+def test_wiped_member_resurrects_nothing(world: World) -> None:
     key = b"key"
     gone = world.owners(key)[1]
     put(world, "n1", key, b"old")
@@ -139,7 +139,7 @@ def test_a_wiped_member_has_nothing_to_bring_back(world: World) -> None:
     assert shown(world, gone, key) == set()
 
 
-def test_neither_side_of_a_split_forgets_what_the_other_may_bring_back(world: World) -> None:
+def test_tombstones_are_not_reaped_during_a_partition(world: World) -> None:
     key = b"key"
     put(world, "n1", key, b"old")
     world.run(0.2)
@@ -154,8 +154,8 @@ def test_neither_side_of_a_split_forgets_what_the_other_may_bring_back(world: Wo
     assert all(shown(world, at, key) == set() for at in NAMES)
 
 
-def test_a_former_owner_with_an_older_value_is_told_of_the_deletion_first(world: World) -> None:
-    """Nothing is deleted at the source of a transfer, so old values lie about."""
+def test_former_owner_receives_the_tombstone_before_it_is_reaped(world: World) -> None:
+    """A transfer doesn't delete at the source, so a former owner can still have an old value."""
     key = b"key"
     put(world, "n1", key, b"old")
     world.run(0.2)
@@ -169,7 +169,7 @@ def test_a_former_owner_with_an_older_value_is_told_of_the_deletion_first(world:
 
 
 @pytest.mark.parametrize("restarted", [False, True])
-def test_an_older_write_that_arrives_after_all_is_forgotten_resurrects_nothing(
+def test_old_write_that_arrives_after_reaping_resurrects_nothing(
     world: World, restarted: bool
 ) -> None:
     key = b"key"
@@ -203,7 +203,7 @@ def say(world: World, sender: str, target: str, body: ReplicaWrite | ReapAsk | R
     world.give(world.hosts[NodeId(target)], event)
 
 
-def test_what_is_written_between_the_question_and_the_commit_stays(world: World) -> None:
+def test_write_between_the_reap_proposal_and_its_commit_is_kept(world: World) -> None:
     key = b"key"
     put(world, "n1", key, b"old")
     delete(world, "n1", key)
@@ -224,7 +224,7 @@ def test_what_is_written_between_the_question_and_the_commit_stays(world: World)
     assert all(b"new" in shown(world, at, key) for at in NAMES)
 
 
-def test_nobody_drops_what_it_has_not_confirmed(world: World) -> None:
+def test_reap_commit_without_a_prior_confirmation_is_ignored(world: World) -> None:
     key = b"key"
     put(world, "n1", key, b"old")
     delete(world, "n1", key)
@@ -235,7 +235,7 @@ def test_nobody_drops_what_it_has_not_confirmed(world: World) -> None:
     assert set(holders(world, key)) == set(world.owners(key))
 
 
-def test_a_member_that_the_proposer_does_not_know_stops_it(world: World) -> None:
+def test_member_unknown_to_the_proposer_blocks_reaping(world: World) -> None:
     key = b"key"
     put(world, "n1", key, b"old")
     delete(world, "n1", key)
@@ -249,7 +249,7 @@ def test_a_member_that_the_proposer_does_not_know_stops_it(world: World) -> None
     assert [answer for answer in answers if getattr(answer, "agreed", None)] == []
 
 
-def test_a_tombstone_left_behind_by_a_lost_commit_is_proposed_again(world: World) -> None:
+def test_tombstone_is_proposed_again_after_a_lost_commit(world: World) -> None:
     key = b"key"
     put(world, "n1", key, b"old")
     delete(world, "n1", key)
@@ -272,7 +272,7 @@ def test_a_tombstone_left_behind_by_a_lost_commit_is_proposed_again(world: World
 
 
 @pytest.mark.parametrize("drained", [True, False])
-def test_who_has_left_with_empty_hands_is_not_waited_for_and_who_has_not_is(
+def test_member_that_left_blocks_reaping_only_if_it_was_not_drained(
     world: World, drained: bool
 ) -> None:
     key = b"key"
@@ -294,7 +294,7 @@ def test_who_has_left_with_empty_hands_is_not_waited_for_and_who_has_not_is(
         assert awaited_nodes(world) == {"n5"}
 
 
-def test_a_counter_deleted_and_forgotten_starts_again_from_nothing(world: World) -> None:
+def test_counter_restarts_from_zero_after_its_tombstone_is_reaped(world: World) -> None:
     key = b"score"
     for _ in range(3):
         assert isinstance(world.call("n1", UpdateRequest(key, CounterAdd(5))), WriteResponse)
@@ -328,7 +328,7 @@ def mend(world: World, fault: str, victim: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
-def test_nothing_deleted_returns_and_nothing_kept_goes_under_random_faults(seed: int) -> None:
+def test_no_key_is_resurrected_or_lost_under_random_faults(seed: int) -> None:
     print(f"seed {seed}")
     rng = Random(seed)
     world = World(5, seed=seed, config=QUICK)

@@ -1,4 +1,4 @@
-"""One transfer at a time: resumed after a failure, throttled, cancelled, and never mute."""
+"""Tests of partition transfers: resumption, throttling, cancellation and progress reports."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ VALUE = b"v" * 400
 
 
 def slow(bytes_per_s: int = 40_000, **data: int) -> Config:
-    """Small pages and a narrow budget, so that a test can step into the middle of a transfer."""
+    """Return a config with small pages and low bandwidth, so that a test can interrupt a transfer."""
     few = replace(DEMO.ring, partitions=4)
     small = replace(DEMO.data, transfer_page_bytes=4_000, transfer_bytes_per_s=bytes_per_s, **data)
     return replace(DEMO, ring=few, data=small)
@@ -55,7 +55,7 @@ def pages_to(world: World, name: str) -> list[FetchPage]:
     return [body for body in bodies if isinstance(body, FetchPage)]
 
 
-def test_a_transfer_stays_inside_its_budget_and_says_how_far_it_is() -> None:
+def test_transfer_respects_its_bandwidth_limit_and_reports_progress() -> None:
     world = loaded(slow())
     world.start("n4", ("n1",))
     world.until(lambda: len(running(world, "n4")) > 0, 5)
@@ -64,7 +64,7 @@ def test_a_transfer_stays_inside_its_budget_and_says_how_far_it_is() -> None:
     world.until(world.agreed, 60, "n4 to be filled")
     moved = sum(t.size for t in world.told(TransferFinished, by="n4"))
     assert moved > 100_000
-    # What was in flight when the budget ran out, one page a slot, may come on top.
+    # Pages in flight, one per transfer slot, can exceed the budget.
     in_flight = DEMO.data.transfers_parallel * (4_000 + len(VALUE))
     assert moved <= (world.now - began) * 40_000 / SECOND + in_flight
     told = world.told(TransferProgressed, by="n4")
@@ -74,14 +74,14 @@ def test_a_transfer_stays_inside_its_budget_and_says_how_far_it_is() -> None:
     assert {p for q in queued for p in q.partitions} >= set(world.node("n4").placement.owned())
 
 
-def test_without_a_limit_a_transfer_does_not_wait() -> None:
+def test_transfer_without_a_limit_is_not_throttled() -> None:
     world = loaded(slow(0))
     world.start("n4", ("n1",))
     assert world.until(world.agreed, 5, "n4 to be filled") < 3
 
 
-def test_a_source_that_fails_is_gone_on_with_after_its_last_durable_key() -> None:
-    world = loaded(slow(), nodes=2)  # both must give
+def test_transfer_resumes_after_the_last_durable_key_when_the_source_fails() -> None:
+    world = loaded(slow(), nodes=2)  # both nodes are needed as sources
     world.start("n3", ("n1",))
     world.until(lambda: any(r.keys > 20 for r in running(world, "n3")), 10)
     source = next(r for r in running(world, "n3") if r.keys > 20).source
@@ -94,12 +94,12 @@ def test_a_source_that_fails_is_gone_on_with_after_its_last_durable_key() -> Non
     assert any(s.source == source for s in resumed)
     fetched = sum(len(p.records) for p in pages_to(world, "n3"))
     finished = sum(t.keys for t in world.told(TransferFinished, by="n3"))
-    # Nothing was fetched twice, but for the pages that were on their way.
+    # Only the pages that were in flight are fetched twice.
     assert fetched <= finished + DEMO.data.transfers_parallel * 11
     assert given > 20
 
 
-def test_a_new_owner_that_restarts_goes_on_where_it_stopped() -> None:
+def test_transfer_resumes_when_the_new_owner_restarts() -> None:
     world = loaded(slow())
     world.start("n4", ("n1",))
     world.until(lambda: any(r.keys > 30 and not r.merged for r in running(world, "n4")), 10)
@@ -118,7 +118,7 @@ def test_a_new_owner_that_restarts_goes_on_where_it_stopped() -> None:
 
 
 def own_keys(world: World, name: str) -> list[tuple[int, bytes]]:
-    """All keys of the partitions a node owns, as others have them."""
+    """Return the keys that other nodes store in the partitions that a node owns."""
     owned = set(world.node(name).placement.owned())
     disks = [h.disk for h in world.hosts.values() if h.name != name]
     return sorted(
@@ -126,13 +126,13 @@ def own_keys(world: World, name: str) -> list[tuple[int, bytes]]:
     )
 
 
-def test_progress_of_another_ring_is_not_trusted_after_a_restart() -> None:
+def test_progress_under_an_older_ring_is_discarded_after_a_restart() -> None:
     world = loaded(slow())
     world.start("n4", ("n1",))
     world.until(lambda: any(r.keys > 30 for r in running(world, "n4")), 10)
     world.start("n5", ("n1",))
     world.until(lambda: "n5" in world.node("n4").placement.ring.members, 5)
-    world.run(0.0015)  # the new ring is on disk, and no page under it
+    world.run(0.0015)  # the new ring is on disk, but no page for it yet
     world.kill("n4")
     told = len(world.facts)
     world.start("n4")
@@ -159,7 +159,7 @@ def test_cancelling_one_transfer_leaves_all_others_running() -> None:
     assert not [p for p in world.sent[before:] if isinstance(p[2].body, FetchPage)]
 
 
-def test_a_cancelled_transfer_is_still_cancelled_after_a_restart_and_can_go_on() -> None:
+def test_cancelled_transfer_stays_cancelled_after_a_restart_and_can_be_resumed() -> None:
     world = loaded(slow())
     world.start("n4", ("n1",))
     world.until(lambda: len(running(world, "n4")) > 1, 5)
@@ -190,8 +190,8 @@ def test_only_a_transfer_that_exists_can_be_cancelled_or_resumed() -> None:
     assert world.call("n4", TransferCommand(busy, "cancel")) is None
 
 
-def test_who_waits_for_a_source_does_not_fetch_everything_again_and_again() -> None:
-    """An incomplete holder was asked for all it has once a second while an owner was away."""
+def test_blocked_transfer_does_not_refetch_records() -> None:
+    """An incomplete source must not resend its records while an owner is down."""
     world = loaded(slow(0))
     world.kill("n2")
     world.kill("n3")

@@ -1,4 +1,4 @@
-"""Typed values in whole clusters: exact counters, sets that lose nothing, honest refusals."""
+"""Tests of CRDT values in a simulated cluster."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ NAMES = ("n1", "n2", "n3", "n4", "n5")
 
 
 def strangers(world: World, key: bytes) -> list[str]:
-    """Nodes that own nothing of the key."""
+    """Return the nodes that don't own the key."""
     return [name for name in sorted(world.hosts) if name not in world.owners(key)]
 
 
@@ -47,7 +47,7 @@ def read(world: World, at: str, key: bytes) -> tuple[str, object] | None:
     return crdt.typed(response.versions)
 
 
-def test_changes_taken_by_all_nodes_at_once_make_one_value(world: World) -> None:
+def test_concurrent_updates_through_all_nodes_converge(world: World) -> None:
     asked = [
         world.ask(at, UpdateRequest(b"score", CounterAdd(i + 1))) for i, at in enumerate(NAMES)
     ]
@@ -60,7 +60,7 @@ def test_changes_taken_by_all_nodes_at_once_make_one_value(world: World) -> None
     assert read(world, "n4", b"score") == ("counter", 10)
 
 
-def test_each_type_is_read_back_as_what_it_is(world: World) -> None:
+def test_each_type_is_read_back_with_its_type_and_value(world: World) -> None:
     update(world, "n1", b"set", SetAdd(("b", "a", 3)))
     update(world, "n1", b"map", MapUpdate("points", CounterAdd(2)))
     update(world, "n1", b"map", MapUpdate("tags", SetAdd(("x",))))
@@ -73,7 +73,7 @@ def test_each_type_is_read_back_as_what_it_is(world: World) -> None:
     assert read(world, "n2", b"lww") == ("lww", "last")
 
 
-def test_an_update_of_another_type_is_refused_and_stores_nothing(world: World) -> None:
+def test_update_of_another_type_is_rejected_and_stores_nothing(world: World) -> None:
     update(world, "n1", b"key", CounterAdd(1))
     world.run(0.1)
     for request in (UpdateRequest(b"key", SetAdd(("x",))), PutRequest(b"key", b"blind")):
@@ -91,14 +91,14 @@ def test_an_update_of_another_type_is_refused_and_stores_nothing(world: World) -
     assert [s.value for s in after.versions.siblings] == [b"v"]
 
 
-def test_a_client_may_not_store_bytes_as_if_they_were_a_typed_value(world: World) -> None:
+def test_put_with_a_reserved_crdt_content_type_is_rejected(world: World) -> None:
     forged = PutRequest(b"key", b"\x92\x80\x92\x80\x90", "Application/VND.masterless.counter")
     refused = world.call("n1", forged)
     assert isinstance(refused, Refusal)
     assert refused.status == 400
 
 
-def test_both_sides_of_a_split_count_and_the_heal_adds_up(world: World) -> None:
+def test_updates_from_both_sides_of_a_partition_are_merged(world: World) -> None:
     world.partition(("n1", "n2"), ("n3", "n4", "n5"))
     world.run(12)
     for i in range(10):
@@ -114,7 +114,7 @@ def test_both_sides_of_a_split_count_and_the_heal_adds_up(world: World) -> None:
         assert read(world, at, b"set") == ("set", list(range(15)))
 
 
-def test_an_update_whose_answer_is_lost_is_maybe_written_and_never_counted_twice(
+def test_update_with_a_lost_response_is_indeterminate_and_not_retried(
     world: World,
 ) -> None:
     key = b"score"
@@ -130,7 +130,7 @@ def test_an_update_whose_answer_is_lost_is_maybe_written_and_never_counted_twice
     assert read(world, world.owners(key)[0], key) == ("counter", 1)
 
 
-def test_a_put_whose_answer_is_lost_is_still_forwarded_again(world: World) -> None:
+def test_put_with_a_lost_response_is_forwarded_again(world: World) -> None:
     key = b"score"
     at = strangers(world, key)[0]
     world.cut(world.owners(key)[0], at)
@@ -140,10 +140,10 @@ def test_a_put_whose_answer_is_lost_is_still_forwarded_again(world: World) -> No
     assert any(isinstance(p.body, Forwarded) for _, _, p in world.sent)
 
 
-def test_a_dot_whose_persist_was_refused_is_not_given_to_another_change(world: World) -> None:
-    """The refusal puts the record back, but the peers have the dot: reusing it would lose a change.
+def test_dot_is_not_reused_after_a_failed_disk_write(world: World) -> None:
+    """The record is rolled back, but the peers have the dot, so reusing it would lose an update.
 
-    Without `Replica.distrust_actors` the counter reads 2 or 3, depending on who is asked.
+    Without `Replica.distrust_actors`, the counter reads 2 or 3, depending on the replica.
     """
     key = b"score"
     owner = world.owners(key)[0]
@@ -170,7 +170,7 @@ def test_a_dot_whose_persist_was_refused_is_not_given_to_another_change(world: W
 
 
 @pytest.mark.parametrize("how", ["restarted", "wiped", "dropped and got it back"])
-def test_a_replica_never_mints_again_as_the_actor_it_was(world: World, how: str) -> None:
+def test_replica_uses_a_new_actor_after_a_restart_wipe_or_drop(world: World, how: str) -> None:
     key = b"score"
     partition = partition_of(key, 64)
     owner = world.owners(key)[0]
@@ -255,7 +255,7 @@ def test_counters_and_sets_are_exact_under_random_faults(seed: int) -> None:
     assert sure[b"set"] <= set(shown) <= sure[b"set"] | maybe[b"set"]
 
 
-def test_a_dead_owner_does_not_stop_counting(world: World) -> None:
+def test_counter_accepts_updates_while_an_owner_is_dead(world: World) -> None:
     key = b"score"
     gone = world.owners(key)[0]
     world.kill(gone)

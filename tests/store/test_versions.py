@@ -1,4 +1,4 @@
-"""Versions: merges over diverged replicas, and no acknowledged write that silently disappears."""
+"""Tests of dotted version vectors: merge laws, siblings and actor reuse."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class Replicas:
         self.held[target] = Record(merged, held.mine if held is not None else "")
 
     def hand_off_and_forget(self, source: int, target: int) -> None:
-        """A fallback delivers what it kept and drops it (later it may hold the key again)."""
+        """Deliver a fallback node's record and drop it. The node can store the key again later."""
         self.sync(source, target)
         self.held[source] = None
 
@@ -102,7 +102,7 @@ def test_merge_commutes_associates_and_is_idempotent_over_diverged_replicas(
 
 
 @given(steps)
-def test_every_write_survives_until_a_client_that_saw_it_replaces_it(
+def test_write_survives_until_a_client_that_observed_it_replaces_it(
     script: list[tuple[str, int, int | None]],
 ) -> None:
     world = play(script)
@@ -122,13 +122,13 @@ def test_a_write_that_read_the_siblings_resolves_them() -> None:
     assert merge(after, both) == after
 
 
-def test_a_blind_write_keeps_what_it_did_not_see() -> None:
+def test_blind_write_keeps_unobserved_siblings() -> None:
     one = put(EMPTY, {}, "n1.1.1", b"red", "", 0)
     after = put(one, {}, "n1.1.1", b"green", "", 0)
     assert [s.value for s in after.siblings] == [b"red", b"green"]
 
 
-def test_an_actor_is_reused_only_within_one_holding_and_one_boot() -> None:
+def test_actor_is_reused_only_for_the_same_stored_record_and_epoch() -> None:
     held = Record(EMPTY, "n1.5.2")
     assert minting_actor(held, "n1", 5, 9) == "n1.5.2"
     assert minting_actor(held, "n1", 6, 1) == "n1.6.1"
@@ -137,7 +137,7 @@ def test_an_actor_is_reused_only_within_one_holding_and_one_boot() -> None:
     assert replica_of("n1.5.2") == "n1"
 
 
-def test_an_actor_reused_after_its_holding_was_dropped_would_lose_a_write() -> None:
+def test_reusing_an_actor_after_dropping_its_record_would_lose_a_write() -> None:
     # Why minting_actor exists (Riak's kv679): the same dot for two different writes.
     first = put(EMPTY, {}, "n1.5.1", b"first", "", 0)
     again = put(EMPTY, {}, "n1.5.1", b"second", "", 0)

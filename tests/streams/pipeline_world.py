@@ -1,4 +1,4 @@
-"""Pipelines in a small world: how tests declare them, and what they read of them."""
+"""Helpers that declare and inspect pipelines in a simulated cluster."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.world import World
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 COST_US = 5_000
-"""What the relay takes for an item: it does 200 a second."""
+"""Processing time of the relay per item, which allows 200 items per second."""
 
 
 def three(
@@ -31,7 +31,7 @@ def three(
     worker: str = "",
     limit: int = 0,
 ) -> FlowSpec:
-    """A source, a slow relay and a quick consumer, five times as much arriving as the relay does."""
+    """Return a pipeline of a source, a relay and a fast consumer that overloads the relay fivefold."""
     return FlowSpec(
         name,
         way,
@@ -59,20 +59,20 @@ def declare(world: World, spec: FlowSpec, at: str = "n1") -> None:
 
 
 def stage(world: World, index: int, name: str = "quiz") -> PipelineStage:
-    """A running stage, wherever it runs."""
+    """Return a running stage from whichever node runs it."""
     found = [node.flows.stages.get((name, index)) for node in world.live()]
     (only,) = [each for each in found if each is not None]
     return only
 
 
 def rows(world: World, index: int, name: str = "quiz") -> list[StageRow]:
-    """All that was told of one stage."""
+    """Return all reported measurements of one stage."""
     told = [f for f in world.told(FlowMeasured) if f.flow == name]
     return [row for f in told for row in f.rows if row.index == index]
 
 
 class Books:
-    """The counters of all lives of all stages, kept across deaths."""
+    """The counters of all stages, accumulated across restarts."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -98,13 +98,13 @@ class Books:
         return [s for (flow, _), s in node.flows.stages.items() if flow == "quiz"]
 
     def kill(self, name: str) -> None:
-        """Kill a node, remembering what it had counted. What its stages held is lost."""
+        """Kill a node and keep its counters. The items in its stages are lost."""
         self._dead += self._of(self._here(name))
         self._dead["died with"] += self._dead.pop("queued", 0)
         self._world.kill(name)
 
     def balance(self) -> Counter[str]:
-        """All of it, of living and dead stages."""
+        """Return the totals of live and dead stages."""
         found = self._dead.copy()
         for host in self._world.hosts.values():
             if host.node is not None:
@@ -112,19 +112,19 @@ class Books:
         return found
 
     def quiet(self) -> bool:
-        """Whether no living stage holds anything, and nothing waits at a living source."""
+        """Return whether all live stages and sources are empty."""
         living = self.balance() - self._dead
         return not living["queued"] and not living["waiting"]
 
     @staticmethod
     def missing(books: Counter[str]) -> int:
-        """Items that are nowhere: not done, not refused, not waiting, not in any stage."""
+        """Return the number of items that are not delivered, rejected, waiting or queued."""
         known = ("delivered", "refused", "waiting", "queued")
         return books["arrived"] - sum(books[what] for what in known)
 
 
 def asked_and_sent(world: World) -> tuple[dict[object, int], dict[object, int]]:
-    """Per link: the most that was ever asked for on it, and the items that were sent on it."""
+    """Return the highest cumulative demand and the number of sent items for each link."""
     asked: dict[object, int] = {}
     sent: dict[object, int] = {}
     for sender, to, packet in world.sent:

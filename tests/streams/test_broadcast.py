@@ -1,4 +1,4 @@
-"""Broadcast: everybody has everything once, whatever was cut, and links carry little."""
+"""Tests of broadcast: delivery without duplicates, repair after partitions, and message counts."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.streams.topic_world import all_have, carried, cluster, publish, seen
 
 
 @given(st.integers(1, 200), st.integers(1, 8), st.text(min_size=1, max_size=5))
-def test_the_links_of_all_members_are_one_tree(count: int, branches: int, topic: str) -> None:
+def test_member_links_form_a_spanning_tree(count: int, branches: int, topic: str) -> None:
     names = [NodeId(f"n{i:03}") for i in range(count)]
     links = {name: tree_links(names, name, topic, branches) for name in names}
     assert all(a in links[b] for a in names for b in links[a])
@@ -33,7 +33,7 @@ def test_the_links_of_all_members_are_one_tree(count: int, branches: int, topic:
     assert len(reached) == count
 
 
-def test_topics_begin_their_trees_at_different_members() -> None:
+def test_topics_have_different_tree_roots() -> None:
     names = [NodeId(f"n{i:02}") for i in range(25)]
     degrees = [
         next(n for n in names if len(tree_links(names, n, f"topic {i}", 5)) == 5) for i in range(20)
@@ -44,7 +44,7 @@ def test_topics_begin_their_trees_at_different_members() -> None:
 # --- pushing -------------------------------------------------------------------------------------
 
 
-def test_a_message_reaches_everybody_with_one_message_a_link() -> None:
+def test_broadcast_reaches_all_nodes_with_one_message_per_link() -> None:
     world = cluster(9)
     publish(world, "n3", "hello")
     world.until(lambda: all_have(world, 1), 0.2, "everywhere")
@@ -52,22 +52,22 @@ def test_a_message_reaches_everybody_with_one_message_a_link() -> None:
     assert all(seen(world, f"n{i}") == ["hello"] for i in range(1, 10))
 
 
-def test_what_is_published_while_a_link_rests_travels_together() -> None:
+def test_messages_within_a_flush_period_are_batched() -> None:
     world = cluster(7, spread=SpreadConfig(flush_period_us=100 * MS))
     publish(world, "n2", *(f"m{i}" for i in range(50)))
     world.until(lambda: all_have(world, 50), 1.0, "everywhere")
-    # The first goes at once on each link, the other 49 in one batch; nobody sends it back.
+    # Each link sends the first message immediately and the other 49 in one batch.
     assert carried(world) <= 3 * 6
 
 
-def test_messages_of_one_publisher_come_in_its_order_along_the_tree() -> None:
+def test_messages_of_one_publisher_arrive_in_order() -> None:
     world = cluster(5)
     publish(world, "n1", *(f"m{i}" for i in range(20)))
     world.until(lambda: all_have(world, 20), 1.0, "everywhere")
     assert all(seen(world, f"n{i}") == [f"m{k}" for k in range(20)] for i in range(1, 6))
 
 
-def test_given_links_with_circles_are_flooded_and_still_deliver_once() -> None:
+def test_explicit_links_with_cycles_are_flooded_without_duplicate_delivery() -> None:
     world = cluster(4)
     ring = {"n1": ("n2", "n4"), "n2": ("n1", "n3"), "n3": ("n2", "n4"), "n4": ("n3", "n1")}
     for name, links in ring.items():
@@ -75,15 +75,16 @@ def test_given_links_with_circles_are_flooded_and_still_deliver_once() -> None:
     publish(world, "n1", "round")
     world.until(lambda: all_have(world, 1), 0.2, "everywhere")
     world.run(0.1)
-    assert carried(world) == 5  # the far node hears it from one side and tells the other
+    # the far node receives it from one side and forwards it to the other
+    assert carried(world) == 5
     assert all(seen(world, name) == ["round"] for name in ring)
 
 
-# --- what was missed -----------------------------------------------------------------------------
+# --- missed messages -----------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_nothing_published_on_either_side_of_a_split_is_lost_after_it_heals(seed: int) -> None:
+def test_messages_from_both_sides_of_a_partition_are_delivered_after_it_heals(seed: int) -> None:
     world = cluster(6, seed=seed)
     world.partition(("n1", "n2", "n3"), ("n4", "n5", "n6"))
     for i in range(60):
@@ -97,7 +98,7 @@ def test_nothing_published_on_either_side_of_a_split_is_lost_after_it_heals(seed
     assert all(set(seen(world, f"n{i}")) == everything for i in range(1, 7))
 
 
-def test_each_side_of_a_split_goes_on_among_itself() -> None:
+def test_broadcast_continues_within_each_side_of_a_partition() -> None:
     world = cluster(6)
     world.partition(("n1", "n2", "n3"), ("n4", "n5", "n6"))
     publish(world, "n5", "here")
@@ -105,7 +106,7 @@ def test_each_side_of_a_split_goes_on_among_itself() -> None:
     assert seen(world, "n1") == []
 
 
-def test_a_member_that_was_paused_gets_all_of_a_long_backlog_page_by_page() -> None:
+def test_paused_member_receives_a_long_backlog_in_pages() -> None:
     world = cluster(3, spread=SpreadConfig(page_bytes=2_000))
     world.pause("n3")
     publish(world, "n1", *(f"message {i}" for i in range(400)))
@@ -114,7 +115,7 @@ def test_a_member_that_was_paused_gets_all_of_a_long_backlog_page_by_page() -> N
     world.until(lambda: all_have(world, 400), 8.0, "the backlog")
 
 
-def test_a_newcomer_gets_what_is_kept() -> None:
+def test_new_member_receives_the_retained_messages() -> None:
     world = cluster(3)
     publish(world, "n1", "old", "older")
     world.run(2)
@@ -122,7 +123,7 @@ def test_a_newcomer_gets_what_is_kept() -> None:
     world.until(lambda: all_have(world, 2), 8.0, "the newcomer has it")
 
 
-def test_what_nobody_keeps_any_more_is_told_as_missed() -> None:
+def test_restarted_member_receives_only_the_retained_messages() -> None:
     world = cluster(3, spread=SpreadConfig(kept_max=10))
     publish(world, "n1", "a")
     world.run(2)
@@ -134,7 +135,7 @@ def test_what_nobody_keeps_any_more_is_told_as_missed() -> None:
     assert seen(world, "n3") == [f"m{i}" for i in range(20, 30)]
 
 
-def test_a_gap_that_cannot_be_filled_is_a_fact_with_its_size() -> None:
+def test_unrecoverable_gap_is_reported_with_its_size() -> None:
     world = cluster(3, spread=SpreadConfig(kept_max=10))
     publish(world, "n1", "a")
     world.run(2)
@@ -147,7 +148,7 @@ def test_a_gap_that_cannot_be_filled_is_a_fact_with_its_size() -> None:
     assert missed == [MessagesMissed(NodeId("n1"), 20)]
 
 
-def test_equal_nodes_exchange_only_digests_and_silent_ones_nothing() -> None:
+def test_synchronized_nodes_exchange_only_digests_and_unused_ones_nothing() -> None:
     world = cluster(4)
     world.run(5)
     assert not any(isinstance(p.body, BroadcastDigest) for _, _, p in world.sent)
@@ -164,7 +165,7 @@ def test_equal_nodes_exchange_only_digests_and_silent_ones_nothing() -> None:
 # --- bounds --------------------------------------------------------------------------------------
 
 
-def test_too_long_messages_and_impossible_topics_are_refused() -> None:
+def test_oversized_messages_and_invalid_topics_are_rejected() -> None:
     world = cluster(1, spread=SpreadConfig(payload_bytes_max=10))
     for request, status in (
         (PublishCommand("t", b"x" * 11), 413),
@@ -176,7 +177,7 @@ def test_too_long_messages_and_impossible_topics_are_refused() -> None:
         assert refusal.status == status
 
 
-def test_a_thousand_topics_make_no_digest_longer() -> None:
+def test_digest_size_does_not_grow_with_the_number_of_topics() -> None:
     world = cluster(3)
     for number in range(1_000):
         publish(world, f"n{number % 3 + 1}", "x", topic=f"room/{number}")
@@ -190,7 +191,7 @@ def test_a_thousand_topics_make_no_digest_longer() -> None:
     assert carried(world) == 0
 
 
-def test_a_newcomer_is_not_told_that_it_missed_what_was_before_its_time() -> None:
+def test_new_member_does_not_report_earlier_messages_as_missed() -> None:
     world = cluster(3, spread=SpreadConfig(kept_max=10))
     publish(world, "n1", *(f"m{i}" for i in range(50)))
     world.run(2)
@@ -202,8 +203,8 @@ def test_a_newcomer_is_not_told_that_it_missed_what_was_before_its_time() -> Non
 
 
 @given(st.randoms(use_true_random=False), st.integers(1, 40))
-def test_two_ledgers_that_tell_each_other_their_heads_end_equal(rng: Random, count: int) -> None:
-    """Whatever each had, in whatever order: one exchange each way makes both the same."""
+def test_two_message_logs_converge_after_exchanging_heads(rng: Random, count: int) -> None:
+    """One exchange in each direction is enough for any contents and arrival order."""
     items = [
         BroadcastItem("t", NodeId(rng.choice("ab")), 1, number, b"")
         for number in range(1, count + 1)
@@ -225,7 +226,7 @@ def test_two_ledgers_that_tell_each_other_their_heads_end_equal(rng: Random, cou
     assert {i.number for i in left.history("t")} == {i.number for i in right.history("t")}
 
 
-def test_a_ledger_stays_within_its_bounds_and_takes_nothing_twice() -> None:
+def test_message_log_is_bounded_and_ignores_duplicates() -> None:
     ledger = MessageLog(SpreadConfig(kept_max=100, early_max=50, streams_max=20))
     for epoch in range(40):
         for number in range(1, 30):
@@ -239,7 +240,7 @@ def test_a_ledger_stays_within_its_bounds_and_takes_nothing_twice() -> None:
     assert max(len(head.above) for head in ledger.heads()) <= 50
 
 
-def test_a_digest_does_not_send_again_what_is_still_on_its_way() -> None:
+def test_digest_exchange_does_not_resend_in_flight_messages() -> None:
     world = cluster(5, spread=SpreadConfig(exchange_period_us=50 * MS, exchange_settle_us=SECOND))
     for i in range(20):
         publish(world, "n1", f"m{i}")

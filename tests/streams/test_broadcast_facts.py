@@ -1,4 +1,4 @@
-"""Facts about a broadcast, from which its way can be drawn; and how much of that at most."""
+"""Tests of the facts that trace a broadcast, and of their rate limits."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def way(world: World, name: str) -> TopicDelivered:
     return told[0]
 
 
-def test_every_node_tells_who_brought_it_a_message_and_the_links_lead_back_to_the_origin() -> None:
+def test_delivery_facts_form_a_path_back_to_the_origin() -> None:
     world = cluster(9, spread=SpreadConfig(branches=2))
     for name in ("n2", "n5"):
         world.call(name, SubscribeCommand("news", 3))
@@ -43,14 +43,14 @@ def test_every_node_tells_who_brought_it_a_message_and_the_links_lead_back_to_th
     assert max(hops.values()) > 1
 
 
-def test_what_a_digest_brought_is_marked_and_what_the_tree_brings_on_from_there_is_not() -> None:
+def test_only_deliveries_by_digest_exchange_are_marked_as_repairs() -> None:
     world = cluster(4, spread=SpreadConfig(branches=1))
     world.partition(("n1", "n2"), ("n3", "n4"))
     publish(world, "n1", "hello")
     world.run(1)
     world.heal()
     world.until(lambda: all_have(world, 1), 10, "everywhere")
-    # Each of the others has it once, and what came without a mark came along a link of the tree.
+    # Each other node receives it once, and unmarked deliveries follow tree links.
     ways = {name: way(world, name) for name in ("n2", "n3", "n4")}
     assert [told.mended for told in ways.values()].count(True) >= 1
     for name, told in ways.items():
@@ -58,7 +58,7 @@ def test_what_a_digest_brought_is_marked_and_what_the_tree_brings_on_from_there_
         assert told.mended or told.came_from in links
 
 
-def test_a_message_sent_to_each_subscriber_apart_tells_how_many_went_where() -> None:
+def test_scattered_message_reports_its_count_per_node() -> None:
     world = cluster(3)
     for name, count in (("n1", 2), ("n2", 60), ("n3", 5)):
         world.call(name, SubscribeCommand("news", count))
@@ -69,7 +69,7 @@ def test_a_message_sent_to_each_subscriber_apart_tells_how_many_went_where() -> 
     assert world.told(TopicDelivered) == []
 
 
-def test_only_so_many_are_told_and_those_by_everybody() -> None:
+def test_limited_number_of_broadcasts_is_traced_on_every_node() -> None:
     world = cluster(3)
     publish(world, "n1", *(f"m{i}" for i in range(100)))
     world.until(lambda: all_have(world, 100), 2, "everywhere")
@@ -80,7 +80,7 @@ def test_only_so_many_are_told_and_those_by_everybody() -> None:
         assert {payload.number for payload in world.told(TopicDelivered, by=name)} == told
 
 
-def test_a_node_tells_of_no_more_arrivals_than_its_own_budget_allows() -> None:
+def test_delivery_facts_are_rate_limited_per_node() -> None:
     world = World(
         3,
         config=replace(
@@ -94,7 +94,7 @@ def test_a_node_tells_of_no_more_arrivals_than_its_own_budget_allows() -> None:
     assert 7 <= len(world.told(TopicDelivered, by="n2")) <= 14
 
 
-def test_what_machines_publish_leaves_room_for_what_a_client_publishes() -> None:
+def test_room_messages_leave_trace_budget_for_client_messages() -> None:
     world = cluster(2)
     topics = world.node("n1").topics
     for number in range(50):
@@ -106,7 +106,7 @@ def test_what_machines_publish_leaves_room_for_what_a_client_publishes() -> None
     assert 1 <= told.count("room/r1") <= world.config.observe.traced_broadcasts_per_s
 
 
-def test_facts_hold_no_character_that_a_terminal_would_obey() -> None:
+def test_facts_contain_no_terminal_control_characters() -> None:
     world = cluster(2)
     answer = world.call("n1", PublishCommand("a\x1b[2J", b"x"))
     assert not isinstance(answer, Refusal)

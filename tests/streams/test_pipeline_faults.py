@@ -1,4 +1,4 @@
-"""Rules that pipelines keep under kills, pauses, cuts and slow neighbours."""
+"""Tests of pipeline invariants under kills, pauses, cut links and slow stages."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ STORMS = 6
 @pytest.mark.slow
 @pytest.mark.parametrize("way", WAYS)
 @pytest.mark.parametrize("seed", range(STORMS))
-def test_whatever_happens_queues_keep_their_bounds_and_nothing_vanishes_uncounted(
+def test_queues_stay_bounded_and_every_lost_item_is_counted_under_faults(
     way: Way, seed: int
 ) -> None:
     print(f"seed {seed}")
@@ -64,7 +64,7 @@ def test_whatever_happens_queues_keep_their_bounds_and_nothing_vanishes_uncounte
     missing = books.missing(found)
     print(dict(found), "missing", missing)
     assert found["arrived"] >= 500 * 8
-    # What a node was unsure of when it died, nobody can count any more.
+    # Items whose delivery was unconfirmed when a node died can't be counted exactly.
     assert 0 <= missing <= found["lost"] + found["unsure"]
     assert found["delivered"] > 0
     asked_and_sent(world)
@@ -82,7 +82,7 @@ def test_whatever_happens_queues_keep_their_bounds_and_nothing_vanishes_uncounte
         max_size=60,
     )
 )
-def test_a_link_never_carries_more_than_was_asked_and_its_sender_knows_what_was_lost(
+def test_link_never_exceeds_demand_and_its_sender_counts_losses(
     steps: list[tuple[str, int]],
 ) -> None:
     inlet, outlet = Inlet(DEMO.flow), Outlet()
@@ -101,7 +101,7 @@ def test_a_link_never_carries_more_than_was_asked_and_its_sender_knows_what_was_
             case "ask":
                 inlet.asked += number
                 ask()
-                outlet.apply_demand(last, life)  # one that was held up on the way changes nothing
+                outlet.apply_demand(last, life)  # a delayed request has no effect
             case "make":
                 count = min(number, outlet.room)
                 outlet.pending += [FlowItem(made + i, 0) for i in range(count)]
@@ -133,15 +133,13 @@ def test_a_link_never_carries_more_than_was_asked_and_its_sender_knows_what_was_
     link += 1
     inlet.renew(link, 9)
     ask()
-    # In the end: what was sent has come, in this life or an earlier one, or is counted as lost.
+    # Every sent item has arrived, in this epoch or an earlier one, or is counted as lost.
     sent = made - len(outlet.pending)
     assert sent - had_before - inlet.had <= outlet.lost <= sent - inlet.had
 
 
 @given(st.integers(1, 20_000), st.integers(0, 10**15), st.integers(0, 10 * SECOND))
-def test_a_sources_item_has_arrived_exactly_when_its_time_has_come(
-    rate: int, began: int, span: int
-) -> None:
+def test_source_items_arrive_exactly_on_schedule(rate: int, began: int, span: int) -> None:
     source = ArrivalSource(rate, began, 0)
     count = source.arrived(began + span)
     assert count == 0 or source.arrival_time(count) <= began + span
@@ -152,7 +150,7 @@ def test_a_sources_item_has_arrived_exactly_when_its_time_has_come(
 
 
 @given(st.integers(1, 20_000), st.lists(st.integers(0, SECOND // 4), max_size=80))
-def test_a_bucket_lets_through_its_rate_and_one_burst(rate: int, rests: list[int]) -> None:
+def test_token_bucket_allows_its_rate_plus_one_burst(rate: int, rests: list[int]) -> None:
     bucket = TokenBucket(rate, DEMO.flow, 0)
     now = taken = 0
     for rest in rests:

@@ -1,4 +1,4 @@
-"""Pipelines across nodes: three ways to meet one overload, and what each does with what is too much."""
+"""Tests of distributed pipelines under overload: unbounded queues, load shedding and backpressure."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from tests.world import World
 EVERY_WAY: list[Way] = ["unbounded", "shed", "demand"]
 
 
-def test_without_a_bound_the_queue_grows_by_what_arrives_and_is_not_done() -> None:
+def test_unbounded_queue_grows_by_the_excess_arrival_rate() -> None:
     world = world_of(3)
     declare(world, three("unbounded"))
     world.run(10)
@@ -41,19 +41,19 @@ def test_without_a_bound_the_queue_grows_by_what_arrives_and_is_not_done() -> No
     assert stage(world, 0).refused == stage(world, 1).refused == 0
 
 
-def test_shedding_keeps_the_queue_within_its_bound_and_refuses_the_rest() -> None:
+def test_shedding_bounds_the_queue_and_rejects_the_excess() -> None:
     world = world_of(3)
     declare(world, three("shed", queue=100))
     world.run(10)
     assert max(row.longest for row in rows(world, 1)) == 100
     assert stage(world, 1).refused == pytest.approx(8_000, rel=0.05)
-    # An item that was let in waits for the 99 before it, and for nobody else.
+    # An admitted item waits for at most 99 others.
     assert rows(world, 2)[-1].p99_us < 100 * COST_US + 100_000
     (first,) = world.told(FlowOverflowed)
     assert (first.stage, first.limit) == ("grade", 100)
 
 
-def test_where_stages_ask_nothing_is_refused_and_what_is_too_much_waits_at_the_source() -> None:
+def test_backpressure_rejects_nothing_and_holds_the_excess_at_the_source() -> None:
     world = world_of(3)
     declare(world, three("demand", demand=100))
     world.run(10)
@@ -69,14 +69,14 @@ def test_where_stages_ask_nothing_is_refused_and_what_is_too_much_waits_at_the_s
 
 @pytest.mark.slow
 @pytest.mark.parametrize("way", EVERY_WAY)
-def test_nothing_vanishes(way: Way) -> None:
+def test_every_item_is_accounted_for(way: Way) -> None:
     world = world_of(3)
     books = Books(world)
     declare(world, three(way, lasting_s=4))
     for _ in range(8):
         world.run(0.5)
         found = books.balance()
-        # What is on its way between two nodes is in no stage.
+        # Items in flight between nodes are in no stage.
         assert 0 <= books.missing(found) <= 60
     world.run(40)
     found = books.balance()
@@ -85,13 +85,13 @@ def test_nothing_vanishes(way: Way) -> None:
     assert found["delivered"] == 4_000 - found["refused"]
 
 
-def test_nobody_sends_more_than_was_asked_and_asks_are_gen_stages() -> None:
+def test_stages_respect_demand_and_use_the_genstage_defaults() -> None:
     world = world_of(3)
     declare(world, three("demand", demand=1_000, rate=5_000))
     world.run(8)
     asked, sent = asked_and_sent(world)
     assert len(sent) == 2
-    # The first ask is for max_demand, each later one for what has become free: at least half.
+    # The first request is for max_demand, and each later one for at least half of it.
     first_of_all, *later = sorted(asked.values())
     assert first_of_all >= 1_000
     assert all(total <= 1_000 + 8 * 200 for total in later)
@@ -110,7 +110,7 @@ def test_stages_of_one_node_work_like_those_of_several(way: Way) -> None:
     assert (books["refused"] > 0) == (way == "shed")
 
 
-def test_a_stage_is_busy_for_as_long_as_its_items_cost() -> None:
+def test_stage_throughput_follows_from_the_cost_per_item() -> None:
     world = world_of(3)
     declare(world, three("demand"))
     world.run(2)
@@ -150,7 +150,7 @@ def test_a_rate_limit_keeps_a_flood_from_starving_another_pipeline() -> None:
     assert done <= 10 * 100 + 100 * DEMO.flow.burst_us // SECOND + 1
 
 
-def test_a_pipeline_may_be_declared_anywhere_and_is_known_everywhere() -> None:
+def test_pipeline_declared_on_any_node_is_known_to_all_nodes() -> None:
     world = world_of(5)
     declare(world, three("demand"), at="n5")
     world.run(1)
@@ -163,7 +163,7 @@ def test_a_pipeline_may_be_declared_anywhere_and_is_known_everywhere() -> None:
     assert sorted(s.stages for s in started) == [("answers",), ("grade",), ("store",)]
 
 
-def test_a_stopped_pipeline_runs_nowhere_and_may_be_declared_anew() -> None:
+def test_stopped_pipeline_runs_nowhere_and_can_be_declared_again() -> None:
     world = world_of(3)
     declare(world, three("unbounded"))
     world.run(2)
@@ -179,9 +179,7 @@ def test_a_stopped_pipeline_runs_nowhere_and_may_be_declared_anew() -> None:
     assert stage(world, 2).left > 200
 
 
-def test_a_node_that_was_down_while_a_pipeline_was_declared_runs_its_stage_when_it_is_back() -> (
-    None
-):
+def test_restarted_node_runs_a_stage_that_was_declared_while_it_was_down() -> None:
     world = world_of(3)
     world.kill("n2")
     world.run(2)
@@ -194,7 +192,7 @@ def test_a_node_that_was_down_while_a_pipeline_was_declared_runs_its_stage_when_
     assert stage(world, 2).left > 200
 
 
-def test_a_dead_stages_demand_is_forgotten_and_it_asks_anew_when_it_returns() -> None:
+def test_demand_of_a_dead_stage_is_dropped_and_renewed_when_it_returns() -> None:
     world = world_of(3)
     books = Books(world)
     declare(world, three("demand", lasting_s=6))
@@ -215,12 +213,12 @@ def test_a_dead_stages_demand_is_forgotten_and_it_asks_anew_when_it_returns() ->
 
 
 def closed(world: World) -> bool:
-    """Whether the producer takes the stage after it for dead."""
+    """Return whether the producer considers the next stage dead."""
     outlet = stage(world, 0).outlet
     return outlet is not None and outlet.closed
 
 
-def test_a_stage_wrongly_called_dead_loses_only_what_was_on_its_way() -> None:
+def test_stage_wrongly_declared_dead_loses_only_in_flight_items() -> None:
     world = world_of(3)
     books = Books(world)
     declare(world, three("demand", lasting_s=3))
@@ -236,7 +234,7 @@ def test_a_stage_wrongly_called_dead_loses_only_what_was_on_its_way() -> None:
     assert books.missing(found) == found["lost"] <= 50
 
 
-def test_a_cut_swallows_items_and_the_link_is_made_anew_after_it() -> None:
+def test_cut_link_loses_items_and_is_reestablished_after_healing() -> None:
     world = world_of(3)
     books = Books(world)
     declare(world, three("shed", lasting_s=3))
@@ -251,7 +249,7 @@ def test_a_cut_swallows_items_and_the_link_is_made_anew_after_it() -> None:
     assert found["queued"] == 0
 
 
-def test_a_full_registry_refuses_and_a_stopped_pipeline_makes_room() -> None:
+def test_full_registry_rejects_pipelines_until_one_is_stopped() -> None:
     world = world_of(1)
     config = DEMO.flow
     for number in range(config.flows_max):
@@ -295,7 +293,7 @@ BAD: list[tuple[FlowSpec, int]] = [
 
 
 @pytest.mark.parametrize(("spec", "status"), BAD)
-def test_what_is_no_pipeline_is_refused_in_a_sentence(spec: FlowSpec, status: int) -> None:
+def test_invalid_pipeline_is_rejected_with_a_message(spec: FlowSpec, status: int) -> None:
     world = world_of(1)
     refused = world.call("n1", FlowCommand(spec))
     assert isinstance(refused, Refusal)
@@ -306,7 +304,7 @@ def test_what_is_no_pipeline_is_refused_in_a_sentence(spec: FlowSpec, status: in
     assert stop.status == 404
 
 
-def test_a_running_pipeline_is_not_declared_over() -> None:
+def test_running_pipeline_cannot_be_redeclared() -> None:
     world = world_of(3)
     declare(world, three("demand"))
     world.run(1)

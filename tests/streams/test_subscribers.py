@@ -1,4 +1,4 @@
-"""Subscribers: who is handed what, how often, and what crosses the wire for it."""
+"""Tests of delivery to subscribers, and of the messages that it takes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def subscribed(world: World, *counts: int) -> None:
 
 
 def handed(world: World) -> list[int]:
-    """What each node's pulses say that its subscribers were handed."""
+    """Return the number of deliveries to subscribers that each node has reported."""
     return [
         sum(pulse.delivered for pulse in world.told(PulseReported, by=host.name))
         for host in world.hosts.values()
@@ -31,7 +31,7 @@ def delivers(world: World) -> int:
     return sum(1 for _, _, packet in world.sent if isinstance(packet.body, SubscriberMessage))
 
 
-def test_a_broadcast_is_handed_to_every_subscriber_with_one_message_a_node() -> None:
+def test_broadcast_reaches_every_subscriber_with_one_message_per_node() -> None:
     world = cluster(3)
     subscribed(world, 5, 0, 7)
     publish(world, "n2", "hello")
@@ -42,7 +42,7 @@ def test_a_broadcast_is_handed_to_every_subscriber_with_one_message_a_node() -> 
     assert delivers(world) == 0
 
 
-def test_a_message_sent_apart_crosses_the_wire_once_for_each_subscriber() -> None:
+def test_direct_delivery_sends_one_message_per_subscriber() -> None:
     world = cluster(3)
     subscribed(world, 5, 0, 7)
     apart = {NodeId("n1"): 5, NodeId("n3"): 7}
@@ -54,7 +54,7 @@ def test_a_message_sent_apart_crosses_the_wire_once_for_each_subscriber() -> Non
     assert seen(world, "n3") == []
 
 
-def test_a_subscriber_that_is_gone_is_handed_nothing() -> None:
+def test_removed_subscriber_receives_nothing() -> None:
     world = cluster(2)
     subscribed(world, 0, 3)
     world.call("n2", SubscribeCommand("news", 1))
@@ -65,7 +65,7 @@ def test_a_subscriber_that_is_gone_is_handed_nothing() -> None:
     assert handed(world) == [0, 1]
 
 
-def test_too_many_subscribers_are_refused() -> None:
+def test_too_many_subscribers_are_rejected() -> None:
     world = cluster(1, spread=SpreadConfig(subscribers_max=10, topics_max=1))
     assert world.call("n1", SubscribeCommand("a", 10)) is None
     for request, status in (
@@ -82,7 +82,7 @@ def test_too_many_subscribers_are_refused() -> None:
     assert world.call("n1", SubscribeCommand("b", 1)) is None
 
 
-# --- those who really listen -----------------------------------------------------------------------
+# --- listeners -------------------------------------------------------------------------------------
 
 
 def listening(world: World, *counts: int) -> None:
@@ -96,7 +96,7 @@ def given(world: World, name: str) -> list[DeliverToListeners]:
     return [handed for node, handed in world.handed if node == name]
 
 
-def test_a_node_gives_its_driver_each_message_once_however_many_listen() -> None:
+def test_driver_receives_each_message_once_for_any_number_of_listeners() -> None:
     world = cluster(3)
     listening(world, 5, 0, 7)
     publish(world, "n2", "hello", "again")
@@ -111,18 +111,18 @@ def test_a_node_gives_its_driver_each_message_once_however_many_listen() -> None
     assert handed(world) == [10, 0, 14]
 
 
-def test_a_message_knows_how_many_links_it_has_crossed() -> None:
+def test_message_carries_its_hop_count() -> None:
     world = cluster(7, spread=SpreadConfig(branches=1))
     listening(world, *[1] * 7)
     publish(world, "n3", "hello")
     world.run(1)
     hops = {name: given(world, name)[0].item.hops for name in sorted(world.hosts)}
-    # A tree of one branch is a chain: each link is one more step away from the publisher.
+    # A tree with one branch is a chain, so the hop count grows by one per link.
     assert hops[NodeId("n3")] == 0
     assert sorted(hops.values()) in [sorted([*range(k + 1), *range(1, 7 - k)]) for k in range(7)]
 
 
-def test_those_who_listen_and_those_who_are_counted_add_up() -> None:
+def test_listeners_and_counted_subscribers_add_up() -> None:
     world = cluster(2)
     listening(world, 0, 3)
     subscribed(world, 0, 4)
@@ -147,10 +147,10 @@ def test_listeners_and_counted_subscribers_share_one_bound() -> None:
     assert isinstance(world.call("n1", ListenCommand("news", -1)), Refusal)
 
 
-# --- the naive way, to whoever subscribes anywhere --------------------------------------------------
+# --- scatter: one message per subscriber ------------------------------------------------------------
 
 
-def test_scattering_finds_the_subscribers_of_all_members_and_sends_each_its_own() -> None:
+def test_scatter_sends_one_message_to_each_subscriber_in_the_cluster() -> None:
     world = cluster(3)
     listening(world, 2, 0, 3)
     subscribed(world, 1, 0, 4)
@@ -160,7 +160,7 @@ def test_scattering_finds_the_subscribers_of_all_members_and_sends_each_its_own(
     assert delivers(world) == 10
     assert carried(world) == 0
     assert handed(world) == [3, 0, 7]
-    # The three who listen at n3 have the numbers 1 to 3; the others are only counted.
+    # The three listeners on n3 are numbered 1 to 3. The other subscribers are only counted.
     assert sorted(h.listener for h in given(world, "n3")) == [1, 2, 3]
     assert {(h.item.number, h.item.hops, h.item.origin) for h in given(world, "n3")} == {
         (0, 1, "n2")
@@ -168,7 +168,7 @@ def test_scattering_finds_the_subscribers_of_all_members_and_sends_each_its_own(
     assert seen(world, "n3") == []
 
 
-def test_a_member_that_does_not_say_how_many_it_has_is_named_and_sent_nothing() -> None:
+def test_scatter_skips_and_reports_an_unresponsive_member() -> None:
     world = cluster(3, spread=SpreadConfig(census_timeout_us=300 * MS))
     listening(world, 2, 2, 2)
     world.pause("n3")
@@ -179,7 +179,7 @@ def test_a_member_that_does_not_say_how_many_it_has_is_named_and_sent_nothing() 
     assert handed(world)[:2] == [2, 2]
 
 
-def test_answers_that_come_late_or_were_never_asked_for_change_nothing() -> None:
+def test_late_or_unsolicited_census_responses_are_ignored() -> None:
     world = cluster(2)
     listening(world, 1, 1)
     assert isinstance(world.call("n1", ScatterCommand("news", b"one")), ScatterResult)
@@ -193,7 +193,7 @@ def test_answers_that_come_late_or_were_never_asked_for_change_nothing() -> None
     assert delivers(world) == before == 1
 
 
-def test_only_so_many_messages_wait_for_a_census() -> None:
+def test_number_of_pending_censuses_is_bounded() -> None:
     world = cluster(2, spread=SpreadConfig(censuses_max=2))
     world.pause("n2")
     asked = [world.ask("n1", ScatterCommand("news", b"x")) for _ in range(3)]
@@ -207,7 +207,7 @@ def test_only_so_many_messages_wait_for_a_census() -> None:
     assert asks == 3
 
 
-def test_a_scattered_message_keeps_the_bounds_of_a_published_one() -> None:
+def test_scatter_has_the_same_limits_as_publish() -> None:
     world = cluster(1, spread=SpreadConfig(payload_bytes_max=3, subscribers_max=5))
     for command, status in (
         (ScatterCommand("t", b"long"), 413),

@@ -1,4 +1,4 @@
-"""A cluster that has met, and what its broadcasts came to."""
+"""Helpers that form a simulated cluster and inspect its broadcasts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The judges of rooms find what is planted: each bug is patched in for the length of one test."""
+"""Tests that the room invariants detect injected bugs."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ SEEDS = range(1, 9)
 
 
 def first_broken(faults: FaultsName, known: int = 1) -> str:
-    """The judge that finds something, in the first of some seeds in which one does. `known`: a seed
-    in which one did."""
+    """Return the first invariant that a seed violates. `known` is a seed that has violated one."""
     for seed in (known, *SEEDS):
         broken = run_trial(draw_options(seed, faults, 14 * SECOND, rooms=ROOMS)).broken
         if broken is not None:
@@ -28,7 +27,7 @@ def first_broken(faults: FaultsName, known: int = 1) -> str:
     return "none"
 
 
-def test_a_merge_that_keeps_one_side_loses_scores(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_merge_that_keeps_only_one_side_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     def coin(_self: QuizBehaviour, a: Quiz, b: Quiz) -> Quiz:
         return max(a, b, key=encode_quiz)
 
@@ -37,7 +36,7 @@ def test_a_merge_that_keeps_one_side_loses_scores(monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.slow
-def test_answers_that_rest_on_no_checkpoint_are_found_missing(
+def test_replies_without_a_checkpoint_are_detected(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def carefree(self: RoomProcess) -> bool:
@@ -47,7 +46,7 @@ def test_answers_that_rest_on_no_checkpoint_are_found_missing(
     assert first_broken("kills") == "scores"
 
 
-def test_a_token_given_twice_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reused_token_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     def same(self: RoomClaims, name: str, over: Token) -> Token:
         out = getattr(self, "_out")  # noqa: B009
         return Token(7, out.name, out.epoch)
@@ -57,7 +56,7 @@ def test_a_token_given_twice_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.slow
-def test_names_that_nobody_starts_again_are_missed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_room_that_is_never_restarted_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     def blind(_self: RoomService) -> None:
         return None
 
@@ -65,7 +64,7 @@ def test_names_that_nobody_starts_again_are_missed(monkeypatch: pytest.MonkeyPat
     assert first_broken("kills", known=6) in ("names", "liveness")
 
 
-def test_a_fence_that_nobody_minds_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ignored_fencing_token_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     def forgetful(_self: RoomRouter, _room: str, _token: Token) -> None:
         return None
 
@@ -73,6 +72,6 @@ def test_a_fence_that_nobody_minds_is_noticed(monkeypatch: pytest.MonkeyPatch) -
     assert first_broken("vanish") == "fences"
 
 
-def test_questions_that_nothing_will_close_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_question_without_a_timer_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RoomRunner, "set_timers", lambda _self, _process: None)
     assert first_broken("kills") in ("names", "liveness")
