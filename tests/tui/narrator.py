@@ -1,7 +1,7 @@
-"""A cluster of paper: just enough of one for the facts it tells to be consistent.
+"""A scripted cluster that generates consistent facts in virtual time.
 
-Beliefs, depths and sequence numbers are kept, nothing is decided here: a story (`tests.tui.story`)
-says what happens and when, in virtual time.
+It tracks beliefs, hint counts and sequence numbers. A story (`tests.tui.story`) decides what
+happens and when.
 """
 
 from __future__ import annotations

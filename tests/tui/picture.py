@@ -1,6 +1,6 @@
-"""Golden frames: a screen's text kept as a file, so that a change of a picture is read in review.
+"""Compares frames with golden files, so that a change to a screen is visible in review.
 
-Rewrite them with `UPDATE_GOLDEN=1 pytest tests/tui`, then look at the diff.
+Regenerate the files with `UPDATE_GOLDEN=1 pytest tests/tui`, and then review the diff.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The fold: every fact has a place, and order, repetition and batches do not matter."""
+"""Tests that the fold handles every kind of fact, regardless of order, duplicates and batching."""
 
 from __future__ import annotations
 
@@ -73,14 +73,14 @@ def test_any_fact_can_be_the_first_one(payload: Payload) -> None:
     fold(view, [fact(seq, p) for seq, p in enumerate(EVERY, 2)])
 
 
-def test_the_view_given_is_not_changed() -> None:
+def test_fold_does_not_mutate_its_input_view() -> None:
     before = view_at(DEAD)
     kept = (dict(before.nodes), dict(before.messages), before.events, dict(before.heads))
     fold(before, [f for f in story() if DEAD < f.at <= BACK])
     assert (before.nodes, before.messages, before.events, before.heads) == kept
 
 
-def test_a_row_is_what_its_node_reported() -> None:
+def test_node_row_reflects_the_reports_of_its_node() -> None:
     node = view_at(QUIET).nodes[N1]
     assert node.profile == "demo"
     assert node.process == "running"
@@ -92,7 +92,7 @@ def test_a_row_is_what_its_node_reported() -> None:
     assert QUIET - node.reported_at < SECOND
 
 
-def test_nodes_stand_in_natural_order() -> None:
+def test_nodes_are_sorted_in_natural_order() -> None:
     claims = [replace(CLAIM, name=NodeId(f"n{i}")) for i in (10, 9, 2)]
     view = told(*(MemberChanged(c, None, "gossip", N1) for c in claims))
     assert list(view.nodes) == ["n1", "n2", "n9", "n10"]
@@ -103,14 +103,14 @@ def test_nodes_stand_in_natural_order() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("batch", [1, 7, 5_000])
-def test_batches_do_not_matter(batch: int) -> None:
+def test_view_does_not_depend_on_batch_size(batch: int) -> None:
     assert view_at(RECOVERED, story, batch) == view_at(RECOVERED, story, 40)
 
 
 @pytest.mark.slow
 @settings(max_examples=8, phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32), again=st.floats(0.0, 0.3))
-def test_facts_that_come_again_change_nothing(seed: int, again: float) -> None:
+def test_duplicate_facts_are_ignored(seed: int, again: float) -> None:
     """After a resume a node may repeat its latest facts, in their order."""
     random = Random(seed)
     start = view_at(KILLED - SECOND)
@@ -127,7 +127,7 @@ def test_facts_that_come_again_change_nothing(seed: int, again: float) -> None:
 
 @settings(max_examples=12, phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32), jitter_ms=st.integers(1, 80))
-def test_facts_of_different_nodes_may_come_slightly_mixed(seed: int, jitter_ms: int) -> None:
+def test_view_tolerates_reordering_between_nodes(seed: int, jitter_ms: int) -> None:
     """Each node's facts keep their order; between nodes, any delay up to `jitter_ms`."""
     start = view_at(KILLED - SECOND)
     facts = [f for f in story() if start.at < f.at <= RECOVERED]
@@ -156,20 +156,20 @@ def shuffled(facts: list[Fact], random: Random, jitter_us: int) -> list[Fact]:
     return [f for _, _, f in sorted(arrival, key=lambda a: a[:2])]
 
 
-def test_a_snapshot_carries_the_number_of_the_fact_before_it_and_counts_all_the_same() -> None:
+def test_snapshot_is_applied_although_it_repeats_a_sequence_number() -> None:
     view = told(NodeStarted("demo", 1, 0), EVERY[2])
     again = replace(fact(2, EVERY[2]), payload=replace(EVERY[2], keys=99))
     assert fold(view, [again]).nodes[N1].keys == 99
     assert fold(view, [again]).facts == view.facts
 
 
-def test_what_an_earlier_life_said_is_ignored() -> None:
+def test_fact_from_an_earlier_epoch_is_ignored() -> None:
     view = fold(ClusterView(), [fact(1, NodeStarted("demo", 5, 0), epoch=9)])
     late = fact(800, MemberChanged(CLAIM, None, "gossip", N2), epoch=8)
     assert fold(view, [late]).nodes[N1].beliefs == {}
 
 
-def test_a_new_life_believes_nothing_yet_and_keeps_its_history() -> None:
+def test_restart_clears_beliefs_and_keeps_samples() -> None:
     view = view_at(DEAD)
     born = fold(view, [fact(1, NodeStarted("demo", 9, 0), N1, epoch=DEAD, at=DEAD)])
     assert born.nodes[N1].beliefs == {}
@@ -180,7 +180,7 @@ def test_a_new_life_believes_nothing_yet_and_keeps_its_history() -> None:
 # --- messages --------------------------------------------------------------------------------------
 
 
-def test_the_two_ends_of_a_message_are_joined_in_either_order() -> None:
+def test_send_and_receive_facts_are_joined_in_either_order() -> None:
     near = fact(5, MessageSent(3, N2, "ping", 0, "k"))
     far = Fact(N2, 4, 1, START + 900, 0, MessageReceived(N1, 7, 3, "ping"))
     for facts in ([near, far], [far, near]):
@@ -192,17 +192,17 @@ def test_the_two_ends_of_a_message_are_joined_in_either_order() -> None:
         assert view.arrivals == {}
 
 
-def test_a_message_that_nobody_received_stays_open() -> None:
+def test_unreceived_message_stays_open() -> None:
     view = told(MessageSent(3, N2, "ping", 0))
     assert next(iter(view.messages.values())).received_at == 0
 
 
-def test_a_received_message_is_a_sign_of_life() -> None:
+def test_received_message_updates_last_heard_time() -> None:
     view = told(MessageReceived(N2, 4, 3, "ping"))
     assert view.nodes[N1].heard == {N2: START + 1}
 
 
-def test_everything_kept_is_bounded() -> None:
+def test_view_collections_are_bounded() -> None:
     many = [fact(i, MessageSent(i, N2, "ping", 0)) for i in range(1, 2 * MESSAGES_MAX)]
     assert len(fold(ClusterView(), many).messages) == MESSAGES_MAX
     lonely = [fact(i, MessageReceived(N2, 4, i, "ping")) for i in range(1, 2 * MESSAGES_MAX)]
@@ -226,7 +226,7 @@ def test_a_suspicion_has_its_deadline_whichever_fact_comes_first() -> None:
         assert belief.deadline == START + SECOND
 
 
-def test_a_belief_keeps_the_time_it_began_when_only_the_incarnation_rises() -> None:
+def test_higher_incarnation_keeps_the_start_time_of_a_belief() -> None:
     first = told(MemberChanged(CLAIM, None, "probe", N1))
     again = MemberChanged(replace(CLAIM, incarnation=2), MemberState.SUSPECT, "gossip", N2)
     belief = fold(first, [fact(9, again)]).nodes[N1].beliefs[N2]
@@ -236,7 +236,7 @@ def test_a_belief_keeps_the_time_it_began_when_only_the_incarnation_rises() -> N
 # --- what others see -------------------------------------------------------------------------------
 
 
-def test_the_lab_sees_the_process_and_not_the_beliefs() -> None:
+def test_observed_process_exit_does_not_change_beliefs() -> None:
     view = view_at(KILLED + 20_000)
     assert view.nodes[N4].process == "gone"
     assert not view.nodes[N4].connected
@@ -250,7 +250,7 @@ def test_neither_the_lab_nor_the_observer_is_a_node() -> None:
     assert OBSERVER not in view_at(END).nodes
 
 
-def test_a_node_that_doubts_itself_says_so_once_and_says_when_it_is_over() -> None:
+def test_local_health_degradation_and_recovery_are_each_logged_once() -> None:
     view = told(
         HealthChanged(0, 1, "late"), HealthChanged(1, 3, "unheard"), HealthChanged(3, 2, "answered")
     )
@@ -261,33 +261,33 @@ def test_a_node_that_doubts_itself_says_so_once_and_says_when_it_is_over() -> No
     assert [e.tone for e in view.events] == ["warn", "good"]
 
 
-def test_a_member_that_keeps_coming_back_is_a_line() -> None:
+def test_flapping_member_is_logged() -> None:
     (line,) = told(MemberFlapped(N2, 3, 30 * SECOND)).events
     assert {"n2", "3", "30.0"} <= set(line.text.split())
 
 
-def test_a_closed_window_opens_with_the_next_word() -> None:
+def test_next_fact_marks_a_disconnected_node_as_connected() -> None:
     view = told(NodeStarted("demo", 1, 0))
     closed = fold(view, [Fact(OBSERVER, 1, 1, START + 50, 0, WindowClosed(N1))])
     assert not closed.nodes[N1].connected
     assert fold(closed, [fact(2, StallNoticed(1))]).nodes[N1].connected
 
 
-def test_lost_facts_are_counted_and_said() -> None:
+def test_lost_facts_are_counted_and_logged() -> None:
     view = told(FactsLost(12))
     assert view.lost == 12
     assert "12" in view.events[-1].text
     assert told(FactsLost(0)).events == ()
 
 
-def test_an_audit_that_found_everything_is_a_line() -> None:
+def test_successful_audit_is_logged() -> None:
     view = view_at(END)
     assert view.load is not None
     audited = f" {view.load.audited:,} "
     assert [e.tone for e in view.events if e.node == LAB and audited in e.text] == ["good"]
 
 
-def test_junk_is_said_once_and_not_a_hundred_times() -> None:
+def test_repeated_malformed_messages_are_logged_once() -> None:
     junk = [fact(i, MessageDropped("malformed", "h:9", "?")) for i in range(1, 100)]
     assert len(fold(ClusterView(), junk).events) == 1
 
@@ -295,7 +295,7 @@ def test_junk_is_said_once_and_not_a_hundred_times() -> None:
 # --- the long view ---------------------------------------------------------------------------------
 
 
-def test_moments_count_the_owners_that_serve() -> None:
+def test_history_counts_partitions_by_serving_replicas() -> None:
     served = {m.at: m.served for m in view_at(END).history}
     assert served[QUIET] == (0, 0, 0, 64)
     lost = served[DEAD // 250_000 * 250_000]
@@ -303,19 +303,19 @@ def test_moments_count_the_owners_that_serve() -> None:
     assert lost[:2] == (0, 0)
 
 
-def test_a_disagreement_ends_when_the_last_has_heard() -> None:
+def test_disagreement_ends_when_the_last_node_learns_of_the_change() -> None:
     news = {d.text: d.ended - d.began for d in view_at(END).disagreements}
     assert news[belief_text(N4, MemberState.SUSPECT)] == 151_000
     assert news[belief_text(N4, MemberState.DEAD)] == 122_000
 
 
 @pytest.mark.wording
-def test_marks_name_the_moments_of_a_failure() -> None:
+def test_marks_label_the_stages_of_a_failure() -> None:
     labels = [mark.label for mark in view_at(END).marks]
     assert labels == ["n4 killed", "n4 suspected", "n4 dead", "n4 started again", "n4 back"]
 
 
-def test_places_are_filled_one_by_one() -> None:
+def test_partitions_are_transferred_gradually() -> None:
     off = KILLED + 9 * SECOND + 700_000
     node = view_at(off, removed_story).nodes[N1]
     assert 0 < node.filling < 9
@@ -323,7 +323,7 @@ def test_places_are_filled_one_by_one() -> None:
     assert "n4" not in node.ring.members
 
 
-def test_a_teller_numbers_its_facts_without_gaps() -> None:
+def test_generated_facts_have_consecutive_sequence_numbers() -> None:
     seen: dict[tuple[NodeId, int], int] = {}
     for f in story():
         assert f.seq == seen.get((f.node, f.epoch), 0) + 1

@@ -1,4 +1,4 @@
-"""Rooms in the fold: places, flights, recoveries, bursts; in any batches, and never without bound."""
+"""Tests of how the fold tracks the locations, handoffs and recoveries of rooms."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def recount(view: ClusterView) -> None:
 # --- one room ------------------------------------------------------------------------------------
 
 
-def test_a_room_serves_where_its_node_says_so_and_starts_there_before() -> None:
+def test_room_is_starting_after_its_claim_and_serving_after_its_start() -> None:
     claim = (N1, NameClaimed("room-7", Token(1, N1, 7), NO_TOKEN))
     assert where(told(claim)) == {N1: "starting"}
     view = told(claim, started(N1, 1))
@@ -100,7 +100,7 @@ def test_a_room_serves_where_its_node_says_so_and_starts_there_before() -> None:
     assert "room-7" in view.events[-1].text
 
 
-def test_a_handoff_is_a_flight_that_lands_and_says_what_it_cost() -> None:
+def test_handoff_moves_the_room_and_records_its_downtime() -> None:
     begin = (N1, RoomMoveBegan("room-7", Token(1, N1, 7), N2, 120))
     end = (N1, RoomMoved("room-7", Token(1, N1, 7), N2, 120, 4_000, 2))
     view = told(started(N1, 1), begin)
@@ -116,7 +116,7 @@ def test_a_handoff_is_a_flight_that_lands_and_says_what_it_cost() -> None:
     assert {"room-7", "n2:", "4.0", "2"} <= set(view.events[-1].text.split())
 
 
-def test_both_ends_of_a_handoff_may_be_told_in_either_order() -> None:
+def test_handoff_facts_are_accepted_in_any_order() -> None:
     begin = (N1, RoomMoveBegan("room-7", Token(1, N1, 7), N2, 120))
     end = (N1, RoomMoved("room-7", Token(1, N1, 7), N2, 120, 4_000, 2))
     start = started(N2, 2, "moved")
@@ -127,7 +127,7 @@ def test_both_ends_of_a_handoff_may_be_told_in_either_order() -> None:
         recount(view)
 
 
-def test_the_end_of_a_twin_is_one_line_and_no_gap_in_service() -> None:
+def test_stopping_a_duplicate_is_one_event_and_no_downtime() -> None:
     view = told(
         started(N1, 1),
         started(N2, 2, "died"),
@@ -141,7 +141,7 @@ def test_the_end_of_a_twin_is_one_line_and_no_gap_in_service() -> None:
     assert {kind for node, kind in view.rooms.bursts if node == N1} == {"opened", "lost"}
 
 
-def test_a_handoff_that_comes_to_nothing_leaves_it_where_it_was() -> None:
+def test_failed_handoff_leaves_the_room_on_its_node() -> None:
     view = told(
         started(N1, 1),
         (N1, RoomMoveBegan("room-7", Token(1, N1, 7), N2, 120)),
@@ -165,7 +165,7 @@ def test_a_closed_room_is_forgotten() -> None:
     recount(view)
 
 
-def test_the_word_of_an_older_process_ends_no_newer_one() -> None:
+def test_exit_of_an_older_process_does_not_stop_a_newer_process() -> None:
     view = told(started(N1, 3), (N1, RoomExited("room-7", Token(2, N1, 7), "lost")))
     assert where(view) == {N1: "serving"}
 
@@ -178,7 +178,7 @@ def test_two_nodes_that_serve_one_name_are_both_shown() -> None:
     assert old.outrun
 
 
-def test_a_fenced_process_serves_nobody_until_it_has_won() -> None:
+def test_fenced_process_does_not_serve_until_it_wins() -> None:
     fence = (N1, NameFenced("room-7", Token(1, N1, 7), Token(2, N2, 7)))
     win = (N1, NameWon("room-7", Token(3, N1, 7), Token(2, N2, 7)))
     fenced = told(started(N1, 1), fence)
@@ -187,21 +187,21 @@ def test_a_fenced_process_serves_nobody_until_it_has_won() -> None:
     assert where(told(started(N1, 1), fence, win)) == {N1: "serving"}
 
 
-def test_a_room_that_was_given_up_and_opened_again_elsewhere_runs_there_alone() -> None:
+def test_failed_room_that_is_reopened_elsewhere_has_one_location() -> None:
     failed = (N1, RoomExited("room-7", Token(1, N1, 7), "failed"))
     view = told(started(N1, 1), failed, started(N2, 2))
     assert where(view) == {N2: "serving"}
     assert view.rooms.odd == {}
 
 
-def test_a_checkpoint_changes_its_size_and_nothing_else() -> None:
+def test_checkpoint_updates_only_the_size() -> None:
     view = told(started(N1, 1), (N1, RoomCheckpointed("room-7", Token(1, N1, 7), 999, 3)))
     room = view.rooms.by_name["room-7"]
     assert room.places[0].bytes == 999
     assert len(room.trail) == 1
 
 
-def test_what_ended_before_we_looked_makes_no_room() -> None:
+def test_move_of_an_unknown_room_creates_no_room() -> None:
     view = told((N1, RoomMoved("room-7", Token(1, N1, 7), N2, 120, 4_000, 2)))
     assert view.rooms.by_name == {}
 
@@ -228,7 +228,7 @@ def test_the_rooms_of_a_dead_node_are_counted_from_the_kill_until_they_serve() -
     assert view.rooms.odd == {}
 
 
-def test_two_hundred_rooms_that_come_back_are_one_line() -> None:
+def test_recovery_of_two_hundred_rooms_is_one_event() -> None:
     view = view_at(HOME_AGAIN, thousand)
     (recovery,) = view.rooms.recoveries
     assert [line.text for line in view.events].count(recovery_phrase(recovery).text) == 1
@@ -236,13 +236,13 @@ def test_two_hundred_rooms_that_come_back_are_one_line() -> None:
     assert len(view.events) < recovery.rooms / 2, "rooms have no line of their own"
 
 
-def test_a_place_that_a_dead_process_left_stays_until_the_room_serves_elsewhere() -> None:
+def test_room_stays_on_a_dead_node_until_it_serves_elsewhere() -> None:
     gone = view_at(KILLED + 900 * MS, fallen)
     assert gone.rooms.held[N4] > 0
     assert view_at(EMPTYING, fallen).rooms.held[N4] < gone.rooms.held[N4]
 
 
-def test_a_node_that_returns_with_its_rooms_has_them_counted_too() -> None:
+def test_rooms_restarted_on_a_returning_node_count_as_recovered() -> None:
     view = told(started(N1, 1))
     lab = Fact(LAB, 1, 1, START + SECOND, 0, ProcessObserved(N1, "gone", 0, Address("")))
     born = Fact(N1, 8, 1, START + 2 * SECOND, 0, NodeStarted("demo", 1, 0))
@@ -255,14 +255,14 @@ def test_a_node_that_returns_with_its_rooms_has_them_counted_too() -> None:
     assert view.rooms.recoveries[0].basis == "gone"
 
 
-def test_a_node_that_was_only_cut_off_ends_its_recovery_when_it_is_heard_again() -> None:
+def test_recovery_of_a_partitioned_node_ends_after_the_heal() -> None:
     split = view_at(TWINS, twins)
     assert {r.basis for r in split.rooms.recoveries} == {"believed dead"}
     assert all(not r.ended for r in split.rooms.recoveries if r.rooms > len(r.times))
     assert all(r.ended for r in view_at(HEALED, twins).rooms.recoveries)
 
 
-def test_after_a_heal_each_room_runs_once_and_both_ends_are_told() -> None:
+def test_each_room_runs_once_after_a_heal_and_both_outcomes_are_logged() -> None:
     split, healed = view_at(TWINS, twins), view_at(HEALED, twins)
     double = [r for r in split.rooms.by_name.values() if len(r.places) > 1]
     assert len(double) >= 4
@@ -270,7 +270,7 @@ def test_after_a_heal_each_room_runs_once_and_both_ends_are_told() -> None:
     assert {"won", "lost"} <= {kind for _, kind in healed.rooms.bursts}
 
 
-def test_a_snapshot_is_all_that_its_node_runs() -> None:
+def test_snapshot_lists_all_rooms_of_its_node() -> None:
     teller = settled(40)
     teller.snapshot_with_rooms(N1, KILLED)
     before = fold(ClusterView(), [f for f in teller.sorted() if f.at < KILLED])
@@ -282,7 +282,7 @@ def test_a_snapshot_is_all_that_its_node_runs() -> None:
     )
 
 
-def test_a_snapshot_forgets_what_its_node_runs_no_more() -> None:
+def test_snapshot_removes_rooms_that_its_node_no_longer_runs() -> None:
     teller = settled(12)
     gone = teller.held_by(N1)[0]
     before = fold(ClusterView(), teller.sorted())
@@ -298,7 +298,7 @@ def test_a_snapshot_forgets_what_its_node_runs_no_more() -> None:
 # --- a supervisor gives up -----------------------------------------------------------------------
 
 
-def test_crashes_in_a_row_are_one_line_and_giving_up_another() -> None:
+def test_repeated_crashes_and_their_escalation_are_one_event_each() -> None:
     view = view_at(KILLED + 5 * SECOND, drained)
     lines = [line.text for line in view.events if line.node == N1]
     crashes = view.rooms.bursts[N1, "crashed"]
@@ -315,7 +315,7 @@ def test_crashes_in_a_row_are_one_line_and_giving_up_another() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("tell", [fallen, drained, twins])
 @pytest.mark.parametrize("batch", [1, 7, 5_000])
-def test_batches_do_not_matter(tell: Tell, batch: int) -> None:
+def test_rooms_do_not_depend_on_batch_size(tell: Tell, batch: int) -> None:
     one, other = view_at(HEALED, tell, batch), view_at(HEALED, tell, 40)
     assert one.rooms == other.rooms
     assert one.events == other.events
@@ -325,7 +325,7 @@ def test_batches_do_not_matter(tell: Tell, batch: int) -> None:
 @settings(max_examples=20, phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32), jitter_ms=st.integers(1, 15))
 @pytest.mark.parametrize("tell", [fallen, drained, twins])
-def test_nodes_may_be_heard_slightly_mixed(tell: Tell, seed: int, jitter_ms: int) -> None:
+def test_rooms_tolerate_reordering_between_nodes(tell: Tell, seed: int, jitter_ms: int) -> None:
     facts = [f for f in tell() if f.at <= HEALED]
     mixed = shuffled(facts, Random(seed), jitter_ms * 1_000)
     view, other = fold(ClusterView(), facts), fold(ClusterView(), mixed)
@@ -340,7 +340,7 @@ def test_nodes_may_be_heard_slightly_mixed(tell: Tell, seed: int, jitter_ms: int
 
 @settings(phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32))
-def test_whatever_is_said_of_rooms_the_figures_are_those_of_the_rooms(seed: int) -> None:
+def test_room_totals_match_a_recount_for_arbitrary_facts(seed: int) -> None:
     """Facts in no sensible order at all, from nodes that are there and gone."""
     random = Random(seed)
     nodes = [NodeId(f"n{i}") for i in range(1, 5)]
@@ -368,7 +368,7 @@ def test_whatever_is_said_of_rooms_the_figures_are_those_of_the_rooms(seed: int)
         recount(view)
 
 
-def test_everything_kept_of_rooms_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_room_collections_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     teller = Landlord(2)
     teller.start(N1, START)
     teller.start(N2, START)

@@ -1,4 +1,4 @@
-"""Broadcasts in the view: their ways, whatever the order in which nodes told of them."""
+"""Tests of how the fold reconstructs broadcast paths from facts in any order."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def broadcast() -> Telling:
     return telling
 
 
-def test_the_way_of_a_broadcast_is_its_links_in_order_of_hops() -> None:
+def test_broadcast_path_lists_links_in_hop_order() -> None:
     (found,) = broadcast().view().broadcasts["show"]
     assert (found.origin, found.number, found.at, found.bytes) == (N1, 1, START, 500)
     assert [(leg.came_from, leg.node, leg.hops, leg.mended) for leg in found.legs] == [
@@ -70,7 +70,7 @@ def test_the_way_of_a_broadcast_is_its_links_in_order_of_hops() -> None:
     assert (found.network_messages, found.deliveries) == (3, 240)
 
 
-def test_one_sent_apart_shows_how_many_messages_went_to_each_node() -> None:
+def test_per_subscriber_broadcast_counts_its_network_messages() -> None:
     telling = Telling()
     telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
     telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60}), at=5)
@@ -86,7 +86,7 @@ def test_one_sent_apart_shows_how_many_messages_went_to_each_node() -> None:
 
 
 @given(st.randoms(use_true_random=False))
-def test_the_order_in_which_nodes_are_heard_does_not_matter(rng: Random) -> None:
+def test_broadcast_path_does_not_depend_on_fact_order(rng: Random) -> None:
     telling = broadcast()
     late = next(
         f for f in telling.facts if isinstance(f.payload, TopicDelivered) and f.payload.mended
@@ -101,14 +101,14 @@ def test_the_order_in_which_nodes_are_heard_does_not_matter(rng: Random) -> None
     assert view.broadcasts == telling.view().broadcasts
 
 
-def test_a_newcomer_that_is_told_of_old_messages_pushes_nothing_out() -> None:
+def test_old_messages_delivered_to_a_new_node_evict_no_broadcast() -> None:
     telling = broadcast()
     for number in range(100, 140):
         telling.arrive(N4, number, mended=True)
     assert [b.number for b in telling.view().broadcasts["show"]] == [1]
 
 
-def test_only_the_last_of_each_topic_and_the_topics_that_spoke_last_are_kept() -> None:
+def test_only_recent_broadcasts_of_recent_topics_are_kept() -> None:
     telling = Telling()
     telling.publish(1, "first")
     for number in range(2, 200):
@@ -121,7 +121,7 @@ def test_only_the_last_of_each_topic_and_the_topics_that_spoke_last_are_kept() -
     assert [b.number for b in known["show"]] == list(range(230 - BROADCASTS_MAX, 230))
 
 
-def test_ordinary_broadcasts_have_no_line_and_mended_ones_only_one_at_a_time() -> None:
+def test_only_repaired_deliveries_are_logged_with_a_rate_limit() -> None:
     telling = broadcast()
     telling.publish(2, at=5)
     telling.arrive(N4, 2, N2, 2, at=900_001, mended=True)
@@ -130,7 +130,7 @@ def test_ordinary_broadcasts_have_no_line_and_mended_ones_only_one_at_a_time() -
     ]
 
 
-def test_a_nodes_row_has_what_its_last_pulse_said_of_topics() -> None:
+def test_node_row_has_the_topic_counts_of_its_last_pulse() -> None:
     tally = TopicCounts(2, 61, 5, 3)
     pulse = PulseReported(
         250_000, 0, OperationRates(), {}, {}, {}, 0, 0, 0, 0, 0, (), {}, "", "", 0, 0, topics=tally

@@ -1,4 +1,4 @@
-"""The words `record` and `replay`: what is wrong with a call is one sentence."""
+"""Tests of the arguments and errors of the `record` and `replay` commands."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def test_wrong_calls_have_this_wording(tmp_path: Path, capsys: pytest.CaptureFix
     assert "requires a terminal. Use --serve PORT" in said(capsys, "replay", str(path))[1]
 
 
-def test_options_may_stand_between_the_address_and_the_file(
+def test_options_are_accepted_between_the_address_and_the_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     there = tmp_path / "there.rec"
@@ -66,7 +66,7 @@ def test_options_may_stand_between_the_address_and_the_file(
     assert (code, str(there) in text) == (2, True), text
 
 
-def test_a_cut_off_file_is_mended_by_the_command(
+def test_repair_option_fixes_a_truncated_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = recorded(tmp_path / "a.rec", list(story()[:3_000]), ended=False)
@@ -78,7 +78,7 @@ def test_a_cut_off_file_is_mended_by_the_command(
     assert path.stat().st_ino == repaired.st_ino, "an intact file is not rewritten"
 
 
-def test_a_recording_is_not_shown_where_nobody_could_see_it(
+def test_replay_without_a_terminal_is_rejected(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = recorded(tmp_path / "a.rec", list(story()[:3_000]))
@@ -87,7 +87,7 @@ def test_a_recording_is_not_shown_where_nobody_could_see_it(
     assert "--serve PORT" in text
 
 
-def test_a_full_disk_leaves_the_file_and_says_where_room_is_needed(
+def test_repair_on_a_full_disk_keeps_the_file_and_reports_its_path(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = recorded(tmp_path / "a.rec", list(story()[:3_000]), ended=False)

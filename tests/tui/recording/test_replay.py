@@ -1,4 +1,4 @@
-"""The dashboard through time: the same screens over what was, live or from a file."""
+"""Tests of dashboard playback, from the live buffer and from a file."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ async def test_a_recording_plays_from_its_beginning_and_every_mark_can_be_jumped
             assert "kill" not in shown(app).splitlines()[-1]
 
 
-async def test_while_the_cluster_goes_on_its_past_is_looked_at_on_every_screen() -> None:
+async def test_every_screen_can_show_the_past_of_a_live_cluster() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:
         await heard(pilot, app)
@@ -152,7 +152,7 @@ async def test_stepping_shows_the_fact_and_marks_its_line() -> None:
         assert app.playback.player.spot == seq
 
 
-async def test_slow_motion_begins_from_the_live_picture_and_ends_in_it() -> None:
+async def test_slow_motion_starts_from_live_and_returns_to_live() -> None:
     app = live()
     async with app.run_test(size=(80, 24)) as pilot:
         await heard(pilot, app)
@@ -163,7 +163,7 @@ async def test_slow_motion_begins_from_the_live_picture_and_ends_in_it() -> None
         assert app.playback.following
 
 
-async def test_the_keys_that_save_say_where(
+async def test_save_shortcuts_write_files_and_report_their_paths(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -185,7 +185,7 @@ async def test_the_keys_that_save_say_where(
 
 
 @pytest.mark.slow
-async def test_any_keys_in_any_order_are_survived_by_a_torn_recording(path: Path) -> None:
+async def test_random_keys_do_not_crash_replay_of_a_truncated_recording(path: Path) -> None:
     torn = cut(path)
     random = Random(20260107)
     keys = [
@@ -216,7 +216,7 @@ def slow_to_speak(path: Path) -> Path:
     return written(path, [silent, *facts])
 
 
-async def test_a_recording_begins_where_there_is_something_to_see_also_the_second_time(
+async def test_playback_starts_and_restarts_at_the_first_drawable_view(
     tmp_path: Path,
 ) -> None:
     with Recording(slow_to_speak(tmp_path / "slow.rec")) as timeline:
@@ -230,7 +230,7 @@ async def test_a_recording_begins_where_there_is_something_to_see_also_the_secon
         assert is_drawable(playback.moment(ClusterView(), 0)[0])
 
 
-async def test_what_is_typed_before_there_is_a_picture_is_seen_and_can_be_given_up() -> None:
+async def test_input_during_startup_is_shown_and_can_be_cancelled() -> None:
     async def begin(_take: FactSink) -> tuple[FactSource, None]:
         await asyncio.Event().wait()
         return RecordedFacts(()), None

@@ -1,4 +1,4 @@
-"""A file that is still written: it is told from one that was cut off, and is not mended under its writer."""
+"""Tests of recordings that are still being written."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def begun(path: Path) -> Recorder:
     return recorder
 
 
-def test_a_recording_that_is_still_written_says_so_and_nobody_mends_it(path: Path) -> None:
+def test_active_recording_is_readable_and_cannot_be_repaired(path: Path) -> None:
     with begun(path):
         before = path.read_bytes()
         with Recording(path) as timeline:
@@ -48,7 +48,7 @@ def test_a_recording_that_is_still_written_says_so_and_nobody_mends_it(path: Pat
     assert is_left_alone_by_repair(path)
 
 
-def test_a_record_that_is_half_written_is_no_damage(path: Path) -> None:
+def test_partial_record_in_an_active_recording_is_not_damage(path: Path) -> None:
     with begun(path):
         whole = path.read_bytes()
         path.write_bytes(whole[:-7])
@@ -61,7 +61,7 @@ def test_a_record_that_is_half_written_is_no_damage(path: Path) -> None:
         assert welcome(timeline) == timeline.trouble != "", "nobody writes the rest of this one"
 
 
-def test_one_that_was_cut_off_is_offered_its_mending(path: Path) -> None:
+def test_truncated_recording_suggests_repair(path: Path) -> None:
     recorder = begun(path)
     recorder.close()
     with Recording(path) as timeline:
@@ -69,7 +69,7 @@ def test_one_that_was_cut_off_is_offered_its_mending(path: Path) -> None:
     assert not is_left_alone_by_repair(path)
 
 
-def test_a_recording_without_a_word_yet_is_not_called_damaged(path: Path) -> None:
+def test_empty_active_recording_is_not_reported_as_damaged(path: Path) -> None:
     recorder = Recorder(path, "story", FACTS[0].at)
     with pytest.raises(NotARecordingError, match=path.name) as caught:
         Recording(path)
@@ -77,14 +77,14 @@ def test_a_recording_without_a_word_yet_is_not_called_damaged(path: Path) -> Non
     recorder.close()
 
 
-def test_many_may_read_a_recording_at_once(path: Path) -> None:
+def test_recording_allows_concurrent_readers(path: Path) -> None:
     with begun(path):
         pass
     with Recording(path) as one, Recording(path) as other:
         assert (one.being_written, other.being_written) == (False, False)
 
 
-def test_a_recorder_knows_what_became_of_its_files_name(path: Path) -> None:
+def test_recorder_detects_a_moved_replaced_or_removed_file(path: Path) -> None:
     recorder = begun(path)
     assert recorder.file_fate == ""
     path.rename(path.with_name("y.rec"))

@@ -43,7 +43,7 @@ def timeline(*marks: RecordedMark, **fields: Any) -> TimelineStatus:
 
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
-def test_golden_frames(size: tuple[int, int]) -> None:
+def test_chrome_matches_golden_file(size: tuple[int, int]) -> None:
     frames = (chrome(size, at=QUIET), chrome(size), chrome(size, "rooms", frozen=True))
     assert_golden_chrome(f"chrome-{size[0]}x{size[1]}", *frames)
 

@@ -1,4 +1,4 @@
-"""The events screen: the log, what it marks, and that it fits."""
+"""Tests of the events screen and the Events panel."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ from tui.view.model import EVENTS_MAX, ClusterView, EventLine
 @pytest.mark.parametrize(("width", "height"), [(120, 36), (80, 24)])
 @pytest.mark.parametrize(("moment", "at"), [("quiet", QUIET), ("dead", DEAD), ("back", BACK)])
 @pytest.mark.wording
-def test_golden(moment: str, at: int, width: int, height: int) -> None:
+def test_events_screen_matches_golden_file(moment: str, at: int, width: int, height: int) -> None:
     assert_golden_body(f"events-{moment}-{width}x{height}", paint(scene_at(at), width, height))
 
 
 @pytest.mark.parametrize("size", [(0, 0), (1, 1), (20, 4), (40, 9), (200, 60), (300, 3)])
-def test_no_size_is_an_error(size: tuple[int, int]) -> None:
+def test_extreme_sizes_do_not_raise(size: tuple[int, int]) -> None:
     assert_known_roles(paint(scene_at(BACK), *size))
     paint(Scene(ClusterView(), START), *size)
 
 
 @pytest.mark.wording
-def test_lines_of_and_about_the_chosen_node_are_marked() -> None:
+def test_events_involving_the_selected_node_are_marked() -> None:
     lines = paint(scene_at(DEAD, selected=NodeId("n5")), 120, 36).lines()
     marked = [line for line in lines if line.startswith("│▸")]
     assert any("that n5 also suspects n4" in line for line in marked)
@@ -78,7 +78,7 @@ def busy(lines: int) -> Scene:
 
 @pytest.mark.parametrize("width", [80, 120])
 @pytest.mark.wording
-def test_a_full_log_says_how_far_back_it_goes_so_that_nobody_takes_it_for_all(width: int) -> None:
+def test_full_log_shows_the_period_that_it_covers(width: int) -> None:
     full = busy(EVENTS_MAX)
     assert "the last 39.8 s" in text(full, width)
     assert "the last 39" not in text(busy(EVENTS_MAX - 1), width), "before, it has everything"

@@ -1,4 +1,4 @@
-"""A failure beside the last ones of its kind: per stage their median, their range, how many."""
+"""Tests of the comparison of an incident with earlier incidents of the same kind."""
 
 from __future__ import annotations
 
@@ -53,13 +53,13 @@ def row(scene: Scene, number: int, width: int = 120, height: int = 36) -> str:
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.wording
-def test_golden(width: int, height: int) -> None:
+def test_comparison_matches_golden_file(width: int, height: int) -> None:
     assert_golden_body(f"recovery-again-{width}x{height}", paint(beside(*THREE), width, height))
 
 
 @pytest.mark.parametrize("width", [40, 60, 80, 99, 100, 112, 120, 200])
 @pytest.mark.parametrize("height", [8, 12, 24, 30, 36, 60])
-def test_it_paints_at_any_size(width: int, height: int) -> None:
+def test_comparison_paints_at_any_size(width: int, height: int) -> None:
     for at in (DEAD, RECOVERED):
         assert_known_roles(paint(beside(*THREE, at=at), width, height))
 
@@ -88,7 +88,7 @@ def test_only_incidents_of_the_same_kind_are_compared() -> None:
     assert "×" not in row(beside(*THREE), 5)
 
 
-def test_what_was_cut_short_or_not_needed_is_not_counted() -> None:
+def test_interrupted_and_skipped_stages_are_not_counted() -> None:
     model = done()
     stages = tuple(
         replace(s, overtaken=True) if s.name == "dead" else
@@ -101,7 +101,7 @@ def test_what_was_cut_short_or_not_needed_is_not_counted() -> None:
     assert found["silent"].count == 1
 
 
-def test_only_the_last_ones_before_it_are_compared() -> None:
+def test_only_the_most_recent_earlier_incidents_are_compared() -> None:
     many = [earlier(1.0, ago) for ago in range(900, 900 - 40 * 12, -40)]
     runs = last_runs([*many, done()], many[-1])
     assert len(runs) == RUNS_MAX
@@ -109,7 +109,7 @@ def test_only_the_last_ones_before_it_are_compared() -> None:
 
 
 @given(st.lists(st.floats(0.1, 5.0), min_size=1, max_size=RUNS_MAX))
-def test_the_median_is_within_the_range_and_half_are_not_longer(shares: list[float]) -> None:
+def test_median_and_range_summarize_the_stage_durations(shares: list[float]) -> None:
     runs = [earlier(share, 100 + i) for i, share in enumerate(shares)]
     for name, known in before(runs).items():
         times = [run.stage(name).ended - run.stage(name).began for run in runs]

@@ -87,12 +87,12 @@ def test_click_selects_the_node_and_its_figures_lead_to_their_tabs():
 
 
 @pytest.mark.parametrize("size", [NARROW, WIDE])
-def test_of_many_nodes_the_problems_come_first(forty_nodes, size):
+def test_large_cluster_lists_problem_nodes_first(forty_nodes, size):
     assert "n40 ◐" in draw(forty_nodes, size).lines()[1]
 
 
 @pytest.mark.parametrize("size", [NARROW, WIDE])
-def test_of_many_nodes_the_selected_one_is_always_shown(forty_nodes, size):
+def test_large_cluster_always_shows_the_selected_node(forty_nodes, size):
     assert "▸n39" in row_of(draw(replace(forty_nodes, selected="n39"), size), "n39")
 
 

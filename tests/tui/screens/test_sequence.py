@@ -220,7 +220,7 @@ def test_slow_motion_is_labelled(width: int) -> None:
 
 
 @pytest.mark.wording
-def test_golden() -> None:
+def test_sequence_diagrams_match_golden_files() -> None:
     assert_golden_body("sequence-missed-120x36", paint(missed(), 120, 36))
     assert_golden_body("sequence-detection-120x36", paint(death(), 120, 36))
     assert_golden_body("sequence-put-80x24", paint(put(0), 80, 24))

@@ -1,4 +1,4 @@
-"""Theory beside observation: how fast gossip should have told everybody, and how fast it did."""
+"""Tests of the predicted and the observed gossip dissemination times."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def played(nodes: int, rng: Random) -> list[int]:
 
 
 @pytest.mark.parametrize(("nodes", "within"), [(4, 0.1), (20, 0.15), (60, 0.1)])
-def test_what_is_predicted_is_what_gossip_played_out_comes_to(nodes: int, within: float) -> None:
+def test_forecast_matches_simulated_gossip(nodes: int, within: float) -> None:
     seed = 3
     print(f"seed {seed}")
     rng = Random(seed)
@@ -55,7 +55,7 @@ def test_what_is_predicted_is_what_gossip_played_out_comes_to(nodes: int, within
 
 
 @given(st.integers(2, 300), st.integers(0, 2))
-def test_more_nodes_know_later_and_of_more_nodes_all_know_later(nodes: int, extra: int) -> None:
+def test_forecast_time_grows_with_the_number_of_nodes(nodes: int, extra: int) -> None:
     spread = gossip_forecast(nodes, nodes - 1 + extra, GOSSIP)
     more = gossip_forecast(nodes + 1, nodes + extra, GOSSIP)
     assert spread is not None
@@ -65,7 +65,7 @@ def test_more_nodes_know_later_and_of_more_nodes_all_know_later(nodes: int, extr
     assert spread.all_us <= more.all_us
 
 
-def test_a_wider_and_a_quicker_round_is_predicted_to_tell_sooner() -> None:
+def test_larger_fanout_and_shorter_period_reduce_the_forecast_time() -> None:
     slow = gossip_forecast(40, 39, GOSSIP)
     wide = gossip_forecast(40, 39, replace(GOSSIP, gossip_fanout=GOSSIP.gossip_fanout * 2))
     quick = gossip_forecast(40, 39, replace(GOSSIP, gossip_period_us=GOSSIP.gossip_period_us // 2))
@@ -76,13 +76,13 @@ def test_a_wider_and_a_quicker_round_is_predicted_to_tell_sooner() -> None:
     assert quick.all_us == pytest.approx(slow.all_us / 2, abs=1)
 
 
-def test_nothing_is_predicted_of_nobody_or_of_too_many() -> None:
+def test_no_forecast_for_a_single_node_or_too_many_nodes() -> None:
     assert gossip_forecast(1, 0, GOSSIP) is None
     assert gossip_forecast(NODES_MAX + 1, NODES_MAX, GOSSIP) is None
 
 
 @pytest.mark.wording
-def test_who_learned_it_when_is_beside_when_half_and_all_were_predicted_to() -> None:
+def test_observed_times_are_shown_beside_predicted_times() -> None:
     scene = scene_at(SUSPECTED)
     found = spread_comparison(scene)
     assert found is not None
@@ -97,13 +97,13 @@ def test_who_learned_it_when_is_beside_when_half_and_all_were_predicted_to() -> 
 
 
 @pytest.mark.wording
-def test_a_narrow_screen_says_it_in_a_line() -> None:
+def test_narrow_screen_shows_a_one_line_summary() -> None:
     line = "reached 4 in 122 ms  predicted 50 ms"
     assert line in said(scene_at(DEAD), 80, 24)
     assert "reached 3 of 4  predicted 122 ms" in said(scene_at(SUSPECTED), 80, 24)
 
 
-def test_the_curve_of_what_was_seen_ends_now() -> None:
+def test_observed_curve_ends_at_the_current_time() -> None:
     early, late = scene_at(KILLED + 375 * MS), scene_at(SUSPECTED)
     (row,) = [line for line in said(early).splitlines() if " observed  " in line]
     (longer,) = [line for line in said(late).splitlines() if " observed  " in line]

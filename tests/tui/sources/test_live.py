@@ -1,4 +1,4 @@
-"""The live source against windows made of paper: discovery, resume, loss, silence."""
+"""Tests of the live source against fake HTTP APIs: discovery, resumption, loss and silence."""
 
 from __future__ import annotations
 
@@ -164,7 +164,7 @@ def from_node(name: NodeId, kind: type[Payload]) -> Callable[[list[Fact]], bool]
     return lambda facts: any(f.node == name and isinstance(f.payload, kind) for f in facts)
 
 
-async def test_a_window_tells_its_snapshot_then_its_facts_in_order() -> None:
+async def test_node_sends_its_snapshot_and_then_its_facts_in_order() -> None:
     async with windows(N1) as (window,), following(window.address) as source:
         facts = await until(source, from_node(N1, SnapshotTaken))
         await window.say(StallNoticed(1), StallNoticed(2))
@@ -172,7 +172,7 @@ async def test_a_window_tells_its_snapshot_then_its_facts_in_order() -> None:
         assert [f.seq for f in facts] == [1, 2, 3]
 
 
-async def test_other_windows_are_found_in_the_snapshot() -> None:
+async def test_other_nodes_are_discovered_from_the_snapshot() -> None:
     async with windows(N1, N2) as (one, two):
         one.known = [(N2, two.address)]
         async with following(one.address) as source:
@@ -187,7 +187,7 @@ async def test_a_member_that_comes_later_is_followed_too() -> None:
         await until(source, from_node(N3, SnapshotTaken))
 
 
-async def test_a_lost_connection_is_said_and_resumed_after_the_last_fact() -> None:
+async def test_lost_connection_is_reported_and_resumed_after_the_last_fact() -> None:
     async with windows(N1) as (window,), following(window.address) as source:
         await until(source, from_node(N1, SnapshotTaken))
         port = int(window.address.rsplit(":")[-1])
@@ -215,7 +215,7 @@ async def test_two_addresses_of_one_node_are_followed_once() -> None:
             assert not any(isinstance(f.payload, WindowClosed) for f in facts)
 
 
-async def test_what_does_not_speak_in_facts_is_refused_with_a_reason() -> None:
+async def test_invalid_fact_stream_is_a_wrong_protocol_failure() -> None:
     async with windows(N1) as (window,):
         window.junk = b"\xc1 nonsense"
         async with following(window.address) as source:
@@ -224,7 +224,7 @@ async def test_what_does_not_speak_in_facts_is_refused_with_a_reason() -> None:
             assert source.drain() == []
 
 
-async def test_a_token_that_is_missing_for_a_moment_is_looked_for_again(
+async def test_temporarily_missing_token_file_is_read_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As while its file is replaced."""
@@ -237,7 +237,7 @@ async def test_a_token_that_is_missing_for_a_moment_is_looked_for_again(
         await soon(lambda: line.open)
 
 
-async def test_a_window_that_fails_new_connections_is_told_and_also_when_it_works_again(
+async def test_failure_and_recovery_of_new_connections_are_reported(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(live, "PROBE_INTERVAL_S", 0.3)
@@ -256,7 +256,7 @@ async def test_a_window_that_fails_new_connections_is_told_and_also_when_it_work
             await source.close()
 
 
-def test_a_window_that_means_another_one_here_is_not_tried() -> None:
+def test_loopback_address_of_a_remote_node_is_not_probed() -> None:
     def told(gossip: str, window: str) -> Claim:
         return Claim(N1, 7, 0, MemberState.ALIVE, Address(gossip), Address(window))
 
@@ -268,13 +268,13 @@ def test_a_window_that_means_another_one_here_is_not_tried() -> None:
     assert not live.is_forwarded("n1.example:7400", "10.0.0.1:7400")
 
 
-async def test_nobody_there_is_no_error() -> None:
+async def test_unreachable_address_does_not_raise() -> None:
     async with following(Address("127.0.0.1:1")) as source:
         await soon(lambda: bool(source.connections()[0].refused))
         assert source.drain() == []
 
 
-async def test_what_the_lab_sees_of_a_process_is_where_to_look() -> None:
+async def test_address_observed_by_the_lab_is_followed() -> None:
     async with windows(N1) as (window,), following() as source:
         seen = ProcessObserved(N1, "running", 5, window.address)
         source.notice(Fact(LAB, 1, 1, 1, 1, seen))
@@ -282,7 +282,7 @@ async def test_what_the_lab_sees_of_a_process_is_where_to_look() -> None:
         await until(source, from_node(N1, SnapshotTaken))
 
 
-async def test_facts_that_nobody_drains_are_dropped_said_and_asked_for_anew(
+async def test_overflow_drops_facts_reports_the_loss_and_resubscribes(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(live, "FACTS_MAX", 10)
@@ -293,7 +293,7 @@ async def test_facts_that_nobody_drains_are_dropped_said_and_asked_for_anew(
         assert facts[0].payload == FactsLost(11)
 
 
-async def test_run_gives_each_fact_to_its_taker_until_cancelled() -> None:
+async def test_run_delivers_facts_until_cancelled() -> None:
     taken: asyncio.Queue[Fact] = asyncio.Queue()
     async with windows(N1) as (window,):
         source = LiveSource((window.address,))
@@ -306,7 +306,7 @@ async def test_run_gives_each_fact_to_its_taker_until_cancelled() -> None:
             await asyncio.wait([task])
 
 
-async def test_a_silent_window_does_not_delay_the_end() -> None:
+async def test_silent_node_does_not_delay_shutdown() -> None:
     async with windows(N1) as (window,):
         window.silent = True
         source = LiveSource((window.address,))
@@ -316,7 +316,7 @@ async def test_a_silent_window_does_not_delay_the_end() -> None:
             await source.close()
 
 
-async def test_one_look_has_every_node_and_names_who_did_not_answer() -> None:
+async def test_cluster_snapshot_lists_all_nodes_and_unreachable_addresses() -> None:
     async with windows(N1, N2) as (one, two):
         gone = Address("127.0.0.1:1")
         one.known = [(N2, two.address), (N3, gone)]
@@ -326,7 +326,7 @@ async def test_one_look_has_every_node_and_names_who_did_not_answer() -> None:
         assert not look.view.nodes[N3].connected
 
 
-async def test_a_look_may_wait_for_the_first_pulse() -> None:
+async def test_cluster_snapshot_can_wait_for_the_first_pulse() -> None:
     async with windows(N1) as (window,):
         looking = asyncio.create_task(take_cluster_snapshot((window.address,), within_s=10))
         await soon(lambda: bool(window.asked))

@@ -1,4 +1,4 @@
-"""The dashboard over a simulated world: the same screens, and time that can be turned."""
+"""Tests of the dashboard on a simulation, which can be paused, stepped and rewound."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ async def watching(setup: Setup, speed: float) -> AsyncGenerator[tuple[Pilot[int
 
 
 @pytest.mark.slow
-async def test_a_world_is_hurt_stopped_stepped_and_taken_back() -> None:
+async def test_simulation_supports_faults_pause_step_and_rewind() -> None:
     async with watching(Setup(7, 5), 20.0) as (pilot, source):
         app = pilot.app
         assert isinstance(app, MasterlessApp)
@@ -73,7 +73,7 @@ async def test_a_world_is_hurt_stopped_stepped_and_taken_back() -> None:
         assert not app.view.incidents, "and nobody will be"
 
 
-async def test_while_it_goes_back_no_key_lets_it_go_on_or_hurts_it() -> None:
+async def test_resume_and_fault_keys_are_ignored_during_a_rewind() -> None:
     async with watching(Setup(5, 4), 20.0) as (pilot, source):
         app = pilot.app
         assert isinstance(app, MasterlessApp)
@@ -95,7 +95,7 @@ async def test_while_it_goes_back_no_key_lets_it_go_on_or_hurts_it() -> None:
         await see(pilot, lambda: source.now > there)
 
 
-async def test_without_a_world_its_keys_are_not_offered() -> None:
+async def test_simulation_keys_are_not_offered_without_a_simulation() -> None:
     async def begin(_take: FactSink) -> tuple[FactSource, None]:
         from tui.dashboard import RecordedFacts
 

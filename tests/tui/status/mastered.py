@@ -1,6 +1,6 @@
-"""Stories of clusters with masters: what the screens and the verdict say of them.
+"""Stories of clusters that have masters.
 
-As `tests.tui.story`, with the same moments: at `KILLED` the network splits, or the master dies.
+They use the times of `tests.tui.story`. At `KILLED`, the network splits or the master dies.
 """
 
 from __future__ import annotations
