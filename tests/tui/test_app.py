@@ -1,4 +1,4 @@
-"""The app, headless: the story on the screen, keys, faults, freezing, resizing, leaving."""
+"""Headless tests of the dashboard: screens, shortcuts, faults, freezing, resizing and quitting."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ async def test_every_screen_shows_at_every_size(size: tuple[int, int]) -> None:
             assert app.selection.screen == screen
 
 
-async def test_before_the_first_fact_it_says_what_it_waits_for() -> None:
+async def test_startup_screen_shows_the_node_that_it_waits_for() -> None:
     never = asyncio.Event()
 
     async def begin(_take: FactSink) -> tuple[FactSource, None]:
@@ -64,7 +64,7 @@ async def test_before_the_first_fact_it_says_what_it_waits_for() -> None:
         assert "n1" in shown(app)
 
 
-async def test_a_cluster_that_cannot_start_ends_the_app_with_its_sentence() -> None:
+async def test_startup_failure_exits_with_its_message() -> None:
     async def begin(_take: FactSink) -> tuple[FactSource, None]:
         raise LabError("n3 did not start: port 7403 is in use.")
 
@@ -75,7 +75,7 @@ async def test_a_cluster_that_cannot_start_ends_the_app_with_its_sentence() -> N
     assert app.return_value == 1
 
 
-async def test_parentheses_go_round_the_screens_and_back() -> None:
+async def test_parentheses_cycle_through_the_screens() -> None:
     app = dashboard()
     async with app.run_test(size=(80, 24)) as pilot:
         await see_screen(pilot, "ring")
@@ -86,7 +86,7 @@ async def test_parentheses_go_round_the_screens_and_back() -> None:
         assert app.selection.screen == "home"
 
 
-async def test_arrows_choose_a_node_on_every_screen_and_escape_lets_go() -> None:
+async def test_arrows_select_a_node_and_escape_deselects_it() -> None:
     app = dashboard(options=DashboardOptions(screen="matrix"))
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
@@ -101,7 +101,7 @@ async def test_arrows_choose_a_node_on_every_screen_and_escape_lets_go() -> None
         assert app.selection.screen == "home"
 
 
-async def test_enter_looks_at_one_node_and_escape_goes_back_to_where_one_was() -> None:
+async def test_enter_opens_a_node_and_escape_returns() -> None:
     app = dashboard()
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
@@ -117,7 +117,7 @@ async def test_enter_looks_at_one_node_and_escape_goes_back_to_where_one_was() -
         await see_screen(pilot, "matrix")
 
 
-async def test_a_key_is_asked_for_by_name_and_letters_are_letters_while_it_is_typed() -> None:
+async def test_key_prompt_takes_letters_as_text_and_not_as_shortcuts() -> None:
     app = dashboard(hands=FakeHands())
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
@@ -135,7 +135,7 @@ async def test_a_key_is_asked_for_by_name_and_letters_are_letters_while_it_is_ty
     assert app.selection.selected is None
 
 
-async def test_a_click_on_a_badge_chooses_its_node_and_another_opens_it() -> None:
+async def test_click_selects_a_node_and_a_second_click_opens_it() -> None:
     app = dashboard()
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
@@ -148,7 +148,7 @@ async def test_a_click_on_a_badge_chooses_its_node_and_another_opens_it() -> Non
         assert app.selection.selected == "n3"
 
 
-async def test_a_key_acts_at_once_and_then_says_what_happened() -> None:
+async def test_fault_shortcut_acts_at_once_and_reports_the_result() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
@@ -167,7 +167,7 @@ async def test_a_key_acts_at_once_and_then_says_what_happened() -> None:
 
 
 @pytest.mark.wording
-async def test_a_refused_act_says_why() -> None:
+async def test_rejected_fault_shows_the_reason() -> None:
     hands = FakeHands()
     hands.refuse = "n4 is not running: press s to start it"
     hands.go.set()
@@ -182,7 +182,7 @@ async def test_a_refused_act_says_why() -> None:
         await see_text(pilot, hands.refuse)
 
 
-async def test_at_most_a_few_acts_wait() -> None:
+async def test_queue_of_pending_faults_is_bounded() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
@@ -193,7 +193,7 @@ async def test_at_most_a_few_acts_wait() -> None:
         await see(pilot, lambda: len(hands.done) == 4)
 
 
-async def test_a_cluster_that_is_not_ours_offers_no_faults() -> None:
+async def test_read_only_dashboard_offers_no_faults() -> None:
     app = dashboard()
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
@@ -239,7 +239,7 @@ async def test_the_help_lists_every_key_that_is_bound() -> None:
         assert app.selection.screen == "home"
 
 
-async def test_freezing_stops_the_picture_and_not_the_cluster() -> None:
+async def test_freezing_stops_the_display_while_facts_keep_arriving() -> None:
     later = [fact for fact in story() if QUIET < fact.at <= DEAD]
     gate = asyncio.Event()
 
@@ -268,7 +268,7 @@ async def test_freezing_stops_the_picture_and_not_the_cluster() -> None:
         assert app.displayed_scene().view is app.view
 
 
-async def test_when_the_facts_end_the_screen_stays_and_says_it_is_not_live() -> None:
+async def test_screen_shows_not_live_when_the_source_ends() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(80, 24)) as pilot:
         await see_text(pilot, "NOT LIVE")
@@ -291,7 +291,7 @@ async def test_every_screen_is_painted_without_colour(screen: str) -> None:
 
 
 @pytest.mark.slow
-async def test_any_sequence_of_sizes_and_keys_is_survived() -> None:
+async def test_random_resizes_and_keys_do_not_crash_the_app() -> None:
     random = Random(20260101)
     app = dashboard(DEAD, FakeHands())
     keys = ["1", "2", "3", "5", "6", "tab", "down", "space", "question_mark", "escape", "N"]
@@ -306,7 +306,7 @@ async def test_any_sequence_of_sizes_and_keys_is_survived() -> None:
         await see_text(pilot, "q quit")
 
 
-async def test_leaving_stops_what_was_started() -> None:
+async def test_quitting_stops_the_cluster() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
@@ -338,7 +338,7 @@ async def test_an_empty_view_is_never_live() -> None:
     assert app.scene(1).view == ClusterView()
 
 
-async def test_from_the_key_that_quits_on_the_last_picture_stands() -> None:
+async def test_view_stops_updating_after_quit() -> None:
     hands = FakeHands()
     stopping = asyncio.Event()
 
@@ -358,7 +358,7 @@ async def test_from_the_key_that_quits_on_the_last_picture_stands() -> None:
         stopping.set()
 
 
-async def test_what_is_done_as_the_picture_freezes_says_that_it_is_not_shown() -> None:
+async def test_fault_that_completes_while_frozen_suggests_returning_to_live() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(120, 36)) as pilot:
@@ -370,7 +370,7 @@ async def test_what_is_done_as_the_picture_freezes_says_that_it_is_not_shown() -
         assert "L" in notice.split()
 
 
-async def test_the_compare_screen_chooses_schedules_and_hurts_nobody() -> None:
+async def test_compare_screen_selects_schedules_and_injects_no_fault() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(120, 36)) as pilot:
@@ -389,7 +389,7 @@ async def test_the_compare_screen_chooses_schedules_and_hurts_nobody() -> None:
     assert hands.done == ["stop"] or hands.done == []
 
 
-async def test_y_copies_the_chosen_thing_as_a_command_takes_it() -> None:
+async def test_y_copies_the_selection_in_command_line_form() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "n4")

@@ -1,4 +1,4 @@
-"""The collector works between pictures."""
+"""Tests of the garbage collection that runs between frames."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class Knot:
         self.itself = self
 
 
-def test_what_pictures_leave_is_collected_though_the_thresholds_are_never_reached() -> None:
+def test_cycles_are_collected_although_gc_thresholds_are_never_reached() -> None:
     before = gc.get_threshold()
     gc.set_threshold(10_000_000, 1_000, 1_000)
     try:
@@ -35,7 +35,7 @@ def test_what_pictures_leave_is_collected_though_the_thresholds_are_never_reache
         gc.set_threshold(*before)
 
 
-def test_little_is_left_alone() -> None:
+def test_collection_is_skipped_when_there_is_little_garbage() -> None:
     gc.collect()
     knot = weakref.ref(Knot())
     collect_garbage()

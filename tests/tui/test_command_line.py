@@ -1,4 +1,4 @@
-"""The command line and the filter in the app: what is typed is shown, and done."""
+"""Tests of the dashboard's command line and filter prompt."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from tui.recording.timeline import EARLIEST_MOMENT
 from tui.scene import clock
 
 
-async def test_a_command_is_typed_completed_and_done() -> None:
+async def test_command_is_typed_completed_and_executed() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
@@ -37,7 +37,7 @@ async def test_a_command_is_typed_completed_and_done() -> None:
 
 
 @pytest.mark.wording
-async def test_letters_of_a_command_are_not_keys() -> None:
+async def test_letters_in_a_command_do_not_trigger_shortcuts() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
@@ -50,7 +50,7 @@ async def test_letters_of_a_command_are_not_keys() -> None:
         assert hands.done == []
 
 
-async def test_a_fault_by_command_needs_no_chosen_node() -> None:
+async def test_fault_command_needs_no_selected_node() -> None:
     hands = FakeHands()
     hands.go.set()
     app = dashboard(hands=hands)
@@ -63,7 +63,7 @@ async def test_a_fault_by_command_needs_no_chosen_node() -> None:
         assert hands.done == ["kill n3"]
 
 
-async def test_a_filter_shows_while_it_is_typed_and_stays_on_other_screens() -> None:
+async def test_filter_applies_while_typed_and_persists_across_screens() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="events"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
@@ -87,7 +87,7 @@ async def test_a_filter_shows_while_it_is_typed_and_stays_on_other_screens() -> 
         assert app.selection.filter == ""
 
 
-async def test_escape_while_a_filter_is_typed_shows_all() -> None:
+async def test_escape_in_the_filter_prompt_clears_the_filter() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="events"))
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
@@ -96,7 +96,7 @@ async def test_escape_while_a_filter_is_typed_shows_all() -> None:
         assert app.selection.filter == ""
 
 
-async def test_a_moment_is_looked_at_by_its_time() -> None:
+async def test_at_command_seeks_to_a_time() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
@@ -107,7 +107,7 @@ async def test_a_moment_is_looked_at_by_its_time() -> None:
         await see(pilot, lambda: "FROZEN" not in shown(app))
 
 
-async def test_other_shapes_come_at_once() -> None:
+async def test_glyphs_command_applies_at_once() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "● alive")
@@ -115,7 +115,7 @@ async def test_other_shapes_come_at_once() -> None:
         await see_text(pilot, "o alive")
 
 
-async def test_without_colours_the_picture_is_the_same_in_weight_and_words() -> None:
+async def test_theme_mono_command_removes_colour() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "● alive")
@@ -128,7 +128,7 @@ async def test_without_colours_the_picture_is_the_same_in_weight_and_words() -> 
         await see(pilot, lambda: app.appearance.depth == "truecolor")
 
 
-async def test_a_key_right_after_a_command_is_a_key_again_however_fast_it_comes() -> None:
+async def test_key_immediately_after_a_command_is_a_shortcut() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
@@ -139,7 +139,7 @@ async def test_a_key_right_after_a_command_is_a_key_again_however_fast_it_comes(
 
 
 @pytest.mark.slow
-async def test_a_command_that_works_takes_the_last_ones_error_away() -> None:
+async def test_successful_command_clears_the_previous_error() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
@@ -155,7 +155,7 @@ async def test_a_command_that_works_takes_the_last_ones_error_away() -> None:
         await see(pilot, lambda: EARLIEST_MOMENT not in shown(app))
 
 
-async def test_a_command_leaves_the_word_on_what_is_being_done() -> None:
+async def test_command_keeps_the_notice_of_a_pending_fault() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)
     async with app.run_test(size=(120, 36)) as pilot:
@@ -168,7 +168,7 @@ async def test_a_command_leaves_the_word_on_what_is_being_done() -> None:
         hands.go.set()
 
 
-async def test_a_line_typed_before_the_terminal_was_ours_is_entered_by_its_line_feed() -> None:
+async def test_line_feed_submits_a_line_like_enter() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)

@@ -1,4 +1,4 @@
-"""Faults: at once where the cluster is ours, after a question where it is not, never for a looker."""
+"""Tests of fault commands on an owned cluster, on an attached cluster and in read-only views."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def ready() -> FakeHands:
 
 
 @pytest.mark.slow
-async def test_links_are_cut_split_and_mended_by_command() -> None:
+async def test_commands_cut_partition_and_heal_links() -> None:
     hands = ready()
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
@@ -38,7 +38,7 @@ async def test_links_are_cut_split_and_mended_by_command() -> None:
     assert hands.done[:5] == ["cut n1 n3", "partition n1 n2", "heal", "undo", "slow n2 1000"]
 
 
-async def test_a_cluster_of_others_is_hurt_only_after_a_yes() -> None:
+async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
     hands = ready()
     app = dashboard(DEAD, hands=hands, options=DashboardOptions(screen="home", foreign=True))
     async with app.run_test(size=(120, 36)) as pilot:
@@ -65,7 +65,7 @@ async def test_a_cluster_of_others_is_hurt_only_after_a_yes() -> None:
     assert "cut n1 n2" not in hands.done
 
 
-async def test_processes_of_others_are_not_even_asked_for() -> None:
+async def test_process_faults_on_an_attached_cluster_are_rejected_without_a_prompt() -> None:
     hands = ready()
     app = dashboard(DEAD, hands=hands, options=DashboardOptions(screen="home", foreign=True))
     async with app.run_test(size=(80, 24)) as pilot:
@@ -80,7 +80,7 @@ async def test_processes_of_others_are_not_even_asked_for() -> None:
         assert hands.done == []
 
 
-async def test_who_only_looks_is_told_how_to_do_more() -> None:
+async def test_read_only_view_explains_how_to_enable_faults() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_screen(pilot, "home")
@@ -90,7 +90,7 @@ async def test_who_only_looks_is_told_how_to_do_more() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])
-async def test_who_looks_at_the_past_hurts_nothing(size: tuple[int, int]) -> None:
+async def test_faults_are_disabled_while_viewing_the_past(size: tuple[int, int]) -> None:
     hands = FakeHands()
     hands.go.set()
     app = dashboard(hands=hands)

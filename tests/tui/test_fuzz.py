@@ -1,4 +1,4 @@
-"""Thousands of random keys, clicks, turns of the wheel and resizes, over an incident and over a world."""
+"""Fuzz tests that send random keys, mouse events and resizes to a replay and to a simulation."""
 
 from __future__ import annotations
 
@@ -108,7 +108,7 @@ async def over_a_world(number: int, times: int) -> None:
 
 
 @pytest.mark.slow
-async def test_a_few_hundred_random_things_over_an_incident_break_nothing(
+async def test_replay_survives_hundreds_of_random_inputs(
     incident: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -116,7 +116,7 @@ async def test_a_few_hundred_random_things_over_an_incident_break_nothing(
 
 
 @pytest.mark.slow
-async def test_a_few_hundred_random_things_over_a_hurt_world_break_nothing(
+async def test_simulation_survives_hundreds_of_random_inputs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -125,7 +125,7 @@ async def test_a_few_hundred_random_things_over_a_hurt_world_break_nothing(
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-async def test_thousands_of_random_things_over_an_incident_break_nothing(
+async def test_replay_survives_thousands_of_random_inputs(
     incident: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -134,7 +134,7 @@ async def test_thousands_of_random_things_over_an_incident_break_nothing(
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-async def test_thousands_of_random_things_over_a_hurt_world_break_nothing(
+async def test_simulation_survives_thousands_of_random_inputs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

@@ -1,4 +1,4 @@
-"""A line while it is typed: editing, history, completion."""
+"""Tests of the line editor: editing, history and completion."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def shown(console: LineEditor) -> str:
     return "closed" if console.line is None else console.line.text
 
 
-def test_what_is_entered_is_given_back_and_nothing_is_open() -> None:
+def test_enter_returns_the_line_and_closes_the_editor() -> None:
     console = at_work("live")
     entered = console.key("enter", "\r")
     assert entered is not None
@@ -32,7 +32,7 @@ def test_what_is_entered_is_given_back_and_nothing_is_open() -> None:
     assert console.line is None
 
 
-def test_letters_go_in_where_the_cursor_stands() -> None:
+def test_characters_are_inserted_at_the_cursor() -> None:
     console = at_work("kil n4")
     for _ in range(3):
         console.key("left", None)
@@ -45,7 +45,7 @@ def test_letters_go_in_where_the_cursor_stands() -> None:
     assert shown(console) == " n"
 
 
-def test_escape_and_erasing_past_the_beginning_give_up() -> None:
+def test_escape_or_backspace_on_an_empty_line_cancels() -> None:
     console = at_work("x")
     console.key("escape", None)
     assert console.line is None
@@ -56,7 +56,7 @@ def test_escape_and_erasing_past_the_beginning_give_up() -> None:
     assert console.line is None
 
 
-def test_up_and_down_walk_through_what_was_entered_and_back_to_what_was_typed() -> None:
+def test_up_and_down_browse_the_history_and_restore_the_draft() -> None:
     console = at_work("one")
     console.key("enter", None)
     console.open(":")
@@ -69,7 +69,7 @@ def test_up_and_down_walk_through_what_was_entered_and_back_to_what_was_typed() 
     assert seen == ["two", "one", "one", "two", "t"]
 
 
-def test_tab_walks_through_what_the_line_may_become() -> None:
+def test_tab_cycles_through_completions() -> None:
     console = at_work("k")
     seen = [console.key("tab", None) or shown(console) for _ in range(4)]
     assert seen == ["kill n1", "kill n2", "kill n3", "kill n1"]
@@ -77,7 +77,7 @@ def test_tab_walks_through_what_the_line_may_become() -> None:
     assert shown(console) == "kill n3"
 
 
-def test_the_only_thing_it_may_become_is_followed_by_a_space() -> None:
+def test_unique_completion_appends_a_space() -> None:
     console = at_work("ma")
     console.key("tab", None)
     assert shown(console) == "matrix "
@@ -104,7 +104,7 @@ def test_lines_and_histories_are_bounded() -> None:
     assert len(console.history[":"]) == HISTORY_MAX
 
 
-def test_any_keys_leave_a_line_whose_cursor_is_in_it() -> None:
+def test_cursor_stays_within_the_line_for_any_keys() -> None:
     random = Random(7)
     keys = ["left", "right", "home", "end", "backspace", "delete", "tab", "shift+tab", "up", "down",
             "ctrl+w", "ctrl+u", "k", "i", "space", "enter", "f5"]  # fmt: skip

@@ -1,4 +1,4 @@
-"""Links of a cluster that is not ours: cut at both ends, taken back exactly, refused in a sentence."""
+"""Tests of link faults on an attached cluster: injection at both ends, undo and errors."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ async def ward(allowing: tuple[NodeId, ...] = (N1, N2, N3)) -> AsyncGenerator[Wa
         await runner.cleanup()
 
 
-async def test_a_link_is_cut_at_both_ends_and_taken_back() -> None:
+async def test_link_is_cut_at_both_ends_and_restored_by_undo() -> None:
     async with ward() as kept:
         hand = LinkFaults(lambda: kept.view)
         await hand.cut(N1, N2)
@@ -80,7 +80,7 @@ async def test_a_link_is_cut_at_both_ends_and_taken_back() -> None:
             await hand.undo()
 
 
-async def test_taking_back_one_cut_leaves_the_one_under_it() -> None:
+async def test_undoing_a_cut_keeps_an_earlier_overlapping_cut() -> None:
     async with ward() as kept:
         hand = LinkFaults(lambda: kept.view)
         await hand.cut(N1, N2)
@@ -89,7 +89,7 @@ async def test_taking_back_one_cut_leaves_the_one_under_it() -> None:
         assert kept.cut == {"n1": {"n2"}, "n2": {"n1"}, "n3": set()}
 
 
-async def test_one_end_that_allows_faults_is_enough_and_none_is_not() -> None:
+async def test_cut_needs_at_least_one_end_that_allows_faults() -> None:
     async with ward((N3,)) as kept:
         hand = LinkFaults(lambda: kept.view)
         await hand.partition((N1, N2))
@@ -102,7 +102,7 @@ async def test_one_end_that_allows_faults_is_enough_and_none_is_not() -> None:
             await LinkFaults(lambda: kept.view).heal()
 
 
-async def test_what_one_end_refuses_is_not_left_half_done() -> None:
+async def test_cut_is_rolled_back_if_one_end_rejects_it() -> None:
     async with ward() as kept:
         kept.refusing = "n2"
         hand = LinkFaults(lambda: kept.view)
@@ -111,7 +111,7 @@ async def test_what_one_end_refuses_is_not_left_half_done() -> None:
         assert kept.cut["n1"] == set()
 
 
-async def test_who_leaves_mends_what_was_cut_from_here_and_nothing_else() -> None:
+async def test_stop_heals_only_the_links_that_it_cut() -> None:
     async with ward() as kept:
         kept.cut["n3"] = {"n1"}
         hand = LinkFaults(lambda: kept.view)
@@ -122,7 +122,7 @@ async def test_who_leaves_mends_what_was_cut_from_here_and_nothing_else() -> Non
         assert hand.unhealed == []
 
 
-async def test_who_leaves_says_what_could_not_be_mended() -> None:
+async def test_stop_reports_links_that_it_could_not_heal() -> None:
     async with ward() as kept:
         hand = LinkFaults(lambda: kept.view)
         await hand.cut(N1, N2)
@@ -133,7 +133,7 @@ async def test_who_leaves_says_what_could_not_be_mended() -> None:
         assert kept.cut["n2"] == {"n1"}
 
 
-async def test_processes_of_others_are_left_alone() -> None:
+async def test_process_faults_are_rejected() -> None:
     hand = LinkFaults(ClusterView)
     for order in ORDERS.values():
         if order in ("kill", "start", "pause", "wipe", "drain", "leave"):

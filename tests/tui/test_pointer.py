@@ -1,4 +1,4 @@
-"""The mouse on every screen, and tab for those who have none: both go by the same regions."""
+"""Tests of mouse input and tab navigation, which use the same hit regions."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ async def test_the_shared_tab_opens_the_first_hidden_screen() -> None:
         await see_screen(pilot, "events")
 
 
-async def test_a_click_on_the_time_line_seeks_and_on_live_comes_back() -> None:
+async def test_click_on_the_timeline_seeks_and_click_on_live_returns() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:
         await heard(pilot, app)
@@ -87,7 +87,7 @@ async def test_a_click_on_the_time_line_seeks_and_on_live_comes_back() -> None:
 
 
 @pytest.mark.wording
-async def test_the_wheel_chooses_nodes_and_scrolls_a_log_and_the_sheet() -> None:
+async def test_wheel_selects_nodes_and_scrolls_the_log_and_help() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(80, 24)) as pilot:
         await see_screen(pilot, "home")
@@ -117,7 +117,7 @@ async def test_the_wheel_chooses_nodes_and_scrolls_a_log_and_the_sheet() -> None
         await see(pilot, lambda: "more line" not in shown(app))
 
 
-async def test_tab_walks_through_what_is_explained_enter_goes_there_and_backspace_returns() -> None:
+async def test_tab_selects_a_link_enter_follows_it_and_backspace_returns() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "n4")
@@ -147,7 +147,7 @@ async def test_escape_returns_from_a_jump_to_the_live_picture() -> None:
         await see_text(pilot, "● LIVE")
 
 
-async def test_every_screen_has_something_to_click_and_something_that_leads_further() -> None:
+async def test_every_screen_has_a_button_and_a_link() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "n4")
@@ -158,7 +158,7 @@ async def test_every_screen_has_something_to_click_and_something_that_leads_furt
             assert frame.jumps(), screen
 
 
-async def test_what_lies_under_the_sheet_cannot_be_clicked() -> None:
+async def test_help_overlay_blocks_clicks_on_the_screen_below() -> None:
     app = dashboard(QUIET)
     async with app.run_test(size=(80, 24)) as pilot:
         await see_text(pilot, "n4")
@@ -167,7 +167,7 @@ async def test_what_lies_under_the_sheet_cannot_be_clicked() -> None:
         assert {hit.y for hit in frame.hits} == {23}
 
 
-async def test_a_moment_is_marked_with_a_word_and_found_again() -> None:
+async def test_user_mark_is_labelled_and_added_to_the_timeline() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:
         await heard(pilot, app)

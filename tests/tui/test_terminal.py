@@ -1,7 +1,4 @@
-"""In a real terminal (tmux): the demo starts, a key kills a node, the verdict says so, q leaves.
-
-Real processes, so it polls what the terminal shows and never sleeps blindly.
-"""
+"""Tests of the demo with real processes in a real terminal (tmux)."""
 
 from __future__ import annotations
 
@@ -141,7 +138,7 @@ def terminals(tmp_path: Path) -> Iterator[Callable[..., Terminal]]:
 
 
 @pytest.mark.wording
-def test_a_key_kills_a_node_and_the_verdict_says_so(
+def test_kill_shortcut_stops_a_node_and_the_verdict_reports_it(
     terminals: Callable[..., Terminal],
 ) -> None:
     terminal = terminals(120, 36, COLORTERM="truecolor")
@@ -173,7 +170,7 @@ def test_a_key_kills_a_node_and_the_verdict_says_so(
 
 
 @pytest.mark.slow
-def test_it_runs_without_colour(terminals: Callable[..., Terminal]) -> None:
+def test_demo_runs_without_colour(terminals: Callable[..., Terminal]) -> None:
     terminal = terminals(80, 24, NO_COLOR="1")
     terminal.see_agreement()
     terminal.press("2")
@@ -191,7 +188,7 @@ def test_it_runs_without_colour(terminals: Callable[..., Terminal]) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
-def test_ended_from_outside_it_gives_the_terminal_back(
+def test_terminal_is_restored_after_a_signal(
     terminals: Callable[..., Terminal], number: signal.Signals
 ) -> None:
     terminal = terminals(80, 24)

@@ -1,4 +1,4 @@
-"""The abilities of a terminal are found out: its ground, its characters, whether it draws at all."""
+"""Tests of the detection of a terminal's background colour, encoding and drawing support."""
 
 from __future__ import annotations
 
@@ -31,14 +31,14 @@ from tui.terminal import (
         (b"\x1b]11;rgba:fd/f6/e3/ff\x07", True),
     ],
 )
-def test_the_ground_is_as_light_as_the_terminal_says(answer: bytes, light: bool) -> None:
+def test_background_lightness_is_parsed_from_the_terminal_reply(answer: bytes, light: bool) -> None:
     found = lightness(answer)
     assert found is not None
     assert (found > 0.5) == light
     assert lightness(b"\x1b[?62c") is None
 
 
-def test_the_terminal_is_asked_answers_beside_other_work_and_keeps_its_settings() -> None:
+def test_background_query_overlaps_other_work_and_restores_terminal_settings() -> None:
     ours, theirs = pty.openpty()
     before = termios.tcgetattr(theirs)
     ask = """
@@ -63,7 +63,7 @@ raise SystemExit(7 if light else 8)
     os.close(theirs)
 
 
-def test_where_the_terminal_does_not_say_the_environment_may() -> None:
+def test_colorfgbg_is_the_fallback_for_the_background() -> None:
     assert is_light({"COLORFGBG": "0;15"})
     assert is_light({"COLORFGBG": "0;default;15"})
     assert not is_light({"COLORFGBG": "15;0"})
@@ -88,7 +88,7 @@ def test_glyphs_are_replaced_where_the_locale_has_none(monkeypatch: pytest.Monke
     assert printed('{"key": "ä😀"}', "ascii", monkeypatch) == b'{"key": "\\u00e4\\ud83d\\ude00"}'
 
 
-def test_who_asks_for_the_locale_c_gets_ascii(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_c_locale_selects_ascii(monkeypatch: pytest.MonkeyPatch) -> None:
     stream = TextIOWrapper(BytesIO(), encoding="utf-8")
     monkeypatch.setattr(sys, "stdout", stream)
     monkeypatch.setattr(sys, "stderr", stream)
@@ -100,7 +100,7 @@ def test_who_asks_for_the_locale_c_gets_ascii(monkeypatch: pytest.MonkeyPatch) -
     assert not wants_ascii({"LC_ALL": "C", "PYTHONIOENCODING": "utf-8"})
 
 
-def test_a_terminal_that_cannot_draw_gets_lines() -> None:
+def test_dumb_terminal_gets_no_escape_sequences() -> None:
     ours, theirs = pty.openpty()
     ran = subprocess.run(
         [*COMMAND, "replay", __file__, "--theme", "dark"],

@@ -280,7 +280,7 @@ def outline(finding: Finding) -> str:
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_findings_of_a_scenario(name: str) -> None:
+def test_scenario_has_the_expected_findings(name: str) -> None:
     view, now = SCENARIOS[name]()
     assessment = assess(view, now)
     assert (

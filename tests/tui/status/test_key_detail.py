@@ -1,4 +1,4 @@
-"""The key screen: copies compared by what they know, forks, what a read gets, and honest refusals."""
+"""Tests of the key screen: replica comparison, siblings, read results and the key prompt."""
 
 from __future__ import annotations
 
@@ -96,14 +96,14 @@ MOMENTS = {"asked": lambda: Inspection(KEY), "whole": whole, "forked": forked}
 @pytest.mark.wording
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("moment", MOMENTS)
-def test_golden(moment: str, width: int, height: int) -> None:
+def test_key_screen_matches_golden_file(moment: str, width: int, height: int) -> None:
     assert_golden_body(
         f"key-{moment}-{width}x{height}", paint(scene(MOMENTS[moment]()), width, height)
     )
 
 
 @given(st.integers(1, 220), st.integers(1, 70), st.sampled_from(sorted(MOMENTS)))
-def test_any_size_is_a_frame_of_that_size(width: int, height: int, moment: str) -> None:
+def test_frame_has_the_requested_size(width: int, height: int, moment: str) -> None:
     frame = paint(scene(MOMENTS[moment]()), width, height)
     assert [len(row) for row in frame.chars] == [width] * height
     assert_known_roles(frame)
@@ -112,7 +112,7 @@ def test_any_size_is_a_frame_of_that_size(width: int, height: int, moment: str) 
 # --- what copies mean together --------------------------------------------------------------------
 
 
-def test_copies_are_compared_by_what_they_know() -> None:
+def test_replicas_are_compared_by_version_vector() -> None:
     first, second, third = owners()
     newest, behind = copy(first, B, BLUE), copy(second, A, RED)
     apart = copy(third, {**A, "n5.1f.1": 1}, RED)
@@ -126,7 +126,9 @@ def test_copies_are_compared_by_what_they_know() -> None:
 
 
 @given(st.lists(st.dictionaries(st.sampled_from("abc"), st.integers(1, 3)), min_size=1, max_size=4))
-def test_a_copy_that_knows_all_is_newest_and_no_other_knows_more(contexts: list[Context]) -> None:
+def test_replica_is_behind_or_concurrent_only_if_another_has_newer_writes(
+    contexts: list[Context],
+) -> None:
     copies = tuple(copy(NodeId(f"n{i}"), {f"{a}.1.1": c for a, c in each.items()})
                    for i, each in enumerate(contexts))  # fmt: skip
     for each in copies:
@@ -140,7 +142,7 @@ def test_a_copy_that_knows_all_is_newest_and_no_other_knows_more(contexts: list[
 
 
 @pytest.mark.wording
-def test_the_sentence_counts_owners_and_names_forks_and_the_silent() -> None:
+def test_summary_counts_replicas_siblings_and_silent_nodes() -> None:
     assert sentence(whole(), owners()).text == "3 of 3 replicas have the newest version."
     said = sentence(forked(), owners())
     assert said.tone == "warn"
@@ -164,7 +166,7 @@ def test_vectors_and_values_are_short() -> None:
 
 
 @pytest.mark.wording
-def test_a_rooms_key_says_what_it_is_a_record_of() -> None:
+def test_room_key_is_labelled_with_its_room() -> None:
     seen = Inspection("room/room-7", copies=(copy(owners()[0], {}),))
     assert "the record of room room-7" in text(paint(scene(seen), 120, 36))
 
@@ -173,7 +175,7 @@ def test_a_rooms_key_says_what_it_is_a_record_of() -> None:
 
 
 @pytest.mark.wording
-def test_where_nobody_can_be_asked_it_says_so_and_shows_where_the_key_belongs() -> None:
+def test_key_location_is_shown_when_replicas_cannot_be_queried() -> None:
     why = why_nobody(live=True, following=False, simulated=False)
     shown = text(paint(scene(Inspection(KEY, why_not=why)), 120, 36))
     assert "only live" in shown
@@ -184,7 +186,7 @@ def test_where_nobody_can_be_asked_it_says_so_and_shows_where_the_key_belongs() 
 
 
 @pytest.mark.wording
-def test_before_any_ring_is_known_nothing_breaks() -> None:
+def test_key_screen_paints_before_a_ring_is_known() -> None:
     shown = paint(Scene(ClusterView(), START, inspection=Inspection(KEY)), 120, 36)
     assert "Querying the nodes" in text(shown)
 
@@ -198,7 +200,7 @@ def test_an_owner_that_is_dead_is_shown_dead() -> None:
 # --- typing ---------------------------------------------------------------------------------------
 
 
-def test_a_name_is_typed_corrected_and_finished() -> None:
+def test_key_prompt_supports_typing_and_editing() -> None:
     inspector = KeyInspector(lambda: None)
     inspector.open_prompt()
     keys = (("r", "r"), ("colon", ":"), ("x", "x"), ("backspace", None), ("up", None), ("7", "7"))
@@ -211,7 +213,7 @@ def test_a_name_is_typed_corrected_and_finished() -> None:
     assert inspector.handle_key("escape", None), "the key that was looked at before still is"
 
 
-def test_keys_that_were_used_lately_are_offered_and_chosen_with_arrows() -> None:
+def test_recent_keys_are_offered_and_selected_with_arrows() -> None:
     seen, now = real_view()
     scene_of = Scene(seen, now, own=True)
     inspector = KeyInspector(lambda: None)
@@ -246,7 +248,7 @@ def test_list_is_left_of_the_details_on_a_large_screen() -> None:
     assert all(hits[name].x > listed[1].x + listed[1].width for name in owners())
 
 
-def test_a_fork_or_a_silent_owner_makes_the_sentence_a_warning() -> None:
+def test_siblings_or_a_silent_replica_make_the_summary_a_warning() -> None:
     absent = Inspection(KEY, copies=(copy(owners()[0], {}),))
     unheard = replace(absent, copies=(*absent.copies, KeyCopy(owners()[1], 0)))
     lines = [sentence(each, owners()) for each in (whole(), forked(), absent, unheard)]

@@ -1,4 +1,4 @@
-"""While a cluster is split, no figure is drawn as if one side were all there is."""
+"""Tests that figures during a split account for both sides."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def split() -> ClusterView:
     return view_at(AT, split_story)
 
 
-def test_owners_are_counted_together_on_the_side_that_has_most_of_them() -> None:
+def test_replicas_are_counted_on_the_side_that_has_most_of_them() -> None:
     view = split()
     judged, ring = agreement(view, AT), common_ring(view.nodes, AT)
     assert ring is not None
@@ -44,14 +44,14 @@ def test_owners_are_counted_together_on_the_side_that_has_most_of_them() -> None
     assert counts[1] == 0, "of three owners two are always together"
 
 
-def test_what_is_due_names_the_side_on_which_it_is_due() -> None:
+def test_forecast_names_the_side_that_it_applies_to() -> None:
     due = forecasts(Scene(split(), AT))
     leaves = [figures(each.what) for each in due if each.left >= 0]
     assert leaves == [["n3", "n4", "n5", "76", "n1", "n2"]], "two of five rebuild nothing"
     assert due[-1].when == RECONNECTED
 
 
-def test_hints_for_the_other_side_are_not_on_their_way() -> None:
+def test_hints_for_the_other_side_wait_for_reconnection() -> None:
     view = split()
     rows = dict(view.nodes)
     kept = view_at(KILLED + 3 * SECOND, story).nodes[N5].hints
@@ -62,7 +62,7 @@ def test_hints_for_the_other_side_are_not_on_their_way() -> None:
 
 
 @pytest.mark.wording
-def test_home_and_matrix_say_the_same_of_who_agrees() -> None:
+def test_overview_and_matrix_report_the_same_split() -> None:
     scene = Scene(split(), AT)
     (claim,) = (c for c in claims(scene) if c.text == "Nodes agree on membership")
     assert (claim.mark, claim.figure) == ("no", "split, 2 sides: 3 | 2")
@@ -80,7 +80,7 @@ def test_wording_of_nodes_that_are_cut_off() -> None:
 
 
 @pytest.mark.wording
-def test_nobody_is_late_to_hear_of_the_death_of_one_with_whom_it_is_cut_off() -> None:
+def test_node_on_the_same_side_is_not_late_to_detect_a_death() -> None:
     view = split()
     for incident in view.incidents:
         lines = recovery.paint(Scene(view, AT, selected=incident.subject), 120, 36).lines()
@@ -90,7 +90,7 @@ def test_nobody_is_late_to_hear_of_the_death_of_one_with_whom_it_is_cut_off() ->
         assert "late" not in row
 
 
-def test_a_whole_cluster_is_told_as_before() -> None:
+def test_forecast_without_a_split_names_no_side() -> None:
     view = view_at(KILLED + 3_200 * MS)
     judged = agreement(view, KILLED + 3_200 * MS)
     assert not judged.sides
@@ -98,7 +98,7 @@ def test_a_whole_cluster_is_told_as_before() -> None:
     assert [figures(each.what)[0] for each in due if each.left >= 0] == ["n4"]
 
 
-def test_nothing_is_promised_to_be_rebuilt_while_half_of_the_ring_is_gone() -> None:
+def test_no_rebuild_is_forecast_while_most_nodes_are_down() -> None:
     view = view_at(QUIET)
     lost = {N1, N2, N3}
     rows = {
@@ -116,7 +116,7 @@ def test_nothing_is_promised_to_be_rebuilt_while_half_of_the_ring_is_gone() -> N
     assert due == [MOST_BACK]
 
 
-def test_nor_is_anybody_late_once_the_split_is_over() -> None:
+def test_node_on_the_same_side_is_not_late_after_the_heal() -> None:
     view = split()
     scene, incident = Scene(view, AT), view.incidents[0]
     others = [other.subject for other in view.incidents[1:]]

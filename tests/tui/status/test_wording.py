@@ -33,7 +33,7 @@ def render(name: str) -> str:
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_wording(name: str) -> None:
+def test_messages_match_the_golden_file(name: str) -> None:
     blocks = EXPECTED.read_text("utf-8").strip().split("\n\n")
     assert [render(name)] == [block for block in blocks if block.startswith(f"{name}\n")]
 

@@ -1,4 +1,4 @@
-"""A small simulated world with a page, as `masterless sim --serve` gives it, and viewers without a browser."""
+"""Runs a dashboard with `--serve`, and connects viewers to it without a browser."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""In a real browser: the page shows the ring, takes keys, knows who may act, and fits a phone."""
+"""Tests of the served dashboard in a real browser: rendering, shortcuts, the token and phone
+layout.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page: only its own origin opens a terminal, who looks cannot hurt, all ends with it."""
+"""Tests of the dashboard's web server: origin checks, the token, limits and shutdown."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ async def page(
             end.close()
 
 
-async def test_a_page_fetches_nothing_from_elsewhere_and_forbids_it() -> None:
+async def test_page_loads_and_allows_no_external_resources() -> None:
     async with page() as (pages, _), ClientSession() as session:
         async with session.get(pages.looks) as answer:
             text = await answer.text()
@@ -67,7 +67,7 @@ async def test_a_page_fetches_nothing_from_elsewhere_and_forbids_it() -> None:
 @pytest.mark.parametrize(
     "origin", [None, "null", "http://elsewhere.example", "http://127.0.0.1:1", "file://"]
 )
-async def test_another_page_gets_no_terminal(origin: str | None) -> None:
+async def test_websocket_from_another_origin_is_rejected(origin: str | None) -> None:
     async with page() as (pages, _), ClientSession() as session:
         headers = {"Origin": origin} if origin else {}
         with pytest.raises(WSServerHandshakeError) as refused:
@@ -76,7 +76,7 @@ async def test_another_page_gets_no_terminal(origin: str | None) -> None:
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0"])
-async def test_a_name_that_was_bound_to_this_machine_from_outside_is_refused(host: str) -> None:
+async def test_dns_rebinding_host_is_rejected(host: str) -> None:
     async with page(host) as (pages, _), ClientSession() as session:
         port = pages.origin.rsplit(":", 1)[1]
         headers = {"Host": f"evil.example:{port}", "Origin": f"http://evil.example:{port}"}
@@ -87,7 +87,7 @@ async def test_a_name_that_was_bound_to_this_machine_from_outside_is_refused(hos
         assert refused.value.status == 403
 
 
-async def test_the_address_that_is_told_opens_the_page() -> None:
+async def test_printed_ipv6_address_serves_the_page() -> None:
     with socket.socket(socket.AF_INET6) as tried:
         try:
             tried.bind(("::1", 0))
@@ -102,7 +102,7 @@ async def test_the_address_that_is_told_opens_the_page() -> None:
         await shown.stop()
 
 
-async def test_a_wrong_token_opens_nothing() -> None:
+async def test_wrong_token_is_rejected() -> None:
     async with page(token="right") as (pages, _), ClientSession() as session:
         for wrong in ("righ", "rightt", "RIGHT", "ä", "%00"):
             async with session.get(pages.looks, params={"token": wrong}) as answer:
@@ -115,7 +115,7 @@ async def test_a_wrong_token_opens_nothing() -> None:
 
 
 @pytest.mark.slow
-async def test_a_port_that_is_taken_is_one_sentence() -> None:
+async def test_port_in_use_raises_an_error_with_the_address() -> None:
     async with page() as (pages, _):
         port = int(pages.origin.rsplit(":", 1)[1])
         second = SiteProcess(SiteOptions(port), lambda end, _acts: end.close())
@@ -124,7 +124,7 @@ async def test_a_port_that_is_taken_is_one_sentence() -> None:
 
 
 @pytest.mark.slow
-async def test_only_so_many_look_at_once() -> None:
+async def test_number_of_viewers_is_limited() -> None:
     async with page() as (pages, _), ClientSession() as session:
         sockets = [
             await session.ws_connect(f"{pages.looks}ws", headers={"Origin": pages.origin})
@@ -139,7 +139,7 @@ async def test_only_so_many_look_at_once() -> None:
 
 
 @pytest.mark.slow
-async def test_who_looks_can_hurt_nothing_and_who_has_the_token_can() -> None:
+async def test_only_a_viewer_with_the_token_can_inject_faults() -> None:
     async with served(*WORLD) as pages, ClientSession() as session:
         assert pages.token
         async with viewer(session, pages) as looking:
@@ -181,7 +181,7 @@ async def test_who_looks_can_hurt_nothing_and_who_has_the_token_can() -> None:
             await acting.until_alive(3)
 
 
-async def test_when_the_dashboard_ends_its_viewers_do() -> None:
+async def test_viewers_are_disconnected_when_the_dashboard_exits() -> None:
     async with ClientSession() as session:
         async with served(*WORLD) as pages:
             entered = viewer(session, pages)
@@ -194,7 +194,7 @@ async def test_when_the_dashboard_ends_its_viewers_do() -> None:
 
 
 @pytest.mark.slow
-async def test_a_recording_is_shown_whatever_bytes_its_name_has(tmp_path: Path) -> None:
+async def test_recording_with_a_non_utf8_name_is_served(tmp_path: Path) -> None:
     strange = tmp_path / os.fsdecode(b"100% caf\xe9.rec")
     strange.write_bytes(RECORDING.read_bytes())
     async with (

@@ -2,7 +2,7 @@
 
 To test another OTP release, put it first in PATH. `-m ""` includes the slow tests:
 
-   PATH=OTP/bin:$PATH python -m pytest -m "" tests/tui/engines/erlang/test_real.py
+    PATH=OTP/bin:$PATH python -m pytest -m "" tests/tui/engines/erlang/test_real.py
 """
 
 from __future__ import annotations
