@@ -413,8 +413,8 @@ def _check_bind(option: str, address: str, *, public: bool) -> None:
     endpoint = None if numeric is None else parse_address(numeric)
     if endpoint is None:
         raise WrongCallError(
-            f"invalid {option} address {address}. Use HOST:PORT, where HOST is an address of "
-            "this machine.",
+            f"invalid {option} address {address}. Use HOST:PORT, with an address of this "
+            "machine and a port up to 65535.",
             kind="bad-address",
         )
     if not public and not is_loopback(endpoint[0]):

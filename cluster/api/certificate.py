@@ -71,6 +71,8 @@ class Certificate:
             self.ends = x509.load_pem_x509_certificate(pem).not_valid_after_utc
         except (OSError, ValueError) as error:
             reason = (isinstance(error, OSError) and error.strerror) or "not in PEM format"
+            if isinstance(error, ssl.SSLError):
+                reason = "they must be a matching certificate and key in PEM format"
             raise SecretError(
                 f"cannot load the certificate {chain} with the key {key} ({reason}).",
                 kind="bad-certificate",

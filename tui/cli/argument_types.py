@@ -88,7 +88,7 @@ def header_text(text: str) -> str:
 def node_count(text: str) -> int:
     if not (text.isascii() and text.isdigit() and 1 <= int(text) <= 30):
         raise argparse.ArgumentTypeError(
-            f"invalid number of nodes {text!r}: must be between 1 and 30"
+            f"invalid number of nodes {text!r}: must be a whole number from 1 to 30"
         )
     return int(text)
 

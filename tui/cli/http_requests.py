@@ -155,6 +155,8 @@ def _no_response_error(at: str, error: TransportError, *, unknown: bool) -> NoAn
     elif isinstance(cause, HTTPException):
         ways = f"For a Redis server, use redis://{at}. For a node with TLS, use https://{at}"
         message = f"{at} did not send a valid HTTP response ({reason}). {ways}"
+    elif getattr(cause, "reason", "") in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
+        message = f"the TLS handshake with {at} failed. If the node doesn't use TLS, use http://."
     else:
         message = (
             f"cannot connect to {at}: {reason}. Check that the node is running and that this is "

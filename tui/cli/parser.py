@@ -40,8 +40,22 @@ class Parser(OptionParser):
     """An argument parser that reports an error in one line, without the usage text."""
 
     _mixes = False
+    _arguments: tuple[str, ...] = ()
+    """The arguments that are being parsed."""
+
+    def _misspelt_option(self) -> str:
+        """Return an error for the first option that resembles a known one, or an empty string."""
+        known = self._option_string_actions
+        for argument in self._arguments:
+            option = argument.partition("=")[0]
+            is_known = any(name.startswith(option) for name in known)
+            if option.startswith("--") and not is_known and (suggestion := closest(option, known)):
+                return f"unknown option {option}; {suggestion}"
+        return ""
 
     def error(self, message: str) -> Never:
+        # The value of a misspelt option is taken for a positional argument, which then fails.
+        message = self._misspelt_option() or message
         warn(f"{self.prog}: {message} (see {self.prog} --help)")
         raise SystemExit(EXIT_USAGE)
 
@@ -56,16 +70,14 @@ class Parser(OptionParser):
         if self._mixes or self._subparsers is not None:
             return super().parse_known_args(args, namespace)
         self._mixes = True
+        self._arguments = tuple(_marked(args))
         try:
             parsed, unknown = self.parse_known_intermixed_args(_marked(args), namespace)
         finally:
             self._mixes = False
-        for argument in unknown:
-            option = argument.partition("=")[0]
-            if option.startswith("--") and (
-                suggestion := closest(option, self._option_string_actions)
-            ):
-                self.error(f"unknown option {option}; {suggestion}")
+        self._arguments = tuple(unknown)
+        if message := self._misspelt_option():
+            self.error(message)
         return parsed, [argument.removeprefix(FREE) for argument in unknown]
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:

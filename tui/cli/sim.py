@@ -227,7 +227,7 @@ def world_size(text: str) -> int:
     least, most = NODES
     if not (text.isascii() and text.isdigit() and least <= int(text) <= most):
         raise argparse.ArgumentTypeError(
-            f"invalid number of nodes {text!r}: must be between {least} and {most}"
+            f"invalid number of nodes {text!r}: must be a whole number from {least} to {most}"
         )
     return int(text)
 

@@ -135,7 +135,7 @@ class Access:
     async def _send(
         self, at: Address, path: str, body: bytes | None, token: str
     ) -> tuple[int, bytes]:
-        assert path in ALLOWED, f"{path} is nothing that a reader asks for"
+        assert path in ALLOWED, f"{path} is not a read-only path"
         if self._session is None:
             from aiohttp import ClientSession, ClientTimeout, DummyCookieJar, TCPConnector
 
