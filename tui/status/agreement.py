@@ -46,7 +46,7 @@ class SubjectOpinions(Struct, frozen=True):
     """Number of live observers, excluding the node itself."""
     newest: HeldState | None
     since: int
-    """Time at which observers began to disagree about the newest opinion, or 0 if all have it."""
+    """Time at which observers began to disagree about the newest opinion, or 0 if all observers agree."""
     late: tuple[NodeId, ...]
     """Observers that have not received the newest opinion yet."""
     accusers: int = 0
