@@ -132,7 +132,7 @@ def refused(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, str]:
     """Return the exit status and the message of a command that is rejected before it runs."""
     code = masterless.main(["talk", *words])
     said = capsys.readouterr()
-    assert said.out == "", "nothing has begun"
+    assert said.out == "", "the talk must not start"
     return code, said.err.strip()
 
 
@@ -167,7 +167,7 @@ def test_unwritable_output_files_are_rejected_at_startup(
         assert "\n" not in said
     assert (tmp_path / "there.rec").read_bytes() == b"kept"
     assert deck.read_text() == TALK
-    assert not (tmp_path / "fine").exists(), "what was tried leaves nothing behind"
+    assert not (tmp_path / "fine").exists(), "the write check leaves no file"
 
 
 @pytest.mark.wording

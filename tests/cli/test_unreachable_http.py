@@ -104,4 +104,4 @@ def test_failing_http_api_is_retried_before_it_is_reported(
         lambda at, *_: answer("127.0.0.1:1" if at == "127.0.0.1:9000" else at, patient=False),
         "127.0.0.1:9000", CommandError, lambda at, *_: answer(at, patient=True),
     )  # fmt: skip
-    assert not view.nodes[NodeId("n3")].window_fails, "we came through a tunnel, which n3 has not"
+    assert not view.nodes[NodeId("n3")].window_fails, "only the specified node is behind the tunnel"

@@ -31,7 +31,7 @@ def test_watch_fails_over_when_the_specified_node_is_unreachable() -> None:
     assert watched.poll(one) == "n2"
     asked.clear()
     assert watched.poll(one) == "n2"
-    assert asked == ["n2"], "who hangs is not waited for each time"
+    assert asked == ["n2"], "a hung node is not retried on every poll"
     up.clear()
     silent = watched.poll(one)
     assert isinstance(silent, CommandError)
@@ -114,4 +114,4 @@ def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
     assert "n4" in reasons[1]
     assert [re.findall(r"n?\d+", reason) for reason in reasons[2:]] == [[first], [first, "7"]]
     views = iter([replace(quiet, nodes=copying)])
-    assert waited(capsys, 1e-9)[0] == 1, "the time is over"
+    assert waited(capsys, 1e-9)[0] == 1, "the wait times out"

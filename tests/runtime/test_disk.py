@@ -407,7 +407,7 @@ async def test_commit_count_is_monotonic(
     assert counts == sorted(counts)
     assert counts[-1] == counts[0] + 29
     disk.reopen()
-    assert disk.store.commits == counts[-1], "a restart tells it from an older copy"
+    assert disk.store.commits == counts[-1], "the count distinguishes a restart from a stale copy"
 
 
 def test_stale_directory_is_rejected_until_it_is_explicitly_accepted(
@@ -597,7 +597,7 @@ async def test_cached_record_is_reread_after_corruption_is_detected(disk: Disk) 
         pages.write(b"F")
     assert disk.store.load(3, b"b") == record(b"flipped")
     assert [key for key, _ in disk.store.scan(3, b"", 10_000)] == [b"a"]
-    assert disk.store.load(3, b"b") is None, "or what heals it would seem to be there already"
+    assert disk.store.load(3, b"b") is None, "a cached record would prevent the repair"
 
 
 async def test_corrupt_page_loses_only_its_own_records(

@@ -281,7 +281,7 @@ async def answers(reader: asyncio.StreamReader, count: int) -> dict[int, Refusal
     found: dict[int, Refusal] = {}
     while len(found) < count:
         data = await reader.read(65_536)
-        assert data, "hung up"
+        assert data, "the connection was closed"
         for frame in deframer.feed(data):
             body = decode(frame).body
             assert isinstance(body, ClientAnswer)

@@ -62,7 +62,7 @@ class Wire:
 
     def carry(self, number: int, to: int, data: bytes) -> None:
         self.sent.append((number, to, data))
-        assert len(self.sent) < 1_000, "they answer each other for ever"
+        assert len(self.sent) < 1_000, "the nodes exchange datagrams endlessly"
         try:
             opened = self.seals[to].open(data, ("", number))
         except SealError as error:
@@ -82,7 +82,7 @@ def test_datagrams_arrive_exactly_once_without_a_prior_session(tmp_path: Path) -
         (1 - n % 2, b"%s %d" % ((b"there", b"back")[n % 2], n // 2)) for n in range(6)
     ]
     assert not any(b"there" in data for _, _, data in wire.sent)
-    assert len(wire.sent) == 8, "only the first of them was sent twice, after an answer"
+    assert len(wire.sent) == 8, "only the first datagram is resent"
 
 
 def test_replayed_datagrams_are_rejected_even_after_a_restart(tmp_path: Path) -> None:

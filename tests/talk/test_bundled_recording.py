@@ -19,9 +19,9 @@ async def test_every_claim_holds_in_the_bundled_recording() -> None:
     deck = open_deck(str(SLIDES / "road.md"), measures=MEASURES, pairs=frozenset(PAIRS))
     assert deck.fallback == "road.rec"
     recorded = open_recording(SLIDES / deck.fallback, deck, real=False)
-    assert len(recorded.missing) <= ADDED_MAX, "record it anew: talk --check --real --rehearse FILE"
+    assert len(recorded.missing) <= ADDED_MAX, "rerecord: talk --check --real --rehearse FILE"
     report = await check(deck, recorded, lambda _slide: None)
     broken = [judgement.text for judgement in report.claims if judgement.state != "held"]
-    assert not broken, "record it anew: talk --check --real --rehearse FILE.rec"
+    assert not broken, "rerecord: talk --check --real --rehearse FILE.rec"
     assert len(report.claims) > 140
     assert not [slide.slide.number for slide in report.slides if slide.stuck]

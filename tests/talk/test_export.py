@@ -50,7 +50,7 @@ def test_svg_text_keeps_its_cell_positions() -> None:
     assert texts[0].get("font-weight") == "bold"
     assert texts[0].get("fill") != texts[1].get("fill")
     rects = [element for element in root.iter() if element.tag.endswith("}rect")]
-    assert len(rects) == 2, "the ground, and behind the second text"
+    assert len(rects) == 2, "the backgrounds of the frame and of the second text"
 
 
 def test_export_has_every_step_and_every_measured_claim(html: str) -> None:
@@ -89,7 +89,7 @@ overlay mesh
 def test_animation_is_exported_as_frames_including_the_last() -> None:
     camera, deck = ShotCollector(120, 36), read(FILMS)
     report = asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None, on_step=camera))
-    assert "are being played" in camera.shots()[0].frames[0], "no film has been made yet"
+    assert "are being played" in camera.shots()[0].frames[0], "the animation is not computed yet"
     camera.film = broadcast_traces(1, 60)
     wave, mesh = camera.shots()
     assert len(wave.frames) == len(mesh.frames) == FRAMES
@@ -97,7 +97,7 @@ def test_animation_is_exported_as_frames_including_the_last() -> None:
     assert "60 of 60 reached" in wave.frames[-1]
     assert "60 of 60 reached" not in wave.frames[0]
     assert "499,500" in mesh.frames[-1]
-    assert "simulated" in wave.frames[-1], "whatever the cluster was"
+    assert "simulated" in wave.frames[-1], "the label does not depend on the backend"
     html = page(report, [wave, mesh], seed=1)
     assert html.count('<figure class="film">') == 2
 

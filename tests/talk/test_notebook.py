@@ -38,7 +38,7 @@ def test_notebook_has_the_text_and_the_measured_claims() -> None:
     deck = read(GOOD.replace("A short road", "A <short> *road* | x"))
     report = asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None))
     text = render_notebook(report, seed=1, notes=True)
-    assert text.startswith("# A <short> *road* | x\n"), "Livebook shows names as they stand"
+    assert text.startswith("# A <short> *road* | x\n"), "Livebook shows titles verbatim"
     assert summary_line(report) in text
     assert text.count("| ✓ |") == 4
     assert all(slide.notes in text for slide in deck.slides)
@@ -87,7 +87,7 @@ def test_every_cell_runs(tmp_path: Path) -> None:
     cells = len(list((ROOT / "talk" / "elixir" / "try").glob("[!.]*.exs")))
     epmd, count = ran.stdout.splitlines()[-2:]
     assert count == f"{cells + 1} cells", "the program, and each of `try`"
-    assert has_ended(epmd.removeprefix("epmd ")), "nobody else would end it"
+    assert has_ended(epmd.removeprefix("epmd ")), "epmd must be stopped"
 
 
 def has_ended(pid: str) -> bool:

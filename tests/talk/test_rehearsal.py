@@ -120,7 +120,7 @@ def test_rehearsal_records_the_time_and_actions_of_each_slide(
         assert abs(visit.end_t - visit.t - took[visit.name]) <= SECOND // 10
     assert sorted(views[1].nodes) == ["n1", "n2", "n3"]
     assert sorted(views[4].nodes) == ["n1", "n2"], "another cluster begins with nothing"
-    assert found[4].later > 0, "both worlds began at the same moment"
+    assert found[4].later > 0, "both simulations started at the same time"
 
 
 async def test_replay_pauses_before_an_action_until_a_cue_requests_it(
@@ -142,7 +142,7 @@ async def test_replay_pauses_before_an_action_until_a_cue_requests_it(
     assert len(facts) > before
     assert all(fact.at <= backend.now for fact in facts)
     asked = await backend.perform(Act("audit"), print)
-    assert asked.said, "an audit that was not recorded is no error"
+    assert asked.said, "an unrecorded audit is not an error"
     backend.skip(Act("audit"))
     with pytest.raises(TalkBackendError, match="“kill n1”"):
         await backend.perform(Act("kill", ("n1",)), print)
@@ -218,7 +218,7 @@ async def test_edited_deck_matches_slides_by_title(
     said: dict[str, str] = {}
     backend = open_recording(made[0], swapped, real=False)
     report = await check(swapped, backend, lambda s: said.update({s.slide.title: s.stuck}))
-    assert "Other words" not in said, "it is another slide, which nobody has rehearsed"
+    assert "Other words" not in said, "the renamed slide was not rehearsed"
     assert len(backend.missing) == 1
     assert backend.trouble
     assert said["It comes back"] == ""
@@ -338,7 +338,7 @@ async def test_a_full_disk_ends_the_recording_and_not_the_talk(
 
         monkeypatch.setattr(Writer, "_write", refuse)
         report = await checked(deck, backend, rehearsal)
-    assert report.code == 0, "every claim was judged all the same"
+    assert report.code == 0, "every claim was still checked"
     assert [notice.endswith(": No space left on device") for notice in said] == [True]
     assert not experiment_results_path(rehearsal.path).exists()
 

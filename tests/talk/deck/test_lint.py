@@ -135,7 +135,7 @@ def test_claim_that_no_cue_decides_gets_a_warning() -> None:
     assert kinds(fenced("claim", "pair write-one")) == {"undecided"}
     assert kinds(fenced("cue", CUE) + fenced("claim", "agree: views = 1 within 3s of die")) == {
         "undecided"
-    }, "nobody has noticed yet"
+    }, "no node has detected the failure yet"
     play = fenced("cue", "play write-one")
     assert kinds(play + fenced("claim", "pair write-one")) == set()
 

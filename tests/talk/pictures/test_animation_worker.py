@@ -32,7 +32,7 @@ async def test_cancelled_animation_leaves_no_process(
         wanted.cancel()
         with suppress(asyncio.CancelledError):
             await wanted
-    assert started[0].exit_code is not None, "it was ended, and waited for"
+    assert started[0].exit_code is not None, "the worker was killed and reaped"
     assert started[0].exit_code < 0
 
 

@@ -59,11 +59,11 @@ def tiles(scene: Scene, width: int = 114, height: int = 18) -> Frame:
 @pytest.mark.parametrize(("width", "height"), [(62, 32), (74, 9), (50, 6)])
 def test_matrix_column_changes_when_its_node_dies(width: int, height: int) -> None:
     calm, fallen_ = beliefs(KILLED - SECOND, width, height), beliefs(DEAD, width, height)
-    assert on(calm, "track").count("●") == 20, "five nodes, each of four others"
+    assert on(calm, "track").count("●") == 20, "five nodes with four peers each"
     assert not [ground for ground in BRIGHT if on(calm, ground)]
-    assert on(fallen_, "dead") == "✕ ✕ ✕ ✕", "n4, by each of the four that are left"
+    assert on(fallen_, "dead") == "✕ ✕ ✕ ✕", "four nodes mark n4 as dead"
     assert on(fallen_, "track").count("●") == 12
-    assert "○" in "".join(fallen_.lines()), "the row of n4 says nothing any more"
+    assert "○" in "".join(fallen_.lines()), "n4 no longer reports"
 
 
 def test_cut_link_is_shown_while_both_ends_consider_each_other_alive() -> None:
@@ -81,7 +81,7 @@ def test_refutation_is_highlighted_briefly_and_leaves_no_number() -> None:
     woken, later = (scene_at(at, paused_story) for at in (answered, answered + 7 * SECOND))
     frames = [paint_beliefs(scene, 62, 32) for scene in (woken, later)]
     assert [on(frame, "alive") for frame in frames if frame] == ["✓ ✓ ✓", ""], (
-        "of all who had doubts"
+        "one mark per node that had a suspicion"
     )
     assert frames[1] is not None
     assert not any(figure in on(frames[1], "track") for figure in "123456789")
@@ -118,8 +118,8 @@ def test_dead_node_has_a_dashed_curve_and_no_rate() -> None:
         assert any("✕ dead" in row for row in rows) or "dead" in frame.words
         assert len([row for row in rows if "╌╌╌" in row]) == 1
         rates = [row.split()[-1] for row in rows if row.split() and row.split()[-1].isdecimal()]
-        assert len(rates) == 4, "of the four that answer"
-        assert any("hint" in row for row in rows), "who keeps something for it says so at any size"
+        assert len(rates) == 4, "only the four live nodes have a rate"
+        assert any("hint" in row for row in rows), "hints are shown at any size"
     assert "╌" not in "".join(paint_nodes(scene_at(KILLED - SECOND), 62, 32).lines())
 
 
@@ -170,7 +170,7 @@ def test_failure_stages_form_a_staircase_with_durations() -> None:
     assert rows[0].startswith("n4 killed")
     at = steps(rows, "Silent", "Suspect", "Dead")
     begins = [rows[y].index("▄▄", LARGE_NAMES) for y in at]
-    assert begins == sorted({*begins}), "each begins where the one before ended"
+    assert begins == sorted({*begins}), "each stage starts after the previous stage"
     took = scene_at(DEAD + SECOND).view.incidents[-1].stage("suspected")
     figure = large(f"{(took.ended - took.began) / 1e6:.1f}", 40, 3)
     assert figure

@@ -51,9 +51,9 @@ def test_running_pair_shows_each_step_as_it_is_reported() -> None:
     text = "\n".join(frame.lines())
     assert "wrong way  n1 is master, everybody follows it" in text
     assert "right way" not in text
-    assert "✕" not in text.split("\n", 2)[2], "nobody knows yet how it goes"
+    assert "✕" not in text.split("\n", 2)[2], "the outcome is not known yet"
     late = "\n".join(paint_pair(PAIRS["two-masters"], 74, 14, said=said).lines())
-    assert said[-1].removeprefix("right way: ") in late, "the newest is never left away"
+    assert said[-1].removeprefix("right way: ") in late, "the newest step is always shown"
 
 
 @pytest.mark.parametrize("name", SHOWN)

@@ -88,7 +88,7 @@ class Onlooker:
         async with asyncio.timeout(WITHIN_S):
             while text not in self.text:
                 picture = await self.line.receive_json()
-                assert picture["rows"], "the same picture, painted anew, is not sent again"
+                assert picture["rows"], "an unchanged frame is not sent again"
                 self.rows |= picture["rows"]
                 self.pictures += 1
 

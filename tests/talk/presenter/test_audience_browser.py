@@ -37,7 +37,7 @@ async def talk(deck: Path) -> AsyncGenerator[tuple[str, str]]:
         async with asyncio.timeout(60):
             while not (hall and notes):
                 line = (await process.stdout.readline()).decode()
-                assert line, "it ended before it was served"
+                assert line, "the talk exited before it served the page"
                 hall = line.split()[-1] if "http://" in line and "/notes" not in line else hall
                 notes = line.split()[-1] if "/notes?token=" in line else notes
         yield hall, notes
@@ -68,14 +68,14 @@ async def test_audience_sees_the_stage_and_the_presenter_sees_a_preview(tmp_path
         await page_server.press("Space", "ArrowRight", "B")
         await page_server.until(f"{STAGE}.includes('n3')")
         assert await page_server.evaluate(f"{STAGE}.includes('2 / 4')"), (
-            "who looks on turns nothing"
+            "a viewer cannot change the slide"
         )
         drawn = await page_server.screenshot(tmp_path / "wall.png")
         await small_on_the_presenters_page(lead)
         await lead.press("B")
         await page_server.until(f"{STAGE}.trim() === ''")
         black = await page_server.screenshot()
-        assert len(drawn) > 3 * len(black), "there were letters, and then there were none"
+        assert len(drawn) > 3 * len(black), "the black screen has no text"
         for page in (page_server, phone, lead):
             assert page.errors == []
         elsewhere = [

@@ -39,7 +39,7 @@ async def test_all_viewers_see_the_current_frame() -> None:
             assert "nobody is in charge" not in page.text
         late = await pages.enter_async_context(looking(session, local(page_server)))
         await late.until("1 of 2 claims hold")
-        assert late.pictures == 1, "who comes late is sent the whole picture at once"
+        assert late.pictures == 1, "a late viewer gets one complete frame"
         assert len(late.rows) == easel.frame.height
 
 
@@ -96,7 +96,7 @@ async def test_page_is_served_with_a_strict_content_security_policy() -> None:
             assert answer.headers["Content-Security-Policy"].startswith("default-src 'none'")
             assert "hall.js" in await answer.text()
         async with session.get(local(page_server), params={"token": "guessed"}) as answer:
-            assert answer.status == 403, "there is no token that lets anybody act"
+            assert answer.status == 403, "no token grants control"
         assert page_server.address in page_server.announcement
 
 

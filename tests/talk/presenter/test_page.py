@@ -36,7 +36,9 @@ async def test_page_shows_and_controls_the_talk(tmp_path: Path) -> None:
         await page.until(f"{text('title')} === 'What happens when a node dies?'")
         await page.until(f"{text('notes')}.includes('Do not talk over the matrix <b>turning</b>.')")
         await page.until(f"{text('space')}.endsWith('So nobody can announce it.')")
-        assert not await page.evaluate("document.querySelector('#notes b')"), "words are no markup"
+        assert not await page.evaluate("document.querySelector('#notes b')"), (
+            "notes are not rendered as HTML"
+        )
         await page.press("Space")
         await page.until(f"{text('step')} === ', step 1 of 1'")
         await page.press("ArrowRight")
@@ -110,4 +112,4 @@ async def test_page_reports_a_lost_connection_and_keeps_its_content(tmp_path: Pa
         await page.until("document.body.classList.contains('alone')")
         await page.until(f"{text('line')}.startsWith('not connected')")
         await page.press("Space")
-        assert await page.evaluate(f"{text('number')} === '1 / 4'"), "what was last heard stays"
+        assert await page.evaluate(f"{text('number')} === '1 / 4'"), "the last state stays visible"

@@ -93,7 +93,7 @@ async def test_idle_connections_are_evicted_for_the_presenter() -> None:
                 assert answer.status == 200
             async with asyncio.timeout(WITHIN_S):
                 for reader, _ in crowd[:CONNECTIONS_MAX]:
-                    assert await reader.read() == b"", "who came first was hung up"
+                    assert await reader.read() == b"", "the oldest connection is closed"
             await line.send_json({"do": "next"})
             await until(line, "desk", number=2)
         for _, writer in crowd:
@@ -233,13 +233,15 @@ async def test_stage_executes_the_commands_of_a_view() -> None:
         app.press("go", 4)
         app.press("black")
         app.press("still")
-        assert (performance.director.place, app.black) == (3, False), "a key ends the black"
+        assert (performance.director.place, app.black) == (3, False), (
+            "a key press ends the black screen"
+        )
         assert app.stilled
         app.press("recording")
         assert performance.director.notice == NO_RECORDING
         app.press("back")
         app.press("go", 99)
-        assert performance.director.place == 3, "there are four"
+        assert performance.director.place == 3, "the deck has four slides"
         await pilot.pause()
     await performance.stop()
 

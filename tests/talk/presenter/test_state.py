@@ -161,7 +161,7 @@ async def test_pace_compares_elapsed_time_with_the_slide_plans() -> None:
         talk.wait(11)
         assert talk.moment().clocks.behind_s == pytest.approx(10, abs=1)
         await talk.press("go", 3)
-        assert talk.moment().clocks.behind_s == 0, "it has its own two minutes"
+        assert talk.moment().clocks.behind_s == 0, "the slide has a plan of two minutes"
         await talk.press("go", 4)
         assert talk.moment().clocks.behind_s == pytest.approx(-110, abs=1)
         assert talk.moment().clocks.against == "plan"
@@ -173,7 +173,7 @@ async def test_skipped_slides_do_not_count_as_time_ahead() -> None:
         talk.wait(100)
         clocks = talk.moment().clocks
         assert (clocks.behind_s, clocks.against) == (0, "plan")
-        assert clocks.total_s == 600 - 60, "the plan of what is still told"
+        assert clocks.total_s == 600 - 60, "the total excludes skipped slides"
         talk.wait(40)
         assert talk.moment().clocks.behind_s == pytest.approx(20, abs=1)
         await talk.press("go", 4)

@@ -31,7 +31,7 @@ async def test_slow_cluster_start_shows_a_notice() -> None:
     seconds = [0.0]
     app = stage(lambda: seconds[0])
     app.performance.director.preparing = True
-    assert not app.stage_scene().making, "it may be the same one, ready at once"
+    assert not app.stage_scene().making, "a reused cluster is ready immediately"
     seconds[0] = 1.0
     assert app.stage_scene().making
     app.performance.director.preparing = False

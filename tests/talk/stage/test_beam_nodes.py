@@ -50,7 +50,7 @@ async def test_beam_nodes_execute_commands() -> None:
         kill = cluster.result.kill
         assert kill is not None
         assert (kill.known, kill.names) == (True, ("n1", "n2"))
-        assert kill.after_s < 10, "its socket closed: that is no matter of ticks"
+        assert kill.after_s < 10, "a closed socket is detected without ticks"
         assert check_rooms(cluster.view, cluster.now).total == 12
         assert not cluster.result.recorded
     finally:
@@ -85,9 +85,9 @@ def test_killed_stage_leaves_no_beam_process_even_if_paused(
     assert player.stdout is not None
     pids = [int(word) for word in player.stdout.readline().split()]
     try:
-        assert len(pids) == 5, "the one that leads, epmd and three nodes"
+        assert len(pids) == 5, "the controller, epmd and three nodes"
         assert all(map(alive, pids))
-        assert list(tmp_path.iterdir()), "what was compiled"
+        assert list(tmp_path.iterdir()), "the build output exists"
     finally:
         os.kill(player.pid, signal.SIGKILL)
         player.wait()

@@ -187,7 +187,7 @@ def test_a_claim_counts_from_the_cue_it_names() -> None:
     waits = docket(claim(">=", 1, "within", 2 * SECOND, alias="die"))
     waits.observe([fact(1, BEGAN + SECOND)], VIEW, BEGAN + SECOND, 1.0)
     assert waits.judgements[0].state == "pending"
-    assert waits.judgements[0].since == 0, "its moment has not come"
+    assert waits.judgements[0].since == 0, "the cue has not run yet"
     waits.finished("die", VIEW, BEGAN + 5 * SECOND)
     waits.observe([], VIEW, BEGAN + 6 * SECOND, 1.0)
     assert waits.judgements[0].state == "pending", "a crash before it does not count"

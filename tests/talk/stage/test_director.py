@@ -81,7 +81,7 @@ def test_cue_runs_its_steps_in_order_and_waits_for_conditions() -> None:
     assert board.director.live == ring
     assert board.director.frozen
     board.passes(60 * SECOND)
-    assert board.states == ["holding"], "nobody has pressed a key"
+    assert board.states == ["holding"], "no key was pressed"
     board.space()
     assert board.states == ["waiting"]
     board.passes(SECOND)
@@ -166,7 +166,7 @@ def test_returning_to_a_text_slide_requests_no_cluster() -> None:
     assert [order.need.nodes for order in board.prepares] == [5, 3]
     board.space()
     assert board.director.slide.number == 3
-    assert len(board.prepares) == 2, "nothing was done to it"
+    assert len(board.prepares) == 2, "the unchanged cluster is reused"
 
 
 def test_initial_text_slide_prepares_the_next_cluster() -> None:
@@ -199,7 +199,7 @@ def test_going_back_reveals_all_steps_and_runs_no_action() -> None:
     board.back()
     assert board.director.slide.number == 1
     assert board.director.step == 1
-    assert board.director.preparing, "it was hurt since: the slide needs it whole"
+    assert board.director.preparing, "the slide needs a cluster without faults"
     board.prepared()
     board.passes(60 * SECOND)
     assert board.acts == acts
@@ -244,7 +244,7 @@ def test_equal_requirements_reuse_the_cluster_unless_it_has_faults() -> None:
     board.did()
     board.space()
     assert board.director.slide.number == 4
-    assert len(board.prepares) == 1, "it says nothing, so it goes on with what runs"
+    assert len(board.prepares) == 1, "a slide without a requirement keeps the cluster"
     board.space()
     assert len(board.prepares) == 2
     assert not board.prepares[-1].fresh
@@ -303,7 +303,7 @@ def test_cue_starts_on_a_condition_or_after_a_delay() -> None:
             need=FIVE,
         )
     )
-    assert board.director.waits_for() == "cue", "the first begins by itself"
+    assert board.director.waits_for() == "cue", "the first cue starts automatically"
     board.passes(2 * SECOND)
     assert board.states == ["done", "pending"]
     board.true.add("split")
@@ -361,13 +361,13 @@ def test_blocked_recording_skips_only_the_sleep_before_its_action() -> None:
 
     board.stands = "kill n2"
     board.passes(3 * SECOND)
-    assert board.states == ["waiting", "waiting"], "for another act than theirs"
+    assert board.states == ["waiting", "waiting"], "the recording is blocked on another action"
     board.stands = "kill n4"
     board.passes()
     assert board.states == ["running", "waiting"]
     assert board.acts == ["kill n4"]
     board.did()
-    assert board.states == ["waiting", "waiting"], "it sleeps for what comes next"
+    assert board.states == ["waiting", "waiting"], "the sleep before the next action continues"
     board.stands = ""
     board.passes()
     assert board.states == ["running", "running"], "nothing more was recorded"
@@ -390,7 +390,7 @@ def test_next_cue_can_be_retargeted_to_another_node() -> None:
     board.true.add("believing-dead")
     board.passes()
     assert board.acts == ["kill n4", "cut n4 n3"]
-    assert board.director.target_node == "", "it has begun"
+    assert board.director.target_node == "", "the cue has started"
 
 
 @pytest.mark.wording

@@ -156,7 +156,7 @@ def test_measure_reports_the_expected_value(
         assert found.value is None
         return
     assert found.value is not None
-    assert found.of > 0, "every measure says of how many"
+    assert found.of > 0, "every measure has a denominator"
     assert HOLDS[relation](found.value, found.of if bound == ALL else bound), found
 
 

@@ -70,7 +70,7 @@ async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
     backend.open.set()
     await hurried.settled()
     assert backend.most == 1, "two clusters were made at once"
-    assert backend.made == [1, 3], "nobody looks at the second any more"
+    assert backend.made == [1, 3], "the second slide was already left"
     assert not hurried.director.preparing
     hurried.tick()
     assert hurried.slide_claims is not None
@@ -92,7 +92,7 @@ async def test_cluster_is_not_replaced_during_an_action() -> None:
     await turns(told)
     told.go(1)
     await turns(told)
-    assert backend.making == 0, "it waits for what is being done"
+    assert backend.making == 0, "preparation waits for the running action"
     backend.open.set()
     await told.settled()
     assert backend.most == 1
@@ -223,7 +223,7 @@ async def test_transient_state_during_an_action_is_observed() -> None:
         await told.backend.pass_time(50 * MS)
     told.finish()
     judged = told.shown[-1].judgements
-    assert judged[0].state == "broken", "it was suspected, whatever is so in the end"
+    assert judged[0].state == "broken", "a transient suspicion breaks the claim"
     assert judged[1].state == "held"
     assert 0 < judged[1].at - judged[1].since < 4 * SECOND
     await told.stop()
