@@ -156,7 +156,7 @@ def test_failing_init_rejects_the_open_and_reports_the_source_line() -> None:
     refused = world.call("n1", RoomRequest("r", "open", b"", "titled"), 8)
     assert isinstance(refused, Refusal)
     assert (refused.status, refused.error) == (500, "crashed")
-    assert re.search(r"KeyError: 'title' .*\d+ .*test_own_rooms\.py", refused.detail)
+    assert re.search(r"KeyError: 'title' .*\d+ .*test_user_rooms\.py", refused.detail)
     opened = world.call("n2", RoomRequest("r", "open", b'{"title": 1}', "titled"), 8)
     assert isinstance(opened, RoomResponse)
 
@@ -184,7 +184,7 @@ def test_failing_callback_changes_nothing_and_reports_the_source_line() -> None:
     rooms = JsonBehaviour(Clumsy())
     after = rooms.handle_call(b"{}", b"1", MOMENT)
     assert (after.state, after.reply, after.publish) == (b'{"calls":1}', b"1", (b'{"calls":1}',))
-    with pytest.raises(CrashError, match=r"ZeroDivisionError: .* \d+ .*test_own_rooms\.py"):
+    with pytest.raises(CrashError, match=r"ZeroDivisionError: .* \d+ .*test_user_rooms\.py"):
         rooms.handle_call(after.state, b"0", MOMENT)
     for message, said in ((b'"exit"', "SystemExit: 3 "), (b'"shout"', "65,536")):
         with pytest.raises(CrashError, match=said):

@@ -15,7 +15,7 @@ from cluster.sim.invariants import InvariantBrokenError, TypedValueInvariant, Vi
 from cluster.store.crdt import CounterAdd, SetAdd, SetRemove, Update, update_versions
 from cluster.store.versions import EMPTY, Context, Versions
 from tests.message_data import extract_data
-from tests.sim.test_judges import judged
+from tests.sim.test_invariants import judged
 
 PROOF = (NodeId("n1"), NodeId("n2"))
 COUNTER, SET = "c0", "s1"
