@@ -19,13 +19,13 @@ from cluster.text_files import SecretError, SecretFile
 from tui.cli.argument_types import read_standard_input
 from tui.cli.errors import CommandError
 from tui.cli.settings import read_settings
-from tui.engines.addresses import password_in
-from tui.engines.registry import ForeignError, with_secret_file
+from tui.engines.addresses import read_password_file
+from tui.engines.registry import EngineError, with_secret_file
 
 READERS: dict[str, tuple[Callable[[Path], object], type[Exception]]] = {
     "secret": (lambda path: SecretFile(path).lines(), SecretError),
     "settings": (read_settings, CommandError),
-    "password": (lambda path: password_in(str(path)), ForeignError),
+    "password": (lambda path: read_password_file(str(path)), EngineError),
     "secret-file": (lambda path: with_secret_file("redis://h:1", str(path)), InputLimitError),
     "rooms": (read_source, RoomFileError),
     "certificate": (lambda path: Certificate(path, path), SecretError),
@@ -109,5 +109,5 @@ def test_tilde_without_a_user_is_part_of_the_file_name(tmp_path: Path) -> None:
     file = tmp_path / "config.toml"
     file.write_text('[clusters.prod]\naddress = "h:1"\nsecret-file = "~prod.token"')
     assert read_settings(file).clusters["prod"].secret_file == str(tmp_path / "~prod.token")
-    with pytest.raises(ForeignError):
-        password_in("~prod.token")
+    with pytest.raises(EngineError):
+        read_password_file("~prod.token")

@@ -22,8 +22,8 @@ from cluster.undecodable import UNDECODABLE
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
 from tui.scene import Scene
 from tui.status.coverage import common_ring
-from tui.status.foreign import without
-from tui.status.key_detail import home_of, used_keys, why_nobody
+from tui.status.foreign import unavailable_reason
+from tui.status.key_detail import locate_key, query_unavailable_reason, used_keys
 from tui.status.masters import architecture_of
 from tui.view.model import ClusterView, Inspection, KeyCopy, KeyReading, NodeView
 
@@ -138,7 +138,7 @@ class KeyInspector:
             self._open_tab(scene)
         self._tab_open = looking
         # An external system doesn't speak the HTTP API, so it must never receive these requests.
-        why_not = without(scene.view, "copies") or why_nobody(
+        why_not = unavailable_reason(scene.view, "copies") or query_unavailable_reason(
             scene.live, not scene.frozen, scene.simulated is not None and not self._read_replicas
         )
         if why_not != self.seen.why_not:
@@ -174,7 +174,7 @@ class KeyInspector:
     async def _poll_repeatedly(self, key: str) -> None:
         while self.seen.key == key:
             view = self._view
-            _, _, owners = home_of(key, common_ring(view.nodes, view.at))
+            _, _, owners = locate_key(key, common_ring(view.nodes, view.at))
             nodes = [node for node in view.nodes.values() if not node.departed]
             nodes.sort(key=lambda node: node.name not in owners)
             if self._read_replicas is not None:

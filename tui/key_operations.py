@@ -16,7 +16,7 @@ from cluster.membership.members import NodeId
 from tui.keys import is_isolated
 from tui.line_editor import LINE_MAX
 from tui.status.coverage import common_ring
-from tui.status.key_detail import home_of
+from tui.status.key_detail import locate_key
 from tui.view.key_operation import KeyOperation, KeyStore
 from tui.view.model import ClusterView
 
@@ -39,7 +39,7 @@ def choose_node(view: ClusterView, now: int, key: str, selected: NodeId | None) 
     }
     if selected in running:
         return selected
-    _, _, replicas = home_of(key, common_ring(view.nodes, now))
+    _, _, replicas = locate_key(key, common_ring(view.nodes, now))
     candidates = [name for name in (*replicas, *running) if name in running]
     healthy = (
         name

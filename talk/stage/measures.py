@@ -47,9 +47,9 @@ from cluster.facts import (
 from cluster.membership.members import MemberState, NodeId
 from talk.deck.model import Relation
 from tui.status.agreement import agreement, live_observers
-from tui.status.coverage import common_ring, places, served
+from tui.status.coverage import common_ring, partitions_by_replica_count, replicas_per_member
 from tui.status.masters import leaders
-from tui.status.rooms import check_rooms, counting
+from tui.status.rooms import check_rooms, room_host_liveness
 from tui.view.model import ClusterView
 
 # --- evidence --------------------------------------------------------------------------------------
@@ -285,7 +285,7 @@ def hints_delivered(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 def _replica_counts(evidence: Evidence) -> tuple[int, ...]:
     consensus = agreement(evidence.view, evidence.now)
-    return served(evidence.view.nodes, consensus, evidence.now)
+    return partitions_by_replica_count(evidence.view.nodes, consensus, evidence.now)
 
 
 def unserved(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -331,7 +331,7 @@ def share(evidence: Evidence, args: Args) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
     if ring is None:
         return UNKNOWN
-    replica_counts = places(ring)
+    replica_counts = replicas_per_member(ring)
     total = sum(replica_counts.values())
     return (
         MeasuredValue(100 * replica_counts.get(NodeId(args[0]), 0) / total, total, "places")
@@ -342,7 +342,7 @@ def share(evidence: Evidence, args: Args) -> MeasuredValue:
 
 def largest(evidence: Evidence, _args: Args) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
-    replica_counts = places(ring) if ring is not None else {}
+    replica_counts = replicas_per_member(ring) if ring is not None else {}
     total = sum(replica_counts.values())
     if not total:
         return UNKNOWN
@@ -591,7 +591,7 @@ def rooms_on(evidence: Evidence, args: Args) -> MeasuredValue:
     total = len(view.rooms.by_name)
     if not total or name not in view.nodes:
         return UNKNOWN
-    alive = counting(view, evidence.now, agreement(view, evidence.now))
+    alive = room_host_liveness(view, evidence.now, agreement(view, evidence.now))
     room_count = view.rooms.held.get(name, 0) if alive.get(name) else 0
     return MeasuredValue(float(room_count), total, "rooms")
 

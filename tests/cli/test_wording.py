@@ -53,7 +53,7 @@ from tui.cli.rooms_text import (
     rooms_text,
 )
 from tui.cli.status_text import status, status_text
-from tui.status.restarts import waits_for
+from tui.status.restarts import restart_blocker
 from tui.view.model import NodeView
 
 pytestmark = pytest.mark.wording
@@ -100,7 +100,7 @@ def status_with(at: int, name: NodeId, **changes: Any) -> list[str]:
 def restart_wait() -> list[str]:
     view = view_at(QUIET)
     nodes = {**view.nodes, N1: replace(view.nodes[N1], filling=7)}
-    return [waits_for(replace(view, nodes=nodes), QUIET)]
+    return [restart_blocker(replace(view, nodes=nodes), QUIET)]
 
 
 def write_notes(verb: str, siblings: int) -> list[str]:

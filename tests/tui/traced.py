@@ -14,7 +14,7 @@ from tests.world import World
 from tui.draw.frame import Frame
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.status.stories import Story, beginnings, build_story
+from tui.status.stories import Story, build_story, story_roots
 from tui.status.story_selection import StorySelection
 from tui.status.trace_index import TraceIndex
 from tui.view.model import ClusterView
@@ -52,12 +52,12 @@ def view() -> tuple[ClusterView, int]:
 
 def operations(index: TraceIndex, now: int) -> list[Story]:
     """Oldest first."""
-    found = [f for f in beginnings(index, now) if isinstance(f.payload, OperationStarted)]
+    found = [f for f in story_roots(index, now) if isinstance(f.payload, OperationStarted)]
     return [build_story(index, fact, now) for fact in reversed(found)]
 
 
 def accusation(index: TraceIndex, now: int) -> Story:
-    found = [f for f in beginnings(index, now) if not isinstance(f.payload, OperationStarted)]
+    found = [f for f in story_roots(index, now) if not isinstance(f.payload, OperationStarted)]
     return build_story(index, found[0], now)
 
 

@@ -18,7 +18,7 @@ from tui.cli.cluster_queries import fetch_cluster_view
 from tui.cli.errors import CommandError
 from tui.cli.http_requests import REQUEST_TIMEOUT_S, RETRY_TIMEOUT_S, SHORT_TIMEOUT_S, command_error
 from tui.engines.errors import PollErrorKind
-from tui.engines.registry import ForeignError, without_secrets
+from tui.engines.registry import EngineError, without_secrets
 from tui.sources.polled import read_cluster
 
 _KIND_OF_POLL_ERROR: Final[dict[PollErrorKind, ErrorKind]] = {
@@ -93,7 +93,7 @@ def _inspect_external(url: str) -> Status:
         # The caller's thread might already run an event loop.
         with ThreadPoolExecutor(1) as thread:
             result = thread.submit(asyncio.run, read_cluster(url)).result()
-    except ForeignError as error:
+    except EngineError as error:
         raise ValueError(str(error)) from None
     if result.view.nodes:
         return Status(result.view, result.at)

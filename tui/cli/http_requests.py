@@ -257,14 +257,14 @@ def external_view(address: str, *, settle: bool = True) -> Any:
     If `settle` is true, keep polling for a few seconds while a problem might be transient.
     """
     from cluster.runtime.process import run
-    from tui.engines.registry import ForeignError
+    from tui.engines.registry import EngineError
     from tui.sources.polled import SETTLED_S, read_cluster
 
     try:
         quiet = nullcontext(lambda: None)
         with wait_notice(address) if can_draw(sys.stderr) else quiet as on_response:
             result = run(read_cluster(address, SETTLED_S if settle else 0.0, on_response))
-    except ForeignError as error:
+    except EngineError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
     _require_nodes(address, result)
     return result.view, result.at
@@ -288,7 +288,7 @@ async def watch_external(address: str, take: Any) -> int:
     """
     from contextlib import aclosing
 
-    from tui.engines.registry import ForeignError
+    from tui.engines.registry import EngineError
     from tui.sources.polled import watch_cluster
 
     try:
@@ -297,7 +297,7 @@ async def watch_external(address: str, take: Any) -> int:
                 _require_nodes(address, result)
                 take(result.view, result.at)
         return EXIT_OK
-    except ForeignError as error:
+    except EngineError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
 
 

@@ -179,7 +179,7 @@ def _wait(args: argparse.Namespace) -> int:
 
     from tui.cli.status_text import NUMBERS, status_text, to_json
     from tui.cli.status_text import status as judged
-    from tui.status.restarts import waits_for
+    from tui.status.restarts import restart_blocker
 
     deadline, healthy_polls, last_reason = monotonic() + args.wait, 0, ""
     while True:
@@ -187,7 +187,7 @@ def _wait(args: argparse.Namespace) -> int:
         now = 0
         try:
             result, now = cluster_view(args.address)
-            reason = waits_for(result, now)
+            reason = restart_blocker(result, now)
         except CommandError as error:
             if error.code != EXIT_UNREACHABLE:
                 raise
@@ -218,10 +218,10 @@ def members(args: argparse.Namespace) -> int:
 def ring(args: argparse.Namespace) -> int:
     from tui.cli.status_text import ring as placed
     from tui.cli.status_text import ring_text, to_json
-    from tui.status.foreign import without
+    from tui.status.foreign import unavailable_reason
 
     view, now = cluster_view(args.address)
-    result, none = placed(view, now), without(view, "ring")
+    result, none = placed(view, now), unavailable_reason(view, "ring")
     return show(to_json(result) if args.json else [none] if none else ring_text(result))
 
 

@@ -14,7 +14,7 @@ from cluster.facts import Fact
 from cluster.membership.members import NodeId
 from tui.fold.draft import ViewDraft
 from tui.fold.fold import KINDS, describe_fact
-from tui.status.foreign import of_table
+from tui.status.foreign import slot_table_phrase
 from tui.view.model import ClusterView, NodeView
 
 
@@ -37,7 +37,7 @@ def of_reigns(payload: Any, node: NodeId) -> Any:
 
 def of_places(payload: Any, before: Any, node: NodeId) -> Any:
     if isinstance(payload, facts.RingChanged) and payload.ring.led:
-        return of_table(before, payload.ring, node)
+        return slot_table_phrase(before, payload.ring, node)
     return of_reigns(payload, node)
 
 

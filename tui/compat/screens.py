@@ -12,7 +12,7 @@ from cluster.membership.members import NodeId
 from tui.draw.frame import Frame
 from tui.keys import Key, footer_label
 from tui.scene import Scene
-from tui.screens.parts import keeps, kept_lines, paint_event
+from tui.screens.parts import filtered_lines, matches_filter, paint_event
 from tui.status.coverage import common_ring
 from tui.status.trace_index import TraceIndex
 from tui.view.format import joined, source_label
@@ -70,7 +70,7 @@ def get_ahead(screen: str, scene: Scene, width: int, height: int) -> None:
 
 
 def kept_names(scene: Scene, names: Iterable[str]) -> list[str]:
-    return [name for name in names if keeps(scene.filter, name)]
+    return [name for name in names if matches_filter(scene.filter, name)]
 
 
 def edit_prompt(text: str, key: str, character: str | None) -> tuple[str | None, bool]:
@@ -109,7 +109,7 @@ def paint_events(
     beside: tuple[int, int] = (0, 0),
 ) -> None:
     past = (event for event in scene.view.events if event.at <= scene.now)
-    lines = kept_lines(scene, past)[-rows:] if rows > 0 else []
+    lines = filtered_lines(scene, past)[-rows:] if rows > 0 else []
     name_width = min(8, max((len(source_label(line.node)) for line in lines), default=0))
     for row, line in enumerate(lines):
         room = beside[1] if row < beside[0] else width

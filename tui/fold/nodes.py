@@ -40,7 +40,13 @@ from cluster.facts import (
 )
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import HintCount, RingTable, TransferRow, TreeComparison
-from tui.status.agreement import RECENT_US, cut_by, is_live, judge, together
+from tui.status.agreement import (
+    RECENT_US,
+    connected_components,
+    considered_dead_by,
+    is_live,
+    summarize_opinions,
+)
 from tui.view.model import SAMPLES_US, Belief, NodeView, Sample
 from tui.view.trace import family_totals
 
@@ -141,7 +147,7 @@ class OpinionCounts:
         observers = tuple(name for name in self._rows if name in self._live)
         for name in self._partial:
             if name not in known:
-                known[name] = judge(name, self._rows, observers, outcasts).dissent > 0
+                known[name] = summarize_opinions(name, self._rows, observers, outcasts).dissent > 0
             if known[name]:
                 return True
         return False
@@ -156,12 +162,16 @@ class OpinionCounts:
     def _divided(self) -> bool:
         rows = self._rows
         if not any(
-            a in cut_by(rows, b, (a,)) and b in cut_by(rows, a, (b,)) for a, b in self._mutual
+            a in considered_dead_by(rows, b, (a,)) and b in considered_dead_by(rows, a, (b,))
+            for a, b in self._mutual
         ):
             return False
         live = [name for name, row in self._live.items() if row]
-        cut = {name: cut_by(rows, name, self._dead[name] & self._live.keys()) for name in live}
-        return len(together(cut)) > 1
+        cut = {
+            name: considered_dead_by(rows, name, self._dead[name] & self._live.keys())
+            for name in live
+        }
+        return len(connected_components(cut)) > 1
 
     # --- Rows ------------------------------------------------------------------------------------
 

@@ -18,7 +18,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.links import finding_target
 from tui.screens.members_table import node_details
-from tui.screens.parts import kept_nodes
+from tui.screens.parts import filtered_nodes
 from tui.screens.wrapping import wrap
 from tui.status.agreement import agreement
 from tui.status.findings import findings
@@ -113,7 +113,7 @@ def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_Row]:
 
 def _detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Row]:
     """Share the rows among the nodes, starting with the selected one. A detail is never cut."""
-    nodes = sorted(kept_nodes(scene), key=lambda node: node.name != scene.selected)[
+    nodes = sorted(filtered_nodes(scene), key=lambda node: node.name != scene.selected)[
         : max(0, height)
     ]
     short = short_names(scene.view.nodes, width // 5)

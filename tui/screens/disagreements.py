@@ -12,7 +12,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.chrome import fit
 from tui.screens.matrix_tiles import node_labels
-from tui.screens.parts import around_chosen
+from tui.screens.parts import visible_names
 from tui.status.agreement import agreement
 from tui.status.foreign import engine_info
 from tui.view.format import age, counted, duration
@@ -40,7 +40,7 @@ def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
     names = list(scene.view.nodes)
     if len(names) >= inner.height:
         names.sort(key=lambda name: name in judged.observers and not judged.stale_since(name))
-    shown = around_chosen(names, scene.selected, inner.height - 1)
+    shown = visible_names(names, scene.selected, inner.height - 1)
     for y, name in enumerate(shown, inner.y + 1):
         node = scene.view.nodes[name]
         frame.text(

@@ -11,7 +11,7 @@ from tui.draw.panel import Box, first_fitting
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene, clock
 from tui.screens.chrome import fit
-from tui.screens.parts import jump_to, kept_lines
+from tui.screens.parts import filtered_lines, jump_to
 from tui.status.event_rows import EventRow, merge_lines
 from tui.view.model import Memo
 from tui.view.text_width import text_width
@@ -38,7 +38,7 @@ def merged_rows(scene: Scene) -> list[EventRow]:
     sampled = scene.view.sample is not None
 
     def merge() -> list[EventRow]:
-        lines = kept_lines(scene, (e for e in events[:end] if scene.filter or not e.upkeep))
+        lines = filtered_lines(scene, (e for e in events[:end] if scene.filter or not e.upkeep))
         return merge_lines(lines, scene.view.nodes, own=is_own(scene), sampled=sampled)
 
     return _ROWS.get(

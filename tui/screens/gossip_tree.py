@@ -21,7 +21,7 @@ from tui.screens.forecast import profile_of
 from tui.screens.matrix_tiles import node_labels
 from tui.screens.parts import state_glyph
 from tui.screens.wrapping import wrap
-from tui.status.agreement import Agreement, agreement, outcasts
+from tui.status.agreement import Agreement, agreement, suspected_by_majority
 from tui.status.event_log import belief_text
 from tui.status.foreign import engine_info
 from tui.status.metrics import GossipForecast, gossip_forecast
@@ -74,7 +74,7 @@ def latest_news(scene: Scene) -> News | None:
 
     def choose() -> News | None:
         failed = {incident.subject for incident in scene.view.incidents if not incident.ended}
-        ignored = outcasts(judged.subjects, judged.observers)
+        ignored = suspected_by_majority(judged.subjects, judged.observers)
         changes = [_news_about(scene, judged, name, ignored) for name in judged.subjects]
         return max(
             filter(None, changes),

@@ -13,7 +13,7 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.ring_state import RingState, node_labels, ring_state, shorten, stand_ins
 from tui.screens.wrapping import wrap
-from tui.status.foreign import without
+from tui.status.foreign import unavailable_reason
 from tui.status.masters import architecture_of
 from tui.status.placement import Location, fallbacks, hash_tag, quorums, slot_range
 from tui.view.format import counted, joined
@@ -95,7 +95,7 @@ def _paint_wrapped(frame: Frame, box: Box, variants: list[str], role: str) -> No
 
 
 def _why_no_table(scene: Scene) -> str:
-    if missing := without(scene.view, "ring"):
+    if missing := unavailable_reason(scene.view, "ring"):
         return missing
     reported = any(node.ring is not None and node.ring.owners for node in scene.view.nodes.values())
     return "Every member stores every key." if reported else "No node has reported its ring yet."

@@ -27,7 +27,7 @@ from tui.screens.members_table import (
     state_label,
     summarize_members,
 )
-from tui.screens.parts import hidden, kept_nodes, paint_master_mark
+from tui.screens.parts import filtered_nodes, hidden, paint_master_mark
 from tui.status.agreement import is_live
 from tui.status.foreign import engine_info
 from tui.view.format import counted, duration
@@ -44,7 +44,7 @@ def membership_rows(scene: Scene, width: int) -> int:
 
 def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
     members = summarize_members(scene, max(4, box.width // 5))
-    names = [node.name for node in kept_nodes(scene)]
+    names = [node.name for node in filtered_nodes(scene)]
     one_row_each = len(names) <= box.height - 2
     as_table = box.width >= TABLE_MIN_WIDTH and len(names) <= box.height - 3
     status, role = _status(members)

@@ -18,7 +18,7 @@ from tui.screens.wrapping import wrap
 from tui.status.agreement import agreement
 from tui.status.detail_labels import display_label
 from tui.status.foreign import reports
-from tui.status.node_detail import kept_for, places_of, ranges, rooms_of
+from tui.status.node_detail import format_ranges, hints_stored_for, owned_partitions, rooms_of
 from tui.view.format import age, counted, duration, listed
 from tui.view.model import NodeView
 
@@ -85,8 +85,8 @@ def data_fields(scene: Scene, node: NodeView, width: int) -> list[Field]:
         names = " ".join(rooms) + " …" * (count > len(rooms))
         first = wrap(names, max(8, room - 2), break_on_hyphens=False)[0]
         fields.append(Field(counted(count, "room"), names if len(names) <= room else f"{first} …"))
-    for rank, partitions in enumerate(places_of(scene.view, node.name, scene.now), 1):
-        lines = wrap(ranges(partitions), room, max_lines=3, placeholder=" …")
+    for rank, partitions in enumerate(owned_partitions(scene.view, node.name, scene.now), 1):
+        lines = wrap(format_ranges(partitions), room, max_lines=3, placeholder=" …")
         label = f"{_ORDINALS.get(rank, f'{rank}th')} replica of"
         fields += [Field("" if row else label, line) for row, line in enumerate(lines)]
     return fields
@@ -95,7 +95,7 @@ def data_fields(scene: Scene, node: NodeView, width: int) -> list[Field]:
 def _replica_count(scene: Scene, node: NodeView) -> list[Field]:
     if node.ring is None:
         return [Field("replicas", "not reported", "faint")] * reports(scene.view, "ring")
-    owned = sum(map(len, places_of(scene.view, node.name, scene.now)))
+    owned = sum(map(len, owned_partitions(scene.view, node.name, scene.now)))
     keys = f", {counted(node.keys, 'key')}" if owned else ""
     return [Field("replicas", f"{owned} of {node.ring.partitions * node.ring.replicas}{keys}")]
 
@@ -110,7 +110,7 @@ def _hints(scene: Scene, node: NodeView) -> list[Field]:
         fields.append(Field("hints stored", f"{stored}, oldest {age}", "warn"))
     elif node.telling is None:
         fields.append(Field("hints stored", "none", "faint"))
-    waiting = kept_for(scene.view, node.name, agreement(scene.view, scene.now))
+    waiting = hints_stored_for(scene.view, node.name, agreement(scene.view, scene.now))
     if waiting:
         holders = ", ".join(f"{count:,} on {name}" for name, count in waiting.items())
         total = f"{sum(waiting.values()):,} on {listed(list(waiting), 4)}"

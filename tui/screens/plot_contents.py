@@ -15,7 +15,7 @@ from tui.draw.axis import linear_axis, logarithmic_axis
 from tui.scene import Scene
 from tui.screens.plot_pane import PlotLine, PlotPane
 from tui.status import metrics
-from tui.status.foreign import without
+from tui.status.foreign import unavailable_reason
 from tui.status.metrics import SPAN_US, Curve, PlotName, RequestKind
 from tui.view.format import latency, short_number, size
 
@@ -65,7 +65,7 @@ def _window(scene: Scene, columns: int, place: int) -> _Window:
     interval_us = min((each[-1].interval_us for each in samples), default=0)
     reports = SPAN_US // interval_us if interval_us else _SLOTS_MAX
     slots = max(2, min(max(columns, early), reports, _SLOTS_MAX))
-    end = metrics.edge(scene.now, slots, place)
+    end = metrics.axis_end(scene.now, slots, place)
     since_first = -((first - end) // (SPAN_US // slots))
     return _Window(slots, max(2, min(slots, since_first)), end)
 
@@ -99,7 +99,7 @@ def _latency_chart(scene: Scene, title: str, curves: list[Curve], window: _Windo
         number=_latency_tick,
         end=window.end,
         span_us=window.span_us,
-        empty=without(scene.view, "latencies")
+        empty=unavailable_reason(scene.view, "latencies")
         or ("These nodes don't report latency histograms." if unreported else NO_REQUESTS),
     )
 
@@ -160,14 +160,14 @@ def _throughput(scene: Scene, columns: int, place: int) -> PlotPane:
     return replace(
         chart,
         shortest=f"{failed} failed" if failed else "",
-        empty=without(view, "operations") or NO_REQUESTS,
+        empty=unavailable_reason(view, "operations") or NO_REQUESTS,
     )
 
 
 def _traffic(scene: Scene, columns: int, place: int) -> PlotPane:
     view, window = scene.view, _window(scene, columns, place)
     curves = metrics.traffic(view, scene.now, window.slots, place)
-    unit = metrics.weighed(view)
+    unit = metrics.traffic_unit(view)
     label = size if unit == "bytes" else short_number
     total = f"{label(sum(curve.latest or 0.0 for curve in curves))}/s" if curves else ""
     largest = ", ".join(curve.word for curve in curves[:3])
@@ -175,7 +175,7 @@ def _traffic(scene: Scene, columns: int, place: int) -> PlotPane:
         _linear_chart("Traffic", f"{unit}/s between nodes", curves, label, window),
         brief=f"{total}: {largest}" if curves else "",
         shortest=total,
-        empty=without(view, "messages") or "No node has reported its traffic yet.",
+        empty=unavailable_reason(view, "messages") or "No node has reported its traffic yet.",
     )
 
 

@@ -36,7 +36,7 @@ from tui.screens.stages import (
 )
 from tui.status.agreement import DEAD, REMOVED, agreement
 from tui.status.foreign import reports
-from tui.status.incident_text import Before, before, last_runs
+from tui.status.incident_text import StageDurations, comparable_incidents, stage_durations
 from tui.status.masters import architecture_of
 from tui.status.metrics import gossip_limit_us
 from tui.view.format import counted, duration, joined
@@ -233,7 +233,11 @@ def paint_chart(
     """Draw the chart inside a panel, and return the number of stages that have no row."""
     if box.height < 2 or box.width <= TITLE_COLUMNS + DURATION_COLUMNS:
         return len(stages)
-    earlier = before(last_runs(scene.view.incidents, incident)) if incident is not None else {}
+    earlier = (
+        stage_durations(comparable_incidents(scene.view.incidents, incident))
+        if incident is not None
+        else {}
+    )
     columns = _layout(box, has_earlier=bool(earlier))
     limits = bounds(
         profile_of(scene), len(scene.view.nodes), incident.fault if incident else "kill"
@@ -352,7 +356,7 @@ def _paint_note(
     frame.text(box.x, box.y, text, role)
 
 
-def _earlier_text(earlier: Before) -> str:
+def _earlier_text(earlier: StageDurations) -> str:
     """Format the median and the range of a stage in earlier incidents."""
     median, least, most = (
         duration(us, minutes=False) for us in (earlier.median_us, earlier.least_us, earlier.most_us)

@@ -41,7 +41,7 @@ from tui.screens.stages import (
     wait_text,
     with_same_cause,
 )
-from tui.status.alarms import unattended
+from tui.status.alarms import required_action_text
 from tui.status.incident_text import outage_and_recovery
 from tui.status.statements import capitalized
 from tui.view.format import duration
@@ -70,7 +70,7 @@ def paint_incident_panel(
     later = _countdowns_first(due)[max(1, box.height - 2 - strip_rows) :]
     legend = _later_forecasts(later, box.width - 6)
     status, role = _status(scene, incident, stages)
-    if incident is None and (due or unattended(scene.view, scene.now)):
+    if incident is None and (due or required_action_text(scene.view, scene.now)):
         status = []
     inner = paint_panel(
         frame,
@@ -307,7 +307,7 @@ def _paint_next_step(
     frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
     """Draw the row that replaces the forecasts when there are none: advice, a wait or a key to press."""
-    if advice := unattended(scene.view, scene.now):
+    if advice := required_action_text(scene.view, scene.now):
         frame.text(box.x, box.y, fit(advice, box.width), "warn")
         return
     action = remedy(scene, incident) if incident is not None else None

@@ -17,7 +17,7 @@ from tui.screens.wrapping import wrap
 from tui.status.agreement import watched
 from tui.status.detail_labels import display_label
 from tui.status.finding_text import headline
-from tui.status.foreign import reports, without_copies
+from tui.status.foreign import nodes_not_replicating, reports
 from tui.status.placement import partitions_by_node, partitions_led
 from tui.view.format import counted, duration, joined, size
 from tui.view.model import NodeView
@@ -155,7 +155,7 @@ def _activity(scene: Scene) -> list[Note]:
     view = scene.view
     notes: list[Note] = [(headline(t), "bad" if t.alarm else "warn") for t in view.troubles]
     running = [node for node in view.nodes.values() if node.process != "gone"]
-    stalled = without_copies(view)
+    stalled = nodes_not_replicating(view)
     notes += [(_transfer(n), "warn") for n in running if n.filling and n.name not in stalled]
     hints: dict[NodeId, list[tuple[NodeId, int, int]]] = {}
     for node in running:

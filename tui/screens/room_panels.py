@@ -13,10 +13,17 @@ from tui.fold.fold import describe_fact
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.chrome import fit
-from tui.screens.parts import TONE_ROLE, keeps
+from tui.screens.parts import TONE_ROLE, matches_filter
 from tui.screens.wrapping import wrap
 from tui.status.agreement import agreement
-from tui.status.rooms import check_rooms, counting, home_of, is_recovering, moving_now, runs
+from tui.status.rooms import (
+    check_rooms,
+    home_of,
+    is_instance_running,
+    is_recovering,
+    moving_now,
+    room_host_liveness,
+)
 from tui.view.format import counted, duration, joined, latency, listed, size
 from tui.view.model import Memo, RoomPlace, RoomsRecovery, RoomView
 
@@ -88,7 +95,9 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
         return room.places[0].node if room.places else ""
 
     def matching() -> list[RoomView]:
-        kept = (r for r in by_name.values() if keeps(scene.filter, f"{node_of(r)} {r.name}"))
+        kept = (
+            r for r in by_name.values() if matches_filter(scene.filter, f"{node_of(r)} {r.name}")
+        )
         return sorted(kept, key=lambda room: (len(node_of(room)), node_of(room), room.spot))
 
     rooms = _SORTED_ROOMS.get(by_name, scene.filter, matching)
@@ -111,7 +120,7 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
         frame.text(x, inner.y, heading, "muted")
     frame.right(inner.right - 9, inner.y, "token", "muted")
     frame.right(inner.right, inner.y, "uptime", "muted")
-    up = counting(view, scene.now, agreement(view, scene.now))
+    up = room_host_liveness(view, scene.now, agreement(view, scene.now))
     duplicates = _duplicates(scene)
     for y, room in enumerate(shown, inner.y + 1):
         bg = "selected.bg" if room.name == scene.room else ""
@@ -120,7 +129,7 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
             frame.text(inner.x - 1, y, marker, "selection", bg=bg, bold=True)
         frame.hit(inner.x, y, inner.width, 1, ROOM + room.name)
         frame.text(inner.x, y, fit(room.name, node_x - inner.x - 1), "title", bg=bg, bold=bool(bg))
-        running = [place for place in room.places if runs(view, place, up)]
+        running = [place for place in room.places if is_instance_running(view, place, up)]
         if not room.places:
             frame.text(state_x, y, f"{SETS[scene.glyphs].silent} no node", "bad", bg=bg)
             continue
@@ -149,14 +158,14 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     status = f"last handoff: {latency(room.lost_us)} down" if room.lost_us >= 0 else ""
     inner = paint_panel(frame, box, room.name, subtitle=room.behaviour, status=(status,))
-    up = counting(view, now, agreement(view, now))
+    up = room_host_liveness(view, now, agreement(view, now))
     lines: list[StyledText] = [
         [
             (f"{place.node} ", "title"),
             _state(
                 scene,
                 place,
-                node_up=runs(view, place, up),
+                node_up=is_instance_running(view, place, up),
                 duplicate=room.name in _duplicates(scene),
             ),
             (f" to {place.to}" if place.state == "moving" else "", "accent"),

@@ -10,7 +10,7 @@ from tui.scene import Scene
 from tui.screens.followed import playing_rows
 from tui.screens.sequence_diagram import DiagramStyle, Lane, choose_lanes, paint_diagram
 from tui.screens.sequence_traffic import paint_traffic_panel
-from tui.status.foreign import without
+from tui.status.foreign import unavailable_reason
 from tui.status.sequence import SequenceDiagram, operation_labels, sequence_of
 from tui.status.stories import Story, operation_kind, operation_result, title
 from tui.view.format import counted, latency
@@ -77,7 +77,7 @@ def _render(
     has_footer = box.height >= _FOOTER_MIN_HEIGHT
     subtitle, status = _headings(scene, story, box.width)
     legend = [[(f"{counted(idle, 'other node')} took no part", "muted")]] if idle else []
-    if missing := without(scene.view, "messages"):
+    if missing := unavailable_reason(scene.view, "messages"):
         legend = [[(missing, "muted")]]
     content = paint_panel(
         panel,

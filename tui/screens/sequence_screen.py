@@ -20,7 +20,7 @@ from tui.screens.sequence_diagram import (
 from tui.screens.sequence_panel import idle_nodes
 from tui.screens.wrapping import wrap
 from tui.status.sequence import SequenceDiagram, sequence_of
-from tui.status.stories import Story, sentence, title
+from tui.status.stories import Story, summarize_story, title
 from tui.status.story_list import YOURS, StoryEntry, entry_id, story_entries
 from tui.status.story_playback import in_split
 from tui.status.story_selection import STORY_TARGET, selected_row
@@ -137,7 +137,7 @@ def _paint_explanation(
     selected: int | None,
 ) -> None:
     if selected is None:
-        heading, text = "Summary", sentence(story).text
+        heading, text = "Summary", summarize_story(story).text
     else:
         row = diagram.rows[selected]
         heading, text = f"Step {selected + 1}: {row.topic}", row.explanation

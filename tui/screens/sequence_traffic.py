@@ -10,7 +10,7 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.status.agreement import is_live
-from tui.status.foreign import without
+from tui.status.foreign import unavailable_reason
 from tui.view.format import counted, latency, short_names, short_number, size
 from tui.view.model import NodeView, Sample
 
@@ -43,7 +43,7 @@ _COLUMNS: Final[dict[str, Callable[[NodeView], str]]] = {
 def paint_traffic_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw one row for each reporting node, with those figures that the source reports."""
     view = scene.view
-    if missing := without(view, "messages"):
+    if missing := unavailable_reason(view, "messages"):
         reasons = (missing, "messages aren't traced")
     else:
         reasons = ("no operation has been traced yet", "nothing traced yet")

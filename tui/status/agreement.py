@@ -22,10 +22,10 @@ from cluster.faults import FAULTS
 from cluster.membership.members import MemberState, NodeId
 from tui.view.model import Belief, ClusterView, Memo, NodeView
 
-NOTHING_KNOWN: Final = IncidentLog()
+EMPTY_INCIDENT_LOG: Final = IncidentLog()
 
 
-class HeldState(NamedTuple):
+class MemberOpinion(NamedTuple):
     """The epoch and the state of a member, by which the opinions of observers are compared."""
 
     epoch: int
@@ -36,7 +36,7 @@ class SubjectOpinions(Struct, frozen=True):
     """The opinions of all live observers about one node: a column of the membership matrix."""
 
     name: NodeId
-    majority: HeldState | None
+    majority: MemberOpinion | None
     """The most common opinion, or None if no observer knows the node. The newest opinion wins a
     tie.
     """
@@ -44,7 +44,7 @@ class SubjectOpinions(Struct, frozen=True):
     """Number of observers that share the majority opinion."""
     observers: int
     """Number of live observers, excluding the node itself."""
-    newest: HeldState | None
+    newest: MemberOpinion | None
     since: int
     """Time at which observers began to disagree about the newest opinion, or 0 if all observers agree."""
     late: tuple[NodeId, ...]
@@ -203,30 +203,30 @@ def live_observers(nodes: Mapping[NodeId, NodeView], now: int) -> tuple[NodeId, 
 
 
 def compare(
-    nodes: Mapping[NodeId, NodeView], now: int, known: IncidentLog = NOTHING_KNOWN
+    nodes: Mapping[NodeId, NodeView], now: int, known: IncidentLog = EMPTY_INCIDENT_LOG
 ) -> Agreement:
     """Compare the membership views of `nodes`, without requiring a `ClusterView`.
 
     `known` provides the recorded incidents and the active network faults.
     """
     observers = live_observers(nodes, now)
-    subjects = judge_all(nodes, observers)
+    subjects = summarize_all_opinions(nodes, observers)
     differing = _find_disagreements(nodes, observers, subjects)
-    split = divided(nodes, observers, subjects)
+    split = find_split_sides(nodes, observers, subjects)
     # This exception applies only to external clusters. Masterless nodes act on the majority
     # opinion.
     isolated = (side[0] for side in split if len(side) == 1)
     apart = frozenset(name for name in isolated if nodes[name].telling is not None)
     # In a system without failure detection, "dead" only means that two nodes are disconnected.
     apart |= {n for n in observers if subjects[n].accusers and _lacks_failure_detection(nodes[n])}
-    healed_at = mended_at(known, now)
-    doubts = unproven(nodes, observers, subjects, now, healed_at)
+    healed_at = last_heal_time(known, now)
+    doubts = suspicions_of_running_nodes(nodes, observers, subjects, now, healed_at)
     if healed_at and not any(doubts.values()):
         split = ()
-    cut = cut_apart(nodes, observers, known.lives.faults)
+    cut = groups_split_by_faults(nodes, observers, known.lives.faults)
     parted = _intersect_groupings(cut, split) or _groups_by_suspicion(nodes, observers, doubts)
     split = split and parted
-    columns = tuple(judge_all(nodes, side) if len(side) > 1 else {} for side in parted)
+    columns = tuple(summarize_all_opinions(nodes, side) if len(side) > 1 else {} for side in parted)
     return Agreement(observers, subjects, differing, split, columns, apart, doubts, parted)
 
 
@@ -234,20 +234,20 @@ def _lacks_failure_detection(node: NodeView) -> bool:
     return node.telling is not None and not node.telling.suspects
 
 
-HEARD_US: Final = 1_000_000
+RECENT_REPORT_US: Final = 1_000_000
 """A running node that reported within this time counts as present, whatever others believe of it."""
 
 
-MEETING_US: Final = 3_000_000
+HEAL_GRACE_US: Final = 3_000_000
 """Microseconds after a network fault is healed during which the suspicions that it caused are
 ignored.
 """
-SPREADING_US: Final = 1_000_000
+STALE_GOSSIP_US: Final = 1_000_000
 """Microseconds after a network fault is healed during which gossip can still spread old suspicions.
 """
 
 
-def mended_at(known: IncidentLog, now: int) -> int:
+def last_heal_time(known: IncidentLog, now: int) -> int:
     """Return the time at which the last network fault was healed.
 
     Return 0 if a network fault is still active, or if none was healed in the last few seconds.
@@ -260,10 +260,10 @@ def mended_at(known: IncidentLog, now: int) -> int:
         if incident.fault in FAULTS and FAULTS[incident.fault].on_links
     ]
     last = max(ends, default=0)
-    return last if now - last < MEETING_US else 0
+    return last if now - last < HEAL_GRACE_US else 0
 
 
-def unproven(
+def suspicions_of_running_nodes(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
     subjects: Mapping[NodeId, SubjectOpinions],
@@ -287,13 +287,13 @@ def unproven(
             # The suspicions concern the previous process, and the new one has not joined yet.
             continue
         first_suspected_at = min(b.since for b in accusing.values())
-        is_running = node.process == "running" and node.reported_at >= now - HEARD_US
+        is_running = node.process == "running" and node.reported_at >= now - RECENT_REPORT_US
         if is_running or node.reported_at > first_suspected_at:
             version = (node.epoch, node.incarnation)
             accusers_by_node[name] = tuple(
                 other for other, b in accusing.items()
                 if ((b.epoch, b.incarnation) >= version or (b.epoch < node.epoch and other in mutual))
-                and not (mended and b.since < mended + SPREADING_US)
+                and not (mended and b.since < mended + STALE_GOSSIP_US)
             )  # fmt: skip
     return accusers_by_node
 
@@ -310,10 +310,10 @@ def _groups_by_suspicion(
     for name, accusers in doubts.items():
         for other in accusers:
             cut[other].add(name)
-    return _sort_groups(together(cut), list(cut))
+    return _sort_groups(connected_components(cut), list(cut))
 
 
-def cut_apart(
+def groups_split_by_faults(
     nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...], faults: Sequence[ActiveFault]
 ) -> tuple[tuple[NodeId, ...], ...]:
     """Return the groups that injected network faults separate, even before any node detects the
@@ -334,7 +334,7 @@ def cut_apart(
             return ()
         for name in cut.keys() - far_side:
             cut[name] |= far_side
-    return _sort_groups(together(cut), list(cut))
+    return _sort_groups(connected_components(cut), list(cut))
 
 
 def _intersect_groupings(
@@ -358,7 +358,7 @@ def _sort_groups(groups: list[set[NodeId]], order: list[NodeId]) -> tuple[tuple[
     return tuple(sorted(ordered, key=lambda group: (-len(group), order.index(group[0]))))
 
 
-def judge_all(
+def summarize_all_opinions(
     nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...]
 ) -> dict[NodeId, SubjectOpinions]:
     rows = [nodes[name].beliefs for name in observers]
@@ -371,14 +371,17 @@ def judge_all(
             others = observers[:index] + observers[index + 1 :]
             del beliefs[index]
         subjects[name] = _summarize_opinions(name, nodes, others, beliefs, frozenset())
-    isolated = outcasts(subjects, observers)
+    isolated = suspected_by_majority(subjects, observers)
     if not isolated:
         return subjects
     # Ignoring the isolated nodes makes no difference if all observers agree.
-    return {n: judge(n, nodes, observers, isolated) if s.late else s for n, s in subjects.items()}
+    return {
+        n: summarize_opinions(n, nodes, observers, isolated) if s.late else s
+        for n, s in subjects.items()
+    }
 
 
-def outcasts(
+def suspected_by_majority(
     subjects: Mapping[NodeId, SubjectOpinions], observers: tuple[NodeId, ...]
 ) -> frozenset[NodeId]:
     """Return the live nodes that most of their peers consider suspect, dead or removed.
@@ -392,7 +395,7 @@ def outcasts(
     return accused if len(accused) < len(observers) else frozenset()
 
 
-def judge(
+def summarize_opinions(
     name: NodeId,
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
@@ -422,7 +425,7 @@ def _summarize_opinions(
     votes = Counter([(belief.epoch, belief.state) for belief in known])
     if not votes:
         return SubjectOpinions(name, None, 0, 0, None, 0, ())
-    majority = HeldState(*max(votes, key=lambda value: (votes[value], value)))
+    majority = MemberOpinion(*max(votes, key=lambda value: (votes[value], value)))
     accusers = sum(n for (_, state), n in votes.items() if SUSPECT <= state <= REMOVED)
     count = len(known)
     if len(votes) == 1 and (count == len(others) or majority.state >= REMOVED):
@@ -431,7 +434,7 @@ def _summarize_opinions(
     pairs = zip(others, beliefs, strict=True)
     credible = [b for o, b in pairs if b is not None and o not in out] if out else known
     latest = max(credible or known, key=_recency_key)
-    newest = HeldState(latest.epoch, latest.state)
+    newest = MemberOpinion(latest.epoch, latest.state)
     gone = newest.state >= REMOVED
     late = tuple([
         o for o, value in zip(others, opinions, strict=True)
@@ -497,7 +500,7 @@ def sides(view: ClusterView, now: int) -> tuple[tuple[NodeId, ...], ...]:
     return agreement(view, now).sides
 
 
-def divided(
+def find_split_sides(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
     subjects: Mapping[NodeId, SubjectOpinions],
@@ -505,13 +508,15 @@ def divided(
     """Return the sides of a split among `nodes`, without requiring a `ClusterView`."""
     live = [name for name in observers if nodes[name].beliefs]
     accused = [name for name in live if subjects[name].accusers]
-    cut = {name: cut_by(nodes, name, accused) for name in live}
+    cut = {name: considered_dead_by(nodes, name, accused) for name in live}
     if not any(a in cut[b] for a in accused for b in cut[a]):
         return ()
-    return _sort_groups(together(cut), live)
+    return _sort_groups(connected_components(cut), live)
 
 
-def cut_by(nodes: Mapping[NodeId, NodeView], name: NodeId, others: Iterable[NodeId]) -> set[NodeId]:
+def considered_dead_by(
+    nodes: Mapping[NodeId, NodeView], name: NodeId, others: Iterable[NodeId]
+) -> set[NodeId]:
     """Return the members of `others` that a node considers dead or removed.
 
     An opinion about a member's earlier process counts only if its current process also considers
@@ -538,7 +543,7 @@ def _accuses(node: NodeView, other: NodeView, least: MemberState) -> bool:
     )
 
 
-def together(cut: Mapping[NodeId, set[NodeId]]) -> list[set[NodeId]]:
+def connected_components(cut: Mapping[NodeId, set[NodeId]]) -> list[set[NodeId]]:
     """Group the nodes into connected components. `cut` maps each node to the peers that it can't
     reach.
     """

@@ -28,7 +28,7 @@ class TreeLine(Struct, frozen=True):
     """Number of omitted children, on a line that has no process."""
 
 
-def with_processes(node: NodeView) -> list[RunningApplication]:
+def supervised_applications(node: NodeView) -> list[RunningApplication]:
     """Return the node's applications that have a supervision tree, which excludes libraries."""
     return [application for application in node.applications if application.processes]
 
@@ -37,14 +37,14 @@ def chosen_application(node: NodeView, name: str) -> RunningApplication | None:
     """Return the application called `name`. Fall back to the one that started last, which is
     usually the user's own.
     """
-    applications = with_processes(node)
+    applications = supervised_applications(node)
     return next(
         (application for application in applications if application.name == name),
         applications[0] if applications else None,
     )
 
 
-def application_beside(view: ClusterView, node: NodeId | None, name: str, step: int) -> str:
+def adjacent_application(view: ClusterView, node: NodeId | None, name: str, step: int) -> str:
     """Return the name of the application `step` positions after `name`, or an empty string if the
     node has none.
     """
@@ -52,7 +52,7 @@ def application_beside(view: ClusterView, node: NodeId | None, name: str, step: 
     current = chosen_application(node_view, name) if node_view is not None else None
     if node_view is None or current is None:
         return ""
-    names = [application.name for application in with_processes(node_view)]
+    names = [application.name for application in supervised_applications(node_view)]
     return names[(names.index(current.name) + step) % len(names)]
 
 

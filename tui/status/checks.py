@@ -15,26 +15,36 @@ from cluster.findings import AlarmCode, Finding
 from cluster.membership.members import MemberState, NodeId, natural_order
 from cluster.snapshot import RingTable
 from tui.status.agreement import Agreement, agreement, is_live
-from tui.status.coverage import common_ring, failing, gone, refuses_writes, served, serves, state_of
-from tui.status.foreign import strangers
+from tui.status.coverage import (
+    common_ring,
+    failing,
+    gone,
+    partitions_by_replica_count,
+    refuses_writes,
+    serves,
+    state_of,
+)
+from tui.status.foreign import unconnected_nodes_text
 from tui.status.incident_text import audit_was_early
 from tui.status.legacy_findings import upgrade
 from tui.status.masters import architecture_of, leaders
 from tui.status.network_checks import check_network
 from tui.status.room_checks import check_room_code
-from tui.status.secrets import other_secret
+from tui.status.secrets import find_secret_mismatch
 from tui.status.statements import present, restate
 from tui.status.voter_checks import check_voters, explain_missing_master
 from tui.view.format import joined
 from tui.view.model import ClusterView, NodeView
 
-TROUBLED: Final = frozenset(("refusing", "suspect", "dead", "removed", "gone", "paused", "silent"))
+UNHEALTHY_STATES: Final = frozenset(
+    ("refusing", "suspect", "dead", "removed", "gone", "paused", "silent")
+)
 """States of a member that is unhealthy but has not left the cluster."""
 
 
-MEMBER_STATES: Final = TROUBLED | {"cut-off"}
+MEMBER_STATES: Final = UNHEALTHY_STATES | {"cut-off"}
 """Subcodes of the alarms that group unhealthy members by state."""
-_RISKS: Final = TROUBLED | {"members-differ", "rings-differ"}
+_RISKS: Final = UNHEALTHY_STATES | {"members-differ", "rings-differ"}
 """Subcodes of the alarms that don't affect clients by themselves."""
 _RANK: Final[dict[str, int]] = {code: rank for rank, code in enumerate(get_args(AlarmCode))}
 
@@ -58,12 +68,12 @@ def run_checks(
         ]
     own += check_network(view, judged)
     own += present(
-        keys_refused(view, judged, now) or operations_fail(view, judged, now),
+        check_key_availability(view, judged, now) or check_failing_operations(view, judged, now),
         _no_master_alarm(view, judged, now),
         _split_alarm(view, judged, now) or _unconnected_alarm(view, judged),
         *(
             _member_state_alarm(view, now, state, names)
-            for state, names in troubled(view, now).items()
+            for state, names in unhealthy_members(view, now).items()
         ),
         _failing_api_alarm(view, judged),
         _disagreement_alarm(view, judged),
@@ -90,9 +100,9 @@ def _data_loss_alarms(view: ClusterView, now: int) -> list[Finding]:
         alarm = Finding("data-lost", impact, subcode="audit-failed")
         alarms.append(restate(alarm, f"Data loss: {writes} cannot be read", f"{writes} are lost"))
     if names := lost_disks(view, now):
-        impact, cause = "Keys might be lost", disks_came_new(names, len(names))
+        impact, cause = "Keys might be lost", empty_disks_text(names, len(names))
         alarm = Finding("data-lost", impact, cause, names, subcode="new-disks")
-        summary = f"{impact}: {disks_came_new(names)}"
+        summary = f"{impact}: {empty_disks_text(names)}"
         alarms.append(restate(alarm, summary, f"{impact}: {joined(names)} lost their data"))
     return alarms
 
@@ -107,7 +117,7 @@ def _no_master_alarm(view: ClusterView, judged: Agreement, now: int) -> Finding 
 
 
 def _unconnected_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
-    impact = strangers(view, judged.observers)
+    impact = unconnected_nodes_text(view, judged.observers)
     return (
         Finding("unconnected", impact, nodes=judged.observers, subcode="no-peers")
         if impact
@@ -119,19 +129,19 @@ def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[Nod
     """Return the alarm for members in one of the `MEMBER_STATES`. The state becomes the alarm's
     subcode.
     """
-    code, impact = _alarm_code_for(view, now, state, names), trouble_of(state, names)
+    code, impact = _alarm_code_for(view, now, state, names), member_state_text(state, names)
     if code == "writes-refused":
         impact = f"Writes fail: {disks_refuse(names, len(names))} them"
     return Finding(code, impact, nodes=tuple(names), subcode=state)
 
 
 def _failing_api_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
-    names = windowless(view, judged)
+    names = nodes_with_failing_api(view, judged)
     if not names:
         return None
     impact, cause = _api_failure(view, names, len(names))
     alarm = Finding("member-away", impact, cause, tuple(names), subcode="http-fails")
-    return restate(alarm, failing_windows(view, names), _api_failure(view, names)[0])
+    return restate(alarm, failing_apis_text(view, names), _api_failure(view, names)[0])
 
 
 def _disagreement_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
@@ -145,7 +155,7 @@ def _disagreement_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
             nodes=dissenters,
             subcode="members-differ",
         )
-    if len(rings(view, judged)) > 1 and not tables_apart(view, judged):
+    if len(rings(view, judged)) > 1 and not nodes_with_different_table(view, judged):
         return Finding(
             "views-differ", f"{len(rings(view, judged))} {RINGS}", subcode="rings-differ"
         )
@@ -164,7 +174,7 @@ def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     return tuple(sorted(new, key=natural_order))
 
 
-def disks_came_new(names: tuple[NodeId, ...], most: int = 5) -> str:
+def empty_disks_text(names: tuple[NodeId, ...], most: int = 5) -> str:
     """Describe nodes that lost their data at the same time, without a final period."""
     return f"{joined(names, most)} restarted together with empty data directories"
 
@@ -173,7 +183,7 @@ def _split_alarm(view: ClusterView, judged: Agreement, now: int) -> Finding | No
     """Return the alarm for a network split. It names the minority sides, or all sides if the
     largest two are equal.
     """
-    if secret := other_secret(view, judged, now):
+    if secret := find_secret_mismatch(view, judged, now):
         return secret.alarm
     sides = judged.sides
     if not sides:
@@ -221,7 +231,7 @@ def disks_refuse(names: list[NodeId], most: int = 5) -> str:
     return f"the disks of {joined(names, most)} reject"
 
 
-def trouble_of(state: str, names: list[NodeId]) -> str:
+def member_state_text(state: str, names: list[NodeId]) -> str:
     """Describe members that share an unhealthy state, without a final period."""
     subject, is_single = joined(names, len(names)), len(names) == 1
     if state.replace(" ", "-") == "cut-off":
@@ -231,25 +241,25 @@ def trouble_of(state: str, names: list[NodeId]) -> str:
     return f"{subject} {'is' if is_single else 'are'} {'down' if state == 'gone' else state}"
 
 
-def troubled(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
+def unhealthy_members(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
     """Group the unhealthy members by their state, which is one of `MEMBER_STATES`."""
     judged = agreement(view, now)
     by_state: dict[str, list[NodeId]] = {}
     already_reported = {name for t in view.troubles if t.code == "member-away" for name in t.nodes}
-    already_reported.update(windowless(view, judged))
+    already_reported.update(nodes_with_failing_api(view, judged))
     # These nodes respond to polls, and only a connection between them is missing.
     unlinked = {name for t in view.troubles if t.code == "links-missing" for name in t.nodes}
     already_reported.update(n for n in unlinked if n in view.nodes and is_live(view.nodes[n], now))
     for name, node in view.nodes.items():
         state = state_of(node, judged, now)
-        if state.word in TROUBLED and not (
+        if state.word in UNHEALTHY_STATES and not (
             state.word in ("silent", "dead") and name in already_reported
         ):
             by_state.setdefault("cut-off" if state.cut_off else state.word, []).append(name)
     return by_state
 
 
-def windowless(view: ClusterView, judged: Agreement) -> list[NodeId]:
+def nodes_with_failing_api(view: ClusterView, judged: Agreement) -> list[NodeId]:
     """Return the masterless nodes that are alive but whose HTTP API is failing."""
     return [
         name
@@ -260,7 +270,7 @@ def windowless(view: ClusterView, judged: Agreement) -> list[NodeId]:
     ]
 
 
-def failing_windows(view: ClusterView, names: list[NodeId], most: int = 5) -> str:
+def failing_apis_text(view: ClusterView, names: list[NodeId], most: int = 5) -> str:
     """Describe nodes whose HTTP APIs fail, without a final period.
 
     If there are more than `most` nodes, they are counted instead of listed.
@@ -292,7 +302,7 @@ def rings(view: ClusterView, judged: Agreement) -> set[str]:
     return {ring.digest for ring in tables if ring is not None}
 
 
-def tables_apart(view: ClusterView, judged: Agreement) -> list[NodeId]:
+def nodes_with_different_table(view: ClusterView, judged: Agreement) -> list[NodeId]:
     """Return the nodes whose table of partition masters differs from that of the majority.
 
     A difference alone raises no alarm, because nodes update their tables one at a time whenever a
@@ -309,13 +319,13 @@ def tables_apart(view: ClusterView, judged: Agreement) -> list[NodeId]:
     ]
 
 
-def keys_refused(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+def check_key_availability(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
     """Return an alarm if some keys are unavailable because too few nodes respond, or else None.
 
     In a masterless cluster, fallback nodes replace unavailable owners. A write therefore needs only
     a quorum of any nodes, and a read also needs one owner.
     """
-    nodes, counts = view.nodes, served(view.nodes, judged, now)
+    nodes, counts = view.nodes, partitions_by_replica_count(view.nodes, judged, now)
     ring = common_ring(nodes, now)
     if not judged.observers or all(nodes[name].ringless for name in judged.observers):
         return None  # A cluster without a ring needs no owners.
@@ -365,13 +375,13 @@ def _too_few_owners_alarm(subcode: str, impact: str, cause: str = "") -> Finding
     return Finding("too-few-owners", impact, cause, subcode=subcode)
 
 
-LATELY_US: Final = 5_000_000
+RECENT_FAILURE_US: Final = 5_000_000
 """Microseconds after an incident during which failed operations are attributed to that incident. It
 matches the period of `RecentOperations.failed_lately`.
 """
 
 
-def operations_fail(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+def check_failing_operations(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
     """Return an alarm for the nodes at which many reads and writes fail, or None if there are none.
 
     The result is also None if the verdict already explains the failures: the cluster is split, too
@@ -383,12 +393,12 @@ def operations_fail(view: ClusterView, judged: Agreement, now: int) -> Finding |
         not nodes
         or judged.parted
         or gone(view, judged)
-        or any(incident.ended > now - LATELY_US for incident in view.incidents)
-        or any(node.started_at > now - COPYING_US - LATELY_US for node in nodes)
-        or other_secret(view, judged, now) is not None
+        or any(incident.ended > now - RECENT_FAILURE_US for incident in view.incidents)
+        or any(node.started_at > now - COPYING_US - RECENT_FAILURE_US for node in nodes)
+        or find_secret_mismatch(view, judged, now) is not None
         or (architecture_of(view) != "masterless" and not _fails_despite_master(view, nodes, now))
         or (refusing and too_few_disks(view, now, refusing))
-        or keys_refused(view, judged, now) is not None
+        or check_key_availability(view, judged, now) is not None
     ):
         return None
     share = sum(n.recent.failed for n in nodes) / sum(n.recent.tried for n in nodes)
@@ -410,7 +420,7 @@ def _fails_despite_master(view: ClusterView, nodes: list[NodeView], now: int) ->
     return (
         architecture_of(view) == "majority"
         and _has_agreed_master(view, now)
-        and newest <= now - COPYING_US - LATELY_US
+        and newest <= now - COPYING_US - RECENT_FAILURE_US
         and any(node.recent.failed == node.recent.tried for node in nodes)
     )
 

@@ -16,16 +16,16 @@ from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import MemberState, NodeId
 from tui.status.agreement import Agreement, agreement
 from tui.status.causes import CAUSES
-from tui.status.checks import MEMBER_STATES, run_checks, tables_apart
-from tui.status.coverage import gone, served
+from tui.status.checks import MEMBER_STATES, nodes_with_different_table, run_checks
+from tui.status.coverage import gone, partitions_by_replica_count
 from tui.status.event_log import clock_text
 from tui.status.foreign import JOIN_DATA, engine_info
 from tui.status.incident_text import accusations, audit_was_early
 from tui.status.masters import architecture_of
-from tui.status.refusals import add_refusals, refused_share
+from tui.status.refusals import add_refusals, low_success_rate
 from tui.status.rooms import with_rooms
 from tui.status.situation import (
-    Case,
+    VerdictContext,
     describe_absent,
     describe_situation,
     describe_startup,
@@ -85,8 +85,15 @@ def assess(view: ClusterView, now: int) -> Assessment:
 
 def _assess(view: ClusterView, now: int) -> Assessment:
     judged = agreement(view, now)
-    alarms = run_checks(view, judged, now, requests_fail=refused_share(view, now) is not None)
-    case = Case(view, now, judged, served(view.nodes, judged, now), gone(view, judged), alarms)
+    alarms = run_checks(view, judged, now, requests_fail=low_success_rate(view, now) is not None)
+    case = VerdictContext(
+        view,
+        now,
+        judged,
+        partitions_by_replica_count(view.nodes, judged, now),
+        gone(view, judged),
+        alarms,
+    )
     situation = _add_reported(case, *describe_situation(case))
     draft = _add_service(case, situation) if judged.observers else situation
     tone, line, lead = _add_losses(case, _add_causes(case, draft))
@@ -117,7 +124,7 @@ def _without_replicas(line: list[Finding]) -> list[Finding]:
     return [finding for finding in line if finding.code not in REPLICA_CODES]
 
 
-def _add_reported(case: Case, tone: Tone, line: list[Finding]) -> _Draft:
+def _add_reported(case: VerdictContext, tone: Tone, line: list[Finding]) -> _Draft:
     """Put the adapter's alarms first, and its notices after the main statement."""
     reported = case.view.troubles
     # The statement about silent nodes already covers nodes that are out of reach.
@@ -131,7 +138,7 @@ def _add_reported(case: Case, tone: Tone, line: list[Finding]) -> _Draft:
     return _Draft("bad", [*alarms, *line], len(alarms))
 
 
-def _add_service(case: Case, draft: _Draft) -> _Draft:
+def _add_service(case: VerdictContext, draft: _Draft) -> _Draft:
     """Add the findings about unavailable rooms and rejected requests to a draft verdict."""
     view, now = case.view, case.now
     own = [finding for finding in case.alarms if finding not in view.troubles]
@@ -146,7 +153,7 @@ def _add_service(case: Case, draft: _Draft) -> _Draft:
     return draft.preceded_by(refused, draft.lead + 1)
 
 
-def _add_causes(case: Case, draft: _Draft) -> _Draft:
+def _add_causes(case: VerdictContext, draft: _Draft) -> _Draft:
     """Add the alarms that diagnose a cause. An alarm that doesn't affect clients yet follows any
     more severe problem.
     """
@@ -171,7 +178,7 @@ def _add_causes(case: Case, draft: _Draft) -> _Draft:
     return draft._replace(line=[*line[:1], *causes, *line[1:]])
 
 
-def _add_losses(case: Case, draft: _Draft) -> _Draft:
+def _add_losses(case: VerdictContext, draft: _Draft) -> _Draft:
     """Put findings about the actual or possible loss of acknowledged data at the start of the
     verdict.
     """
@@ -195,7 +202,7 @@ def _add_losses(case: Case, draft: _Draft) -> _Draft:
     return draft
 
 
-def _extra_findings(case: Case) -> list[Finding]:
+def _extra_findings(case: VerdictContext) -> list[Finding]:
     """Return the findings that the full verdict must cover, so that it agrees with the exit status."""
     view, judged = case.view, case.judged
     extra = [finding for finding in view.troubles if finding.alarm]
@@ -223,7 +230,7 @@ def _by_first_node(view: ClusterView, alarms: list[Finding]) -> list[Finding]:
 
 
 def _other_tables(view: ClusterView, judged: Agreement) -> Finding | None:
-    outdated = tables_apart(view, judged)
+    outdated = nodes_with_different_table(view, judged)
     if not outdated or view.troubles:
         return None
     text = f"{joined(outdated)} {'has' if len(outdated) == 1 else 'have'} a different slot table"

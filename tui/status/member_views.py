@@ -6,7 +6,7 @@ from collections import Counter
 from typing import Final
 
 from cluster.membership.members import MemberState, NodeId
-from tui.status.agreement import Agreement, HeldState
+from tui.status.agreement import Agreement, MemberOpinion
 from tui.view.model import ClusterView, Memo
 
 _MATCHING: Final = Memo[dict[NodeId, int]](8)
@@ -34,15 +34,15 @@ def matching_views(view: ClusterView, judged: Agreement) -> dict[NodeId, int]:
 
 def _opinion(
     view: ClusterView, judged: Agreement, observer: NodeId, name: NodeId
-) -> HeldState | None:
+) -> MemberOpinion | None:
     """Return the comparable part of a belief. A former member and an unknown node are both None."""
     if observer == name:
         newest = judged.subjects[name].newest
-        return HeldState(newest.epoch if newest else 0, MemberState.ALIVE)
+        return MemberOpinion(newest.epoch if newest else 0, MemberState.ALIVE)
     belief = view.nodes[observer].beliefs.get(name)
     if belief is None or belief.state >= MemberState.REMOVED:
         return None
-    return HeldState(belief.epoch, belief.state)
+    return MemberOpinion(belief.epoch, belief.state)
 
 
 def seen_alive_by(view: ClusterView, judged: Agreement, name: NodeId) -> tuple[int, int]:

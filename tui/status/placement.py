@@ -11,7 +11,7 @@ from cluster.membership.members import NodeId
 from cluster.snapshot import RingTable
 from cluster.store.ring import Ring, key_hash, partition_of
 from tui.status.agreement import Agreement
-from tui.status.coverage import apart, serves, side_with_most
+from tui.status.coverage import serves, serving_members_by_side, side_with_most
 from tui.view.model import ClusterView, Memo
 
 
@@ -46,7 +46,7 @@ def ring_health(view: ClusterView, ring: RingTable, judged: Agreement) -> RingHe
     """
     nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
     if judged.parted and not ring.led:
-        groups = apart(ring, view.nodes, judged)
+        groups = serving_members_by_side(ring, view.nodes, judged)
     else:
         groups = (frozenset(index for index, node in nodes if serves(node, judged)),)
     filling = frozenset((index, p) for index, node in nodes for p in node.filling_partitions)

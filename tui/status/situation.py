@@ -16,7 +16,7 @@ from cluster.findings import Finding
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import RingTable
 from tui.status.agreement import Agreement, is_live, sides, watched
-from tui.status.checks import rings, tables_apart, windowless
+from tui.status.checks import nodes_with_different_table, nodes_with_failing_api, rings
 from tui.status.coverage import (
     Shortfall,
     common_ring,
@@ -25,20 +25,25 @@ from tui.status.coverage import (
     without_replica,
 )
 from tui.status.event_log import belief_text, fault_text
-from tui.status.foreign import begun, engine_info, without_copies
+from tui.status.foreign import engine_info, nodes_not_replicating, recent_starts_text
 from tui.status.incident_text import (
     cannot_reach,
     filling_clause,
     found_silent,
     incident_clauses,
+    incident_state_label,
     is_gone_again,
     rates_clause,
-    refuses,
+    refuses_connections,
     split_clauses,
-    word_of,
 )
-from tui.status.masters import agreed, architecture_of, copies, master_clauses
-from tui.status.secrets import lone_secret
+from tui.status.masters import (
+    architecture_of,
+    master_agreement_statement,
+    master_clauses,
+    replica_layout_statement,
+)
+from tui.status.secrets import lone_node_secret_mismatch
 from tui.status.silent_nodes import lone_node_clause, silent_clause
 from tui.status.statements import capitalized, hints_waiting, present, restate, statement, with_verb
 from tui.view.format import (
@@ -66,7 +71,7 @@ LINKS_MISSING: Final = "links-missing"
 _NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
 
 
-class Case(NamedTuple):
+class VerdictContext(NamedTuple):
     """The cluster view and the values derived from it, which all statements of a verdict share."""
 
     view: ClusterView
@@ -84,14 +89,14 @@ class Case(NamedTuple):
         return next((finding for finding in own if finding.subcode == subcode), None)
 
 
-def describe_situation(case: Case) -> tuple[Tone, list[Finding]]:
+def describe_situation(case: VerdictContext) -> tuple[Tone, list[Finding]]:
     """Return the tone of the verdict and its main statements."""
     view, now = case.view, case.now
     if no_reports := case.alarm("no-reports"):
         return _describe_no_reports(case, no_reports)
     if unconnected := case.alarm("no-peers"):
         return "warn", [unconnected]
-    if secret := case.alarm("secrets-differ") or lone_secret(view, now):
+    if secret := case.alarm("secrets-differ") or lone_node_secret_mismatch(view, now):
         return "bad" if len(view.nodes) > 1 else "warn", [secret]
     unlinked = {name for t in view.troubles if t.code == LINKS_MISSING for name in t.nodes}
     if not unlinked and (forming := describe_startup(case)):
@@ -139,7 +144,7 @@ def _one_sided_split(judged: Agreement) -> tuple[tuple[NodeId, ...], ...]:
 # --- no open incident ----------------------------------------------------------------------------
 
 
-def _describe_no_reports(case: Case, alarm: Finding) -> tuple[Tone, list[Finding]]:
+def _describe_no_reports(case: VerdictContext, alarm: Finding) -> tuple[Tone, list[Finding]]:
     """Describe a cluster in which no node reports, because it is either starting or down."""
     nodes = case.view.nodes.values()
     if not nodes:
@@ -161,7 +166,7 @@ def _describe_no_reports(case: Case, alarm: Finding) -> tuple[Tone, list[Finding
     ]
 
 
-def describe_startup(case: Case) -> Finding | None:
+def describe_startup(case: VerdictContext) -> Finding | None:
     """Return the progress of a cluster that is forming, or None if it has formed.
 
     In an external system only reachable nodes count, because an unreachable one might not be new.
@@ -177,14 +182,16 @@ def describe_startup(case: Case) -> Finding | None:
     if any(m.kind in ("suspect", "dead", "fault") for m in case.view.marks):
         return None
     first = min((n.started_at for n in nodes if n.started_at), default=case.now)
-    if windowless(case.view, case.judged):
+    if nodes_with_failing_api(case.view, case.judged):
         return None
     met = [
         n for n in nodes
         if is_live(n, case.now) and (len(nodes) == 1 or any(
             b.state is MemberState.ALIVE for b in n.beliefs.values()))
     ]  # fmt: skip
-    rings_agree = len(rings(case.view, case.judged)) <= 1 or tables_apart(case.view, case.judged)
+    rings_agree = len(rings(case.view, case.judged)) <= 1 or nodes_with_different_table(
+        case.view, case.judged
+    )
     complete = len(met) == len(nodes) and case.judged.all and rings_agree
     if complete or case.now - first > FRESH_US:
         return None
@@ -192,7 +199,7 @@ def describe_startup(case: Case) -> Finding | None:
 
 
 def _describe_join_progress(
-    case: Case, nodes: list[NodeView], met: list[NodeView]
+    case: VerdictContext, nodes: list[NodeView], met: list[NodeView]
 ) -> Finding | None:
     """Describe the progress of a cluster's startup. `met` lists the nodes that have discovered a
     peer.
@@ -236,7 +243,7 @@ def _describe_join_progress(
     )
 
 
-def describe_absent(case: Case) -> Finding | None:
+def describe_absent(case: VerdictContext) -> Finding | None:
     """Return the nodes of a restarted cluster that are still down after the others have joined."""
     known = case.view.nodes.values()
     first = min((n.started_at for n in known if n.started_at), default=case.now)
@@ -257,7 +264,7 @@ def describe_absent(case: Case) -> Finding | None:
     )
 
 
-def _describe_steady_state(case: Case) -> tuple[Tone, list[Finding]]:
+def _describe_steady_state(case: VerdictContext) -> tuple[Tone, list[Finding]]:
     """Describe a cluster without an open incident: its agreement, transfers, silent nodes or latest
     recovery.
     """
@@ -270,7 +277,7 @@ def _describe_steady_state(case: Case) -> tuple[Tone, list[Finding]]:
         and watched(view, n.name)
     ]  # fmt: skip
     owners, rates = describe_replicas(case), rates_clause(case.view, case.now)
-    filling = [node for node in filling if node.name not in without_copies(view)]
+    filling = [node for node in filling if node.name not in nodes_not_replicating(view)]
     if not judged.all:
         return "warn", present(*_describe_disagreement(case), owners, rates)
     if failing := case.alarm("http-fails"):
@@ -279,7 +286,7 @@ def _describe_steady_state(case: Case) -> tuple[Tone, list[Finding]]:
     cut = _describe_link_fault(case)
     if cut:
         return "warn", present(cut, agree, owners, rates)
-    if filling and not any(refuses(view, name) for name in silent):
+    if filling and not any(refuses_connections(view, name) for name in silent):
         clause = filling_clause(filling)
         all_serving = all(serves(view.nodes[name], judged) for name in _ring_members(case))
         return "warn", present(agree, clause, rates) if all_serving else present(
@@ -297,7 +304,7 @@ def _describe_steady_state(case: Case) -> tuple[Tone, list[Finding]]:
     return tone, present(agree, owners, _no_spare(case), rates)
 
 
-def _no_spare(case: Case) -> Finding | None:
+def _no_spare(case: VerdictContext) -> Finding | None:
     """Return a notice if the quorum needs every node, as it does by design in a two-node cluster."""
     nodes = [case.view.nodes[name] for name in case.judged.observers]
     needed = max(max(node.read_quorum, node.write_quorum) for node in nodes)
@@ -306,7 +313,7 @@ def _no_spare(case: Case) -> Finding | None:
     return statement("no-failure-margin", "Any failure would break the quorum")
 
 
-def _is_latest_event(case: Case, last: Incident) -> bool:
+def _is_latest_event(case: VerdictContext, last: Incident) -> bool:
     """Return whether an incident ended recently and no membership change has happened since."""
     if not last.ended or not 0 <= case.now - last.ended < RECOVERED_US:
         return False
@@ -331,7 +338,7 @@ def _main_incident(view: ClusterView, last: Incident) -> Incident:
     )
 
 
-def _with_available_nodes(case: Case, alarm: Finding) -> Finding:
+def _with_available_nodes(case: VerdictContext, alarm: Finding) -> Finding:
     """Return the alarm about failing HTTP APIs, with the nodes that clients can use instead."""
     rest = [name for name in case.judged.observers if name not in alarm.nodes]
     if not rest:
@@ -340,7 +347,7 @@ def _with_available_nodes(case: Case, alarm: Finding) -> Finding:
     return restate(alarm, f"{alarm.summary}; {others}", alarm.short)
 
 
-def _recently_started(case: Case) -> list[NodeId]:
+def _recently_started(case: VerdictContext) -> list[NodeId]:
     """Return the nodes that recently joined a running cluster, or that restarted before their
     absence was detected.
     """
@@ -354,7 +361,7 @@ def _recently_started(case: Case) -> list[NodeId]:
     ]  # fmt: skip
 
 
-def _describe_agreement(case: Case) -> Finding:
+def _describe_agreement(case: VerdictContext) -> Finding:
     live = len(case.judged.observers)
     away = [
         (n.name, case.judged.state(n.name)) for n in case.view.nodes.values()
@@ -381,30 +388,36 @@ def _describe_agreement(case: Case) -> Finding:
     external = engine_info(case.view) is not None
     if new and not removed:
         started = f"{with_verb(new, 'has', 'have')} just started"
-        return after(begun(case.view, new, case.now) if external else started, "node-started", new)
+        return after(
+            recent_starts_text(case.view, new, case.now) if external else started,
+            "node-started",
+            new,
+        )
     if removed:
         return after(
             f"{with_verb(removed, 'was', 'were')} removed from the ring", "node-removed", removed
         )
     if architecture_of(case.view) != "masterless":
-        return agreed(case.view, case.now, case.judged) or statement("nodes-agree", nodes)
+        return master_agreement_statement(case.view, case.now, case.judged) or statement(
+            "nodes-agree", nodes
+        )
     complete = not external and sample is None and live > 1 and not case.gone
     return statement("nodes-agree", nodes, f"{live} equal nodes, no master" if complete else "")
 
 
-def _changed_recently(case: Case, name: NodeId) -> bool:
+def _changed_recently(case: VerdictContext, name: NodeId) -> bool:
     """Return whether any node's opinion of the named node changed within the last `FRESH_US`."""
     beliefs = [n.beliefs[name] for n in case.view.nodes.values() if name in n.beliefs]
     return case.now - max((b.since for b in beliefs), default=0) < FRESH_US
 
 
-def _ring_members(case: Case) -> list[NodeId]:
+def _ring_members(case: VerdictContext) -> list[NodeId]:
     """Return the members of the ring that are present in the cluster view."""
     ring = common_ring(case.view.nodes, case.now)
     return [name for name in ring.members if name in case.view.nodes] if ring else []
 
 
-def _describe_link_fault(case: Case) -> Finding | None:
+def _describe_link_fault(case: VerdictContext) -> Finding | None:
     """Return the injected link fault that has not caused a suspicion yet."""
     faults = [f for f in case.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
     if not faults:
@@ -426,7 +439,7 @@ def _describe_link_fault(case: Case) -> Finding | None:
     )
 
 
-def _describe_disagreement(case: Case) -> list[Finding]:
+def _describe_disagreement(case: VerdictContext) -> list[Finding]:
     """Describe membership views that differ only because an update is still spreading."""
     judged = case.judged
     subject = max(
@@ -448,23 +461,23 @@ def _describe_disagreement(case: Case) -> list[Finding]:
 # --- effect on the data --------------------------------------------------------------------------
 
 
-def lacking_replicas(case: Case) -> Shortfall | None:
+def lacking_replicas(case: VerdictContext) -> Shortfall | None:
     return shortfall(case.view.nodes, case.judged, case.now)
 
 
-def _min_available_replicas(case: Case) -> int:
+def _min_available_replicas(case: VerdictContext) -> int:
     """Return the lowest number of available replicas of any partition."""
     lacking = lacking_replicas(case)
     return lacking.have if lacking is not None else len(case.counts) - 1
 
 
-def _has_keys_at_risk(case: Case) -> bool:
+def _has_keys_at_risk(case: VerdictContext) -> bool:
     """Return whether some replicated keys have at most one available replica."""
     lacking = lacking_replicas(case)
     return lacking is not None and lacking.have <= 1 < lacking.wanted
 
 
-def _add_replica_statement(case: Case, statements: list[Finding]) -> list[Finding]:
+def _add_replica_statement(case: VerdictContext, statements: list[Finding]) -> list[Finding]:
     """Add the available replicas: first if keys are at risk, otherwise before the waiting hints."""
     if _has_keys_at_risk(case):
         return present(describe_replicas(case), *statements)
@@ -476,10 +489,10 @@ def _add_replica_statement(case: Case, statements: list[Finding]) -> list[Findin
     )
 
 
-def describe_replicas(case: Case) -> Finding | None:
+def describe_replicas(case: VerdictContext) -> Finding | None:
     """Return how many replicas of the keys are available."""
     if architecture_of(case.view) != "masterless":
-        return copies(case.view, case.now, case.judged)
+        return replica_layout_statement(case.view, case.now, case.judged)
     ring = common_ring(case.view.nodes, case.now)
     if not case.counts or ring is None:
         return None
@@ -531,7 +544,7 @@ def _all_replicas(ring: RingTable) -> Finding:
     return statement("replicas-available", f"Every key has {most} of {most} replicas", short)
 
 
-def _writes_succeed(case: Case, replicas: int) -> bool:
+def _writes_succeed(case: VerdictContext, replicas: int) -> bool:
     """Return whether this many replicas form a quorum, and the workload's latest writes all succeeded."""
     view, load = case.view, case.view.load
     quorum = max((node.write_quorum for node in view.nodes.values()), default=0)
@@ -543,7 +556,7 @@ def _writes_succeed(case: Case, replicas: int) -> bool:
 
 
 def _describe_several_incidents(
-    case: Case, incidents: list[Incident]
+    case: VerdictContext, incidents: list[Incident]
 ) -> tuple[Tone, list[Finding]]:
     now = case.now
     down_again = [i.subject for i in incidents if is_gone_again(case.view, i, case.gone)]
@@ -559,7 +572,7 @@ def _describe_several_incidents(
     ]  # fmt: skip
     by_state: dict[str, list[NodeId]] = {}
     for incident in incidents:
-        state = "down again" if incident.subject in down_again else word_of(incident)
+        state = "down again" if incident.subject in down_again else incident_state_label(incident)
         by_state.setdefault(state, []).append(incident.subject)
     short = "; ".join(
         f"{with_verb(names, 'is', 'are')} {state}" for state, names in by_state.items()
@@ -617,7 +630,7 @@ def _describe_rejoins(now: int, back: list[Incident]) -> str:
     return "; ".join(ages)
 
 
-def _describe_waiting_hints(case: Case) -> Finding | None:
+def _describe_waiting_hints(case: VerdictContext) -> Finding | None:
     nodes = case.view.nodes
     total = sum(d.count for name in case.judged.observers for d in nodes[name].hints)
     return hints_waiting(total)

@@ -27,10 +27,10 @@ from tui.status.stories import (
     Story,
     StoryTopic,
     accused,
-    beginnings,
     build_story,
     operation_kind,
     reported_states,
+    story_roots,
 )
 from tui.status.trace_index import TraceIndex
 from tui.view.model import ClusterView, Memo
@@ -167,7 +167,7 @@ def _user_stories(
 ) -> tuple[Story, ...]:
     latest = {(operation_kind(story), story.key): story for story in stories}
     topic = StoryTopic("operation", format_key(key.encode(errors="replace")))
-    for root in reversed(beginnings(index, now, USER_STORIES_MAX, topic)):
+    for root in reversed(story_roots(index, now, USER_STORIES_MAX, topic)):
         story = build_story(index, root, now)
         slot = operation_kind(story), story.key
         old = latest.get(slot)
@@ -188,7 +188,7 @@ def _failure_stories(
     if accused_at is None or (kept.at and kept.at - accused_at > search_us and now >= kept.at):
         return detection, first_hint
     index = TraceIndex(view.trace)
-    roots = beginnings(index, now, 0)
+    roots = story_roots(index, now, 0)
     if (
         detection is not None
         and _split_start(view, detection, now)
@@ -276,7 +276,7 @@ def _any_story(index: TraceIndex, start: int, changed_at: int, now: int) -> Stor
     operations = (fact for fact in index.operations() if since <= fact.at <= until)
     if (story := best_operation(index, operations, now)) is not None:
         return story
-    for root in beginnings(index, now - SETTLED_US, 0)[:1]:
+    for root in story_roots(index, now - SETTLED_US, 0)[:1]:
         if now - root.at < FRESH_US:
             return build_story(index, root, now)
     probes = (f for kind in ("ping", "herald") for f in index.openers(kind) if f.at <= until)

@@ -19,9 +19,9 @@ from tui.status.stories import (
     SETTLED_US,
     Story,
     StoryTopic,
-    beginnings,
     build_story,
-    chosen,
+    default_story,
+    story_roots,
     topic_of,
 )
 from tui.status.story_list import entry_id, open_entry, story_entries
@@ -61,7 +61,7 @@ class StorySelection(Struct, frozen=True):
     """The story that the cluster diagram shows in place of the playing story."""
 
 
-NOTHING = StorySelection()
+EMPTY_SELECTION = StorySelection()
 ZOOMS: Final = 3
 """Number of zoom levels."""
 ZOOM: Final = 3
@@ -87,26 +87,26 @@ def after_story_key(
     """Return the selection after a shortcut, or None if the Messages tab doesn't handle it."""
     match action:
         case "next_node" | "previous_node":
-            move = step_beside if look.true_scale else _select_adjacent_row
+            move = select_adjacent_step if look.true_scale else _select_adjacent_row
             return move(view, now, look, 1 if action == "next_node" else -1)
         case "right" | "left":
-            move = along if look.true_scale else _select_adjacent_entry
+            move = select_causal_step if look.true_scale else _select_adjacent_entry
             return move(view, now, look, 1 if action == "right" else -1)
         case "older" | "newer":
-            return story_beside(view, now, look, 1 if action == "newer" else -1)
+            return select_adjacent_story(view, now, look, 1 if action == "newer" else -1)
         case "only":
-            return narrowed(view, now, look)
+            return toggle_story_filter(view, now, look)
         case "zoom" if look.true_scale:
-            zoomed = closer(view, now, look)
+            zoomed = zoom_in(view, now, look)
             return replace(zoomed, true_scale=zoomed.zoom > 0)
         case "zoom":
-            return replace(held(view, now, look), true_scale=True)
+            return replace(pin_story(view, now, look), true_scale=True)
         case "gossip":
             return replace(look, gossip=not (look.gossip and look.true_scale), true_scale=True)
         case "turn":
             return replace(look, turned=not (look.turned and look.true_scale), true_scale=True)
         case "back":
-            return released(look)
+            return undo_selection(look)
         case _:
             return None
 
@@ -117,7 +117,7 @@ def after_story_click(
     """Return the selection after a click on a story or a step, or None for any other target."""
     now = max(view.at, look.kept.at)
     if target.startswith(ROW_TARGET):
-        story = shown(view, now, look)
+        story = displayed_story(view, now, look)
         row = int(target.removeprefix(ROW_TARGET))
         return look if story is None else _select_row(view, look, story, row)
     if not target.startswith(STORY_TARGET):
@@ -148,7 +148,7 @@ def _select_row(
 def _select_adjacent_row(
     view: ClusterView, now: int, selection: StorySelection, step: int
 ) -> StorySelection:
-    story = shown(view, now, selection)
+    story = displayed_story(view, now, selection)
     if story is None:
         return selection
     row = selected_row(sequence_of(story, view), selection)
@@ -160,11 +160,11 @@ def _select_adjacent_entry(
 ) -> StorySelection:
     """Open the next or previous entry of the story list. With a filter, page through its stories."""
     if selection.only is not None:
-        return story_beside(view, now, selection, step)
+        return select_adjacent_story(view, now, selection, step)
     index, kept, current = (
         TraceIndex(view.trace),
         _kept(view, now, selection),
-        shown(view, now, selection),
+        displayed_story(view, now, selection),
     )
     entries = story_entries(index, kept, now, current)
     ids = [entry.id for entry in entries]
@@ -177,7 +177,7 @@ def _select_adjacent_entry(
     return selection
 
 
-def released(look: StorySelection) -> StorySelection | None:
+def undo_selection(look: StorySelection) -> StorySelection | None:
     """Undo one level of selection: close the true-scale diagram, unpin the story, or clear the
     filter, in that order.
 
@@ -190,19 +190,19 @@ def released(look: StorySelection) -> StorySelection | None:
     return replace(look, only=None, zoom=0) if look.only or look.zoom else None
 
 
-def narrowed(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
+def toggle_story_filter(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
     """Restrict the stories to the key or node of the shown story, or clear that filter."""
     if look.only is not None:
         return replace(look, only=None)
-    story = shown(view, now, look)
+    story = displayed_story(view, now, look)
     if story is None or story.subject == "exchange":
         return look
     return replace(look, only=topic_of(story))
 
 
-def closer(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
+def zoom_in(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
     """Pin the story and zoom in on the selected step. After the last zoom level, zoom out."""
-    story = shown(view, now, look)
+    story = displayed_story(view, now, look)
     if story is None:
         return look
     zoom = (look.zoom + 1) % ZOOMS
@@ -212,7 +212,7 @@ def closer(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
     return replace(look, story=story, step=step, zoom=zoom)
 
 
-def window(story: Story, look: StorySelection, most: int = 0) -> tuple[int, int]:
+def visible_step_range(story: Story, look: StorySelection, most: int = 0) -> tuple[int, int]:
     """Return the range of steps that the true-scale diagram draws. A nonzero `most` limits its length."""
     count = len(story.steps)
     wanted = max(ZOOM_LEAST, count // ZOOM**look.zoom) if look.zoom else count
@@ -223,7 +223,7 @@ def window(story: Story, look: StorySelection, most: int = 0) -> tuple[int, int]
     return first, first + wanted
 
 
-def shown(view: ClusterView, now: int, look: StorySelection) -> Story | None:
+def displayed_story(view: ClusterView, now: int, look: StorySelection) -> Story | None:
     """Return the story to draw. A pinned story includes the facts that have arrived since it was
     selected.
     """
@@ -232,7 +232,7 @@ def shown(view: ClusterView, now: int, look: StorySelection) -> Story | None:
     if story is None or story.began > now:
         if look.only is not None:
             return _latest(index, _kept(view, now, look), now, look.only)
-        return _most_relevant(view, _kept(view, now, look), now) or chosen(index, now)
+        return _most_relevant(view, _kept(view, now, look), now) or default_story(index, now)
     root = index.fact(story.root)
     if root is None:
         return story
@@ -254,14 +254,16 @@ def _most_relevant(view: ClusterView, kept: KeptStories, now: int) -> Story | No
     return max(stories, key=lambda story: story.began, default=kept.playing)
 
 
-def held(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
+def pin_story(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
     """Return a selection in which the currently displayed story is pinned."""
-    return replace(look, story=shown(view, now, look))
+    return replace(look, story=displayed_story(view, now, look))
 
 
-def step_beside(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
+def select_adjacent_step(
+    view: ClusterView, now: int, look: StorySelection, step: int
+) -> StorySelection:
     """Select the next (1) or previous (-1) step of the true-scale diagram, wrapping at the ends."""
-    story = shown(view, now, look)
+    story = displayed_story(view, now, look)
     if story is None:
         return look
     names = [story_step.id for story_step in story.steps]
@@ -272,12 +274,14 @@ def step_beside(view: ClusterView, now: int, look: StorySelection, step: int) ->
     return replace(look, story=story, step=names[position])
 
 
-def along(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
+def select_causal_step(
+    view: ClusterView, now: int, look: StorySelection, step: int
+) -> StorySelection:
     """Select an effect (1) or a cause (-1) of the selected step, if it has one."""
-    story = shown(view, now, look)
+    story = displayed_story(view, now, look)
     current = story.step(look.step) if story is not None else None
     if story is None or current is None:
-        return step_beside(view, now, look, step)
+        return select_adjacent_step(view, now, look, step)
     if step > 0:
         links = [story_step.id for story_step in story.steps if current.id in story_step.causes]
     else:
@@ -286,10 +290,12 @@ def along(view: ClusterView, now: int, look: StorySelection, step: int) -> Story
     return replace(look, story=story, step=links[0] if links else current.id)
 
 
-def story_beside(view: ClusterView, now: int, look: StorySelection, step: int) -> StorySelection:
+def select_adjacent_story(
+    view: ClusterView, now: int, look: StorySelection, step: int
+) -> StorySelection:
     """Select the story that began after (1) or before (-1) the shown one."""
     index = TraceIndex(view.trace)
-    story = shown(view, now, look)
+    story = displayed_story(view, now, look)
     roots = _filtered_roots(index, now, look.only)[::-1]
     if not roots:
         return look
@@ -306,7 +312,7 @@ def story_beside(view: ClusterView, now: int, look: StorySelection, step: int) -
 
 def _filtered_roots(index: TraceIndex, now: int, only: StoryTopic | None) -> list[Fact]:
     """Return the first facts of the stories that pass the filter, newest first."""
-    return beginnings(index, now) if only is None else beginnings(index, now, ONLY_MAX, only)
+    return story_roots(index, now) if only is None else story_roots(index, now, ONLY_MAX, only)
 
 
 def _latest(index: TraceIndex, kept: KeptStories, now: int, only: StoryTopic) -> Story | None:

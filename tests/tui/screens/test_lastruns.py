@@ -12,7 +12,7 @@ from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, RECOVERED, SECOND, scene_at
 from tui.scene import Scene
 from tui.screens.recovery import paint
-from tui.status.incident_text import RUNS_MAX, before, last_runs
+from tui.status.incident_text import RUNS_MAX, comparable_incidents, stage_durations
 
 SIZES = [(120, 36), (80, 24)]
 
@@ -94,7 +94,7 @@ def test_interrupted_and_skipped_stages_are_not_counted() -> None:
         replace(s, overtaken=True) if s.name == "dead" else
         replace(s, skipped=True) if s.name == "hints" else s for s in model.stages
     )  # fmt: skip
-    found = before([replace(model, stages=stages)])
+    found = stage_durations([replace(model, stages=stages)])
     assert "dead" not in found
     assert "hints" not in found
     assert "rebuilt" not in found
@@ -103,7 +103,7 @@ def test_interrupted_and_skipped_stages_are_not_counted() -> None:
 
 def test_only_the_most_recent_earlier_incidents_are_compared() -> None:
     many = [earlier(1.0, ago) for ago in range(900, 900 - 40 * 12, -40)]
-    runs = last_runs([*many, done()], many[-1])
+    runs = comparable_incidents([*many, done()], many[-1])
     assert len(runs) == RUNS_MAX
     assert runs == many[-1 - RUNS_MAX : -1]
 
@@ -111,7 +111,7 @@ def test_only_the_most_recent_earlier_incidents_are_compared() -> None:
 @given(st.lists(st.floats(0.1, 5.0), min_size=1, max_size=RUNS_MAX))
 def test_median_and_range_summarize_the_stage_durations(shares: list[float]) -> None:
     runs = [earlier(share, 100 + i) for i, share in enumerate(shares)]
-    for name, known in before(runs).items():
+    for name, known in stage_durations(runs).items():
         times = [run.stage(name).ended - run.stage(name).began for run in runs]
         assert (known.least_us, known.most_us, known.count) == (min(times), max(times), len(times))
         assert known.least_us <= known.median_us <= known.most_us

@@ -33,9 +33,9 @@ from tui.screens.sequence_diagram import choose_lanes
 from tui.screens.sequence_panel import paint_messages_panel
 from tui.status.agreement import live_observers, sides
 from tui.status.sequence import CLIENT, SequenceDiagram, sequence_of
-from tui.status.stories import sentence
+from tui.status.stories import summarize_story
 from tui.status.story_playback import NO_STORIES, ROW_US, KeptStories, refresh_stories
-from tui.status.story_selection import ROW_TARGET, StorySelection, shown
+from tui.status.story_selection import ROW_TARGET, StorySelection, displayed_story
 from tui.status.trace_index import TraceIndex
 from tui.status.verdict import brief_verdict
 from tui.view.model import ClusterView
@@ -43,7 +43,7 @@ from tui.view.trace import Trace
 
 
 def diagram_of(scene: Scene) -> SequenceDiagram:
-    story = shown(scene.view, scene.now, scene.look)
+    story = displayed_story(scene.view, scene.now, scene.look)
     assert story is not None
     return sequence_of(story, scene.view)
 
@@ -242,10 +242,10 @@ def test_a_read_of_a_missing_key_from_every_replica_is_not_a_sloppy_quorum() -> 
 
 def test_verdict_bar_shows_a_story_only_in_the_state_in_which_it_happened() -> None:
     for scene, current in ((put(0), False), (death(), True)):
-        story = shown(scene.view, scene.now, scene.look)
+        story = displayed_story(scene.view, scene.now, scene.look)
         assert story is not None
         bar = paint(scene, 200, 55).lines()[1]
-        assert (sentence(story).text in bar) == current
+        assert (summarize_story(story).text in bar) == current
         assert (brief_verdict(scene.view, scene.now, 180).within(180) in bar) != current
 
 

@@ -22,12 +22,12 @@ from tui.screens.key import paint
 from tui.status.coverage import common_ring
 from tui.status.key_detail import (
     KEY_TARGET,
-    home_of,
+    format_context,
+    locate_key,
+    query_unavailable_reason,
     relation,
-    sentence,
+    replica_summary,
     value_text,
-    vector,
-    why_nobody,
 )
 from tui.view.model import ClusterView, Inspection, KeyCopy, KeyReading
 
@@ -45,7 +45,7 @@ def copy(node: NodeId, context: Context, *siblings: SiblingShown, at: int = DEAD
 
 
 def owners() -> tuple[NodeId, ...]:
-    return home_of(KEY, common_ring(view_at(QUIET).nodes, QUIET))[2]
+    return locate_key(KEY, common_ring(view_at(QUIET).nodes, QUIET))[2]
 
 
 RED, BLUE = value("n1", 1, "red", QUIET - SECOND), value("n1", 2, "blue")
@@ -143,20 +143,23 @@ def test_replica_is_behind_or_concurrent_only_if_another_has_newer_writes(
 
 @pytest.mark.wording
 def test_summary_counts_replicas_siblings_and_silent_nodes() -> None:
-    assert sentence(whole(), owners()).text == "3 of 3 replicas have the newest version."
-    said = sentence(forked(), owners())
+    assert replica_summary(whole(), owners()).text == "3 of 3 replicas have the newest version."
+    said = replica_summary(forked(), owners())
     assert said.tone == "warn"
     assert "2 siblings" in said.text
     assert f"{owners()[2]} did not respond" in said.text
     nobody = Inspection(KEY, copies=(copy(owners()[0], {}),))
-    assert "No node stores" in sentence(nobody, owners()).text
+    assert "No node stores" in replica_summary(nobody, owners()).text
     unheard = replace(nobody, copies=(*nobody.copies, KeyCopy(owners()[1], 0)))
-    assert f"might exist, because {owners()[1]} did not respond" in sentence(unheard, owners()).text
+    assert (
+        f"might exist, because {owners()[1]} did not respond"
+        in replica_summary(unheard, owners()).text
+    )
 
 
 @pytest.mark.wording
 def test_vectors_and_values_are_short() -> None:
-    assert vector({"n1.1f.1": 2, "n1.20.1": 1, "n5.1f.3": 4}) == "n1:2+1 n5:4"
+    assert format_context({"n1.1f.1": 2, "n1.20.1": 1, "n5.1f.3": 4}) == "n1:2+1 n5:4"
     assert value_text(BLUE) == '"blue"'
     assert value_text(replace(BLUE, value="/wA=", size=2)) == "2 bytes"
     assert value_text(replace(BLUE, kind="deleted")) == "deleted"
@@ -176,13 +179,15 @@ def test_room_key_is_labelled_with_its_room() -> None:
 
 @pytest.mark.wording
 def test_key_location_is_shown_when_replicas_cannot_be_queried() -> None:
-    why = why_nobody(live=True, following=False, simulated=False)
+    why = query_unavailable_reason(live=True, following=False, simulated=False)
     shown = text(paint(scene(Inspection(KEY, why_not=why)), 120, 36))
     assert "only live" in shown
     assert all(name in shown for name in owners())
-    assert "simulated" in why_nobody(live=True, following=True, simulated=True)
-    assert "No node is reachable" in why_nobody(live=False, following=True, simulated=False)
-    assert not why_nobody(live=True, following=True, simulated=False)
+    assert "simulated" in query_unavailable_reason(live=True, following=True, simulated=True)
+    assert "No node is reachable" in query_unavailable_reason(
+        live=False, following=True, simulated=False
+    )
+    assert not query_unavailable_reason(live=True, following=True, simulated=False)
 
 
 @pytest.mark.wording
@@ -251,7 +256,7 @@ def test_list_is_left_of_the_details_on_a_large_screen() -> None:
 def test_siblings_or_a_silent_replica_make_the_summary_a_warning() -> None:
     absent = Inspection(KEY, copies=(copy(owners()[0], {}),))
     unheard = replace(absent, copies=(*absent.copies, KeyCopy(owners()[1], 0)))
-    lines = [sentence(each, owners()) for each in (whole(), forked(), absent, unheard)]
+    lines = [replica_summary(each, owners()) for each in (whole(), forked(), absent, unheard)]
     assert [line.tone for line in lines] == ["good", "warn", "plain", "warn"]
     assert owners()[2] in figures(lines[1].text)
     assert owners()[1] in figures(lines[3].text)

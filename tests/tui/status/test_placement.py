@@ -11,7 +11,7 @@ from tests.tui.screens.ring_scenes import cluster_of, redis
 from tests.tui.story import KILLED, SECOND, removed_story, scene_at, split_story
 from tui.scene import Scene
 from tui.status.agreement import agreement
-from tui.status.coverage import common_ring, served
+from tui.status.coverage import common_ring, partitions_by_replica_count
 from tui.status.placement import Health, fallbacks, hash_tag, locate_key, ring_health
 
 
@@ -28,7 +28,7 @@ def test_health_agrees_with_the_counts_of_the_verdict() -> None:
         scene_at(KILLED + 5 * SECOND, split_story),
     )
     for scene in (cluster_of(5), cluster_of(7, "n2", "n3"), filling, split):
-        none, one, two, three = served(
+        none, one, two, three = partitions_by_replica_count(
             scene.view.nodes, agreement(scene.view, scene.now), scene.now
         )
         assert health_counts(scene) == [three, two, one + none]

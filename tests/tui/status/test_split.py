@@ -16,7 +16,7 @@ from tui.screens.forecast import MOST_BACK, RECONNECTED, claims, forecasts
 from tui.screens.recovery_chart import cut_off_with
 from tui.screens.stages import shown_incident
 from tui.status.agreement import agreement
-from tui.status.coverage import common_ring, served
+from tui.status.coverage import common_ring, partitions_by_replica_count
 from tui.status.event_log import cut_off_text
 from tui.status.incident_text import summary
 from tui.view.format import duration
@@ -39,7 +39,7 @@ def test_replicas_are_counted_on_the_side_that_has_most_of_them() -> None:
     for owners in ring.owners:
         here = sum(owner in left for owner in owners)
         expected[max(here, len(owners) - here)] += 1
-    counts = served(view.nodes, judged, AT)
+    counts = partitions_by_replica_count(view.nodes, judged, AT)
     assert counts == tuple(expected)
     assert counts[1] == 0, "of three owners two are always together"
 

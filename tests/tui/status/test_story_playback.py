@@ -15,15 +15,15 @@ from tui.status.stories import operation_kind
 from tui.status.story_list import SPLIT, entry_id, story_entries
 from tui.status.story_playback import NO_STORIES, PLAY_US, refresh_stories, rows_played
 from tui.status.story_selection import (
-    NOTHING,
+    EMPTY_SELECTION,
     ROW_TARGET,
     STORY_TARGET,
     StorySelection,
     after_story_click,
     after_story_key,
+    displayed_story,
     keep_stories,
     selected_row,
-    shown,
 )
 from tui.status.trace_index import TraceIndex
 from tui.view.model import ClusterView, TimelineMark
@@ -96,11 +96,15 @@ def test_followed_key_plays_until_a_fault_makes_its_story_outdated() -> None:
 
 
 def test_stories_from_the_future_are_hidden_after_a_rewind() -> None:
-    look = keep_stories(NOTHING, *view(), KEY.decode())
+    look = keep_stories(EMPTY_SELECTION, *view(), KEY.decode())
     seen, now = before_the_failure()
     look = keep_stories(look, seen, now, KEY.decode())
     entries = story_entries(TraceIndex(seen.trace), look.kept, now, None)
-    stories = [shown(seen, now, look), look.kept.playing, *(e.story for e in entries if e.story)]
+    stories = [
+        displayed_story(seen, now, look),
+        look.kept.playing,
+        *(e.story for e in entries if e.story),
+    ]
     assert all(story is not None and story.began <= now for story in stories)
 
 
@@ -110,11 +114,11 @@ def test_down_visits_every_row_and_holds_the_story() -> None:
     diagram = sequence_of(look.story, view()[0])
     visited = [selected_row(diagram, look := press(look, "next_node")) for _ in diagram.rows]
     assert visited == list(range(len(diagram.rows)))
-    assert shown(ClusterView(), view()[1] + 60 * SECOND, look) == put(0).look.story
+    assert displayed_story(ClusterView(), view()[1] + 60 * SECOND, look) == put(0).look.story
 
 
 def test_right_visits_each_group_of_the_list_and_returns() -> None:
-    look = keep_stories(NOTHING, *view(), "")
+    look = keep_stories(EMPTY_SELECTION, *view(), "")
     visited: list[str] = []
     while not visited or visited[-1] != "detection":
         look = press(look, "right")
@@ -135,7 +139,9 @@ def test_z_cycles_through_the_true_scale_and_escape_leaves_it() -> None:
 
 def test_clicks_select_a_story_and_a_step() -> None:
     seen, now = view()
-    look = after_story_click(keep_stories(NOTHING, seen, now, ""), f"{STORY_TARGET}read", seen)
+    look = after_story_click(
+        keep_stories(EMPTY_SELECTION, seen, now, ""), f"{STORY_TARGET}read", seen
+    )
     assert look is not None
     assert look.story is not None
     assert operation_kind(look.story) == "get"

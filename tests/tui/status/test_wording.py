@@ -27,7 +27,7 @@ def render(name: str) -> str:
         ("rest", line.rest),
         ("short", line.short),
         *(("reason", reason_text(view, alarm)) for alarm in alarms(view, now)),
-        *(("next", due.said) for due in forecasts(Scene(view, now))),
+        *(("next", due.text) for due in forecasts(Scene(view, now))),
     ]
     return "\n".join([name, *(f"  {label:8}{text}" for label, text in rows if text)])
 

@@ -26,13 +26,13 @@ from tui.engines.erlang.calls import CallAnswer, RemoteCall, count_children_of
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.processes import (
     Run,
-    began_with,
     details,
     function_text,
     plain_name,
     registered,
+    resolve_initial_call,
 )
-from tui.engines.erlang.programs import CHILDREN_MAX, LINKED, MASTERS, MET, SAMPLED
+from tui.engines.erlang.programs import CHILDREN_MAX, DESCRIBED_SUPERVISED, LINKED, MASTERS, SAMPLED
 
 APPLICATIONS_MAX: Final = 100
 DEPTH_MAX: Final = 12
@@ -205,7 +205,7 @@ class TreeReader:
 
     async def _describe_processes(self, pids: list[Pid]) -> dict[Pid, _Process]:
         """Return the details of the given processes, omitting those that have exited."""
-        infos, initial_calls = await self._evaluate(MET, [*pids], 2)
+        infos, initial_calls = await self._evaluate(DESCRIBED_SUPERVISED, [*pids], 2)
         return {
             process: _parse_process(details(info), initial_call)
             for process, info, initial_call in zip(pids, infos, initial_calls, strict=False)
@@ -252,7 +252,7 @@ def _active_count(response: CallAnswer | None) -> int:
 
 
 def _parse_process(info: Mapping[str, Term], translated_call: Term) -> _Process:
-    initial_call = began_with(info, translated_call)
+    initial_call = resolve_initial_call(info, translated_call)
     code, supervises = function_text(initial_call), False
     match initial_call:
         case (Atom() as module, Atom() as function, _) if module in SUPERVISORS:

@@ -24,13 +24,13 @@ from tui.engines.etcd.replies import (
     REVISION_FIGURE,
     SYNC_COUNT_FIGURE,
     SYNC_SECONDS_FIGURE,
-    Measured,
     Member,
     MemberList,
+    MemberMetrics,
     Refusal,
     Status,
     Token,
-    measured_in,
+    parse_metrics,
     read,
 )
 
@@ -47,15 +47,15 @@ METRICS: Final = "/metrics"
 RANGE: Final = "/v3/kv/range"
 ALLOWED: Final = frozenset({STATUS, MEMBERS, LOGIN, METRICS, RANGE})
 """All paths that the client may request. None of them changes a key or a setting."""
-ANSWER_MAX: Final = 4 * 1_048_576
+RESPONSE_BYTES_MAX: Final = 4 * 1_048_576
 """Maximum size of a response, in bytes. The metrics take about 200 kB."""
-MEASURED_S: Final = 1.0
+METRICS_INTERVAL_S: Final = 1.0
 """Seconds between requests for the member list and the metrics of a healthy member."""
-WITHIN_S: Final = 1.5
+REQUEST_TIMEOUT_S: Final = 1.5
 """Timeout of one request, in seconds."""
-FIRST_S: Final = 5.0
+FIRST_REQUEST_TIMEOUT_S: Final = 5.0
 """Timeout of the first request to a member, including the connection."""
-CONNECTS_S: Final = 3.0
+CONNECT_TIMEOUT_S: Final = 3.0
 """Timeout for connecting. A member that accepts the connection but doesn't respond is paused or
 hung.
 """
@@ -66,7 +66,7 @@ LATE_S: Final = 4.0
 slow member isn't reported as paused.
 """
 LATELY_S: Final = 15.0
-COUNTED: Final = b'{"key":"AA==","count_only":true}'
+PROBE_READ: Final = b'{"key":"AA==","count_only":true}'
 """A linearizable read, which needs a quorum. It only counts the keys that consist of one zero byte.
 """
 READ_S: Final = 5.0
@@ -96,7 +96,7 @@ class EtcdError(PollError):
         self.subcode: EtcdErrorCode = subcode
 
 
-class Access:
+class EtcdSession:
     """The TLS settings, the credentials and the HTTP session for all members. One token is valid on
     every member.
     """
@@ -144,7 +144,7 @@ class Access:
                 cookie_jar=DummyCookieJar(),
                 headers={"Accept-Encoding": "identity"},
                 auto_decompress=False,
-                timeout=ClientTimeout(sock_connect=CONNECTS_S),
+                timeout=ClientTimeout(sock_connect=CONNECT_TIMEOUT_S),
             )
         headers = {"Authorization": token} if token else {}
         async with self._session.request(
@@ -157,7 +157,7 @@ class Access:
             content = bytearray()
             async for part in response.content.iter_chunked(65_536):
                 content += part
-                if len(content) > ANSWER_MAX:
+                if len(content) > RESPONSE_BYTES_MAX:
                     raise EtcdError(
                         f"the response from {at} is too large for an etcd member", "wrong-protocol"
                     )
@@ -258,7 +258,7 @@ def connection_trouble(at: Address, error: Exception, *, tls: bool) -> str:
 class EtcdMember:
     """One etcd member, which is polled at one of its addresses."""
 
-    def __init__(self, places: Sequence[Address], access: Access, known: int = 0) -> None:
+    def __init__(self, places: Sequence[Address], access: EtcdSession, known: int = 0) -> None:
         self.address = places[0]
         self.id = known
         """The member ID, or 0 if only the address is known so far."""
@@ -279,7 +279,7 @@ class EtcdMember:
         """The time at which an overdue response last arrived."""
         self.status = Status()
         self.members: list[Member] = []
-        self.measured = Measured()
+        self.measured = MemberMetrics()
         self.per_s = 0.0
         """Client requests per second."""
         self.sync_us = 0
@@ -300,7 +300,7 @@ class EtcdMember:
         """The earliest time for the next read, after a read was rejected."""
         self._addresses = places
         self._access = access
-        self._asked_at = -MEASURED_S
+        self._asked_at = -METRICS_INTERVAL_S
 
     def due(self, now: float) -> bool:
         return not self.error or now >= self.retry_at
@@ -330,7 +330,9 @@ class EtcdMember:
         self.told = False
         late = now - self._late_at < LATELY_S
         try:
-            async with asyncio.timeout((LATE_S if late else WITHIN_S) if self.met else FIRST_S):
+            async with asyncio.timeout(
+                (LATE_S if late else REQUEST_TIMEOUT_S) if self.met else FIRST_REQUEST_TIMEOUT_S
+            ):
                 status = read(await ask(at, STATUS, b"{}"), Status)
             if not status.header.member_id:
                 raise EtcdError(f"{at} responded, but not as an etcd member", "wrong-protocol")
@@ -339,13 +341,15 @@ class EtcdMember:
             took = asyncio.get_running_loop().time() - now
             if took > WAITED_S or (self.error and self.error.kind == "timeout"):
                 self._late_at = now + took
-            if whole or now - self._asked_at >= MEASURED_S:
+            if whole or now - self._asked_at >= METRICS_INTERVAL_S:
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(WITHIN_S if self.members else FIRST_S):
+                    async with asyncio.timeout(
+                        REQUEST_TIMEOUT_S if self.members else FIRST_REQUEST_TIMEOUT_S
+                    ):
                         if not status.is_learner:  # A learner rejects this request.
                             self.members = read(await ask(at, MEMBERS, b"{}"), MemberList).members
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(WITHIN_S):
+                    async with asyncio.timeout(REQUEST_TIMEOUT_S):
                         self._count(await self._metrics(), now)
                 reads = status.leader and not status.is_learner and now >= self._reads_at
                 if reads and self.reading is None:
@@ -362,7 +366,7 @@ class EtcdMember:
         self._read_began = began
         try:
             async with asyncio.timeout(READ_S):
-                await self._access.ask(self.address, RANGE, COUNTED)
+                await self._access.ask(self.address, RANGE, PROBE_READ)
             self._reads += 1
         except TimeoutError:
             pass
@@ -386,14 +390,14 @@ class EtcdMember:
         since = self._slow_since or (self._read_began if running_us else at)
         return at - since, max(self._slowest_us, running_us)
 
-    async def _metrics(self) -> Measured:
+    async def _metrics(self) -> MemberMetrics:
         """Fetch the metrics, or return an empty result if they aren't accessible."""
         try:
-            return measured_in((await self._access.ask(self.address, METRICS)).decode())
+            return parse_metrics((await self._access.ask(self.address, METRICS)).decode())
         except (EtcdError, ValueError):
-            return Measured()
+            return MemberMetrics()
 
-    def _count(self, new: Measured, now: float) -> None:
+    def _count(self, new: MemberMetrics, now: float) -> None:
         old, elapsed_s = self.measured.figures, max(now - self._asked_at, 0.001)
 
         def increase(name: str) -> float:

@@ -79,7 +79,7 @@ def read(raw: bytes, kind: type[_Answer]) -> _Answer:
     return Decoder(kind, strict=False).decode(raw)
 
 
-class Measured(NamedTuple):
+class MemberMetrics(NamedTuple):
     """The metrics that were read from a member. They are empty if the member doesn't serve any."""
 
     peers: frozenset[int] | None = None
@@ -121,7 +121,7 @@ def is_read(line: str) -> bool:
     return line.startswith(READ) and not line.endswith(" 0")
 
 
-def measured_in(text: str) -> Measured:
+def parse_metrics(text: str) -> MemberMetrics:
     """Parse metrics in the Prometheus text format. Raises ValueError."""
     from prometheus_client.parser import text_string_to_metric_families
 
@@ -137,4 +137,4 @@ def measured_in(text: str) -> Measured:
                 or sample.labels.get("grpc_service") == "etcdserverpb.KV"
             ):
                 figures[sample.name] = figures.get(sample.name, 0.0) + sample.value
-    return Measured(frozenset(peers), figures) if figures else Measured()
+    return MemberMetrics(frozenset(peers), figures) if figures else MemberMetrics()

@@ -29,11 +29,11 @@ from tui.engines.serf.replies import (
     SerfProtocol,
     SerfProtocolError,
     SerfStats,
-    fact_in_log,
+    build_polled_node,
+    parse_log_fact,
     printable_name,
     read,
     round_trip_us,
-    row_of,
 )
 
 ALLOWED: Final = frozenset(
@@ -42,7 +42,7 @@ ALLOWED: Final = frozenset(
 """The commands that the client can send. All of them are read-only."""
 WITHIN_S: Final = 1.5
 """Timeout for one response, in seconds. A slower agent counts as unresponsive in that poll."""
-SURE: Final = 2
+FAILURES_BEFORE_SILENT: Final = 2
 """Number of consecutive failed polls after which an agent is reported as unresponsive. A refused
 connection is reported immediately.
 """
@@ -105,7 +105,7 @@ class SerfAgent:
     def may_be_slow(self) -> bool:
         """Whether the agent has missed too few polls to be reported as unresponsive."""
         silent = self.why and not self.refuses and self.failure_kind != "refused"
-        return bool(silent) and self.failures < SURE
+        return bool(silent) and self.failures < FAILURES_BEFORE_SILENT
 
     def record_failure(self, error: SerfError) -> None:
         """Remember why the last poll failed."""
@@ -128,7 +128,7 @@ class SerfAgent:
                     await self._open()
                 members = read(await self._request("members"), SerfMembers)
                 stats = read(await self._request("stats"), SerfStats)
-                row = row_of(members.members, stats, self.address)
+                row = build_polled_node(members.members, stats, self.address)
                 if row is None:
                     raise SerfRefusedError(f"the agent at {self.address} does not report its name")
                 self.name = row.name
@@ -273,7 +273,7 @@ class SerfAgent:
                 future.set_result(response.body)
         elif response.seq == self._monitor_seq and self.name:
             line = read(response.body, SerfLogLine).log
-            fact = fact_in_log(line, self.name, clock.now())
+            fact = parse_log_fact(line, self.name, clock.now())
             if fact is not None and asyncio.get_running_loop().time() >= self._replay_until:
                 self._on_fact(fact)
 

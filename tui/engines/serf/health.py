@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import NOBODY, Address, MemberState, NodeId
 from tui.engines.errors import UNRESPONSIVE
-from tui.engines.findings import parts_of
+from tui.engines.findings import connected_components
 from tui.engines.poll import PolledNode, PolledState
 from tui.engines.serf.client import SerfAgent, host_of, port_of
 from tui.view.format import joined
@@ -129,7 +129,7 @@ def find_unjoined_agents(
         return alive or (forward is not None and backward is not None)
 
     largest, *rest = sorted(
-        parts_of(rows, together),
+        connected_components(rows, together),
         key=lambda part: (len(part), max(len(rows[name].opinions) for name in part)),
         reverse=True,
     ) or [[]]

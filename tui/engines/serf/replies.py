@@ -24,7 +24,7 @@ from cluster.membership.members import Address, MemberState, NodeId
 from tui.engines.poll import LoggedFact, PolledNode, PolledState
 
 DIMENSIONS_MAX: Final = 32
-FAR_S: Final = 60.0
+ROUND_TRIP_MAX_S: Final = 60.0
 """Upper bound for a plausible round-trip time, in seconds. A larger estimate indicates corrupt
 coordinates.
 """
@@ -82,7 +82,7 @@ def round_trip_us(a: Coordinate, b: Coordinate) -> int:
     raw = dist(first, second) + a.height + b.height
     adjusted = raw + a.adjustment + b.adjustment
     seconds = adjusted if adjusted > 0 else raw
-    return round(seconds * 1e6) if isfinite(seconds) and 0 < seconds < FAR_S else 0
+    return round(seconds * 1e6) if isfinite(seconds) and 0 < seconds < ROUND_TRIP_MAX_S else 0
 
 
 class SerfProtocolError(Exception):
@@ -182,7 +182,7 @@ class SerfProtocol:
         try:
             self._unpacker.feed(data)
             for raw in cast("Iterable[object]", self._unpacker):
-                response = self._consume_object(texts(raw))
+                response = self._consume_object(decode_strings(raw))
                 if response is not None:
                     responses.append(response)
         except (ValueError, MSGPACK.UnpackException):
@@ -207,7 +207,7 @@ class SerfProtocol:
         return None
 
 
-def texts(thing: object, depth: int = 0) -> object:
+def decode_strings(thing: object, depth: int = 0) -> object:
     """Recursively decode byte strings as UTF-8, except for binary `Addr` values.
 
     Raises SerfProtocolError if the data is nested too deeply.
@@ -217,15 +217,15 @@ def texts(thing: object, depth: int = 0) -> object:
     if isinstance(thing, dict):
         mapping = cast("dict[object, object]", thing)
         return {
-            texts(key): value if key == b"Addr" else texts(value, depth + 1)
+            decode_strings(key): value if key == b"Addr" else decode_strings(value, depth + 1)
             for key, value in mapping.items()
         }
     if isinstance(thing, list):
-        return [texts(item, depth + 1) for item in cast("list[object]", thing)]
+        return [decode_strings(item, depth + 1) for item in cast("list[object]", thing)]
     return thing.decode("utf-8", "replace") if isinstance(thing, bytes) else thing
 
 
-def fact_in_log(line: str, observer: NodeId, at: int) -> LoggedFact | None:
+def parse_log_fact(line: str, observer: NodeId, at: int) -> LoggedFact | None:
     """Return the suspicion, failed probe or refutation in a log line, or None. The fact is marked
     as inferred, because it is parsed from text.
     """
@@ -243,7 +243,9 @@ def fact_in_log(line: str, observer: NodeId, at: int) -> LoggedFact | None:
     return None
 
 
-def row_of(members: list[SerfMember], stats: SerfStats, window: Address) -> PolledNode | None:
+def build_polled_node(
+    members: list[SerfMember], stats: SerfStats, window: Address
+) -> PolledNode | None:
     """Build a `PolledNode` from an agent's members and statistics, or return None if the agent
     doesn't report its name.
     """

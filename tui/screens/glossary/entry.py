@@ -10,7 +10,7 @@ from cluster.snapshot import ReportedFigure
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.status.coverage import common_ring
-from tui.status.foreign import engine_info, without
+from tui.status.foreign import engine_info, unavailable_reason
 
 Words = Callable[[Scene], str]
 """Returns a sentence with current values, or an empty string."""
@@ -41,7 +41,7 @@ class Explanation(Struct, frozen=True):
 
 def explain(found: Explanation, scene: Scene) -> str:
     """Return the meaning of an entry, followed by a line with its current values."""
-    if found.figure is not None and (missing := without(scene.view, found.figure)):
+    if found.figure is not None and (missing := unavailable_reason(scene.view, found.figure)):
         return missing
     return "\n".join(part for part in (meaning(found, scene), found.today(scene)) if part)
 

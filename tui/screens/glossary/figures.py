@@ -9,7 +9,13 @@ from cluster.membership.members import NodeId
 from tui.scene import Scene
 from tui.screens.glossary.entry import Words
 from tui.status.agreement import agreement, is_live
-from tui.status.coverage import StateName, common_ring, node_states, places, served
+from tui.status.coverage import (
+    StateName,
+    common_ring,
+    node_states,
+    partitions_by_replica_count,
+    replicas_per_member,
+)
 from tui.status.masters import architecture_of, leaders
 from tui.status.node_detail import NOW_US, node_sentence, trend
 from tui.view.format import counted, duration, joined, latency, listed
@@ -90,7 +96,9 @@ def partitions_now(scene: Scene) -> str:
 
 
 def replicas_now(scene: Scene) -> str:
-    counts = served(scene.view.nodes, agreement(scene.view, scene.now), scene.now)
+    counts = partitions_by_replica_count(
+        scene.view.nodes, agreement(scene.view, scene.now), scene.now
+    )
     if not counts:
         return ""
     full = len(counts) - 1
@@ -102,7 +110,7 @@ def replicas_now(scene: Scene) -> str:
 
 def shares_now(scene: Scene) -> str:
     ring = common_ring(scene.view.nodes, scene.now)
-    held = places(ring) if ring is not None else {}
+    held = replicas_per_member(ring) if ring is not None else {}
     total = sum(held.values())
     if not total:
         return ""

@@ -7,15 +7,15 @@ from msgspec.structs import replace
 from cluster.membership.members import NodeId
 from cluster.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid
-from tui.engines.erlang.health import LASTS_US, ErlangServiceJudge
-from tui.engines.erlang.replies import BeamAnswers, MnesiaTable, Unheard, mnesia_lock
+from tui.engines.erlang.health import LASTS_US, ErlangHealthChecker
+from tui.engines.erlang.replies import BeamAnswers, MnesiaTable, UnreachableNodes, mnesia_lock
 from tui.engines.erlang.stopped_applications import NodeApplications
 
 A, B, C, D = (NodeId(f"{name}@h") for name in "abcd")
 ALL = frozenset((A, B, C, D))
 ONLY_D = frozenset((D,))
 QUIZ = frozenset(("quiz",))
-ALL_RESPOND = Unheard()
+ALL_RESPOND = UnreachableNodes()
 SERVER = ProcessRow(
     "<0.9.0>", "Quiz.Router", "quiz:init/1", "Quiz.Router.slow/1", 200_000, 0, 0, grows=True
 )
@@ -78,7 +78,7 @@ def on_disk(*names):
 
 
 def _d_hangs(tables, **reads):
-    return nodes(A, B, C, databases=ALL, tables=tables, reads=reads), Unheard(stuck=ONLY_D)
+    return nodes(A, B, C, databases=ALL, tables=tables, reads=reads), UnreachableNodes(stuck=ONLY_D)
 
 
 def _c_split_off(**tables):
@@ -100,8 +100,8 @@ _IDLE = NodeApplications()
 _GAVE_UP = NodeApplications(gave_up=QUIZ)
 _SCHEMA_KEPT = NodeApplications(schema_kept=True)
 _MNESIA_RAN = NodeApplications(left_code=frozenset(("mnesia",)))
-_D_DEAD = Unheard(missed=ONLY_D)
-_D_DROPPED = Unheard(stuck=ONLY_D, missed=ONLY_D)
+_D_DEAD = UnreachableNodes(missed=ONLY_D)
+_D_DROPPED = UnreachableNodes(stuck=ONLY_D, missed=ONLY_D)
 _NO_EPMD = "no port mapper (epmd) answers at h"
 _SESSIONS_ON_D = without_d(refused=frozenset(("sess",)), tables={"sess": in_memory(D)})
 _MAJORITY = {"maj": MnesiaTable(frozenset((A, B, C)), majority=True)}
@@ -118,13 +118,16 @@ SCENARIOS = {
     "mnesia split, one side has a disk table": _c_split_off(sess=on_disk(C)),
     "copy holder never seen": (without_d(),),
     "copy holder dead": (without_d(), _D_DEAD),
-    "two copy holders dead": (nodes(A, apart=(D,), databases=(A, B)), Unheard(missed=ALL - {A, B})),
-    "copy holder stuck": (without_d(), Unheard(stuck=ONLY_D)),
+    "two copy holders dead": (
+        nodes(A, apart=(D,), databases=(A, B)),
+        UnreachableNodes(missed=ALL - {A, B}),
+    ),
+    "copy holder stuck": (without_d(), UnreachableNodes(stuck=ONLY_D)),
     "copy holder stuck and dropped": (without_d(), _D_DROPPED),
     "newest copy dead": (without_d(refused=QUIZ), _D_DEAD),
     "newest copy stuck": (
         nodes(A, B, apart=(C, D), databases=(A, B), schema=ALL - {D}, refused=QUIZ),
-        Unheard(stuck=frozenset((C,)), missed=frozenset((C,))),
+        UnreachableNodes(stuck=frozenset((C,)), missed=frozenset((C,))),
     ),
     "newest copy stopped": (
         nodes(A, B, databases=(A, B), schema=ALL - {D}, refused=QUIZ) | nodes(C, schema=ALL - {D}),
@@ -139,7 +142,7 @@ SCENARIOS = {
     "no table majority": (
         nodes(A, apart=(B, C), databases=(A, D), tables=_MAJORITY)
         | nodes(D, databases=(A, D), tables=_MAJORITY),
-        Unheard(missed=frozenset((B, C))),
+        UnreachableNodes(missed=frozenset((B, C))),
     ),
     "table majority left": (nodes(A, B, D, databases=(A, B, D), tables=_MAJORITY),),
     "hung node has no copies": _d_hangs({"game": on_disk(A, B)}),
@@ -158,20 +161,22 @@ SCENARIOS = {
         with_applications(a=_MNESIA_RAN, b=_IDLE, c=_IDLE, d=_IDLE),
     ),
     "one link missing": (one_link_missing(),),
-    "other cookie": (nodes(A, B, C, apart=(D,)), Unheard(other_cookie=ONLY_D), ALL),
+    "other cookie": (nodes(A, B, C, apart=(D,)), UnreachableNodes(other_cookie=ONLY_D), ALL),
     "only in epmd": (nodes(A, B, C, apart=(D,)), ALL_RESPOND, ALL),
     "former peer": (changed(nodes(A, B, C, apart=(D,)), A, apart=ONLY_D),),
     "node isolated": (
         nodes(A, B, C, apart=(D,)) | {D: BeamAnswers(frozenset(), alone_of=ALL - {D})},
     ),
-    "node stuck": (nodes(A, B, C), Unheard(stuck=ONLY_D)),
-    "node full": (nodes(A, B, C), Unheard(full=ONLY_D)),
-    "connection lost": (nodes(A, B, C), Unheard(lost={D: "no route to h"})),
-    "never reached": (nodes(A, B, C), Unheard(unmet=ONLY_D)),
-    "specified node down": (nodes(A, B, C, apart=(D,)), Unheard(absent={D: ""})),
+    "node stuck": (nodes(A, B, C), UnreachableNodes(stuck=ONLY_D)),
+    "node full": (nodes(A, B, C), UnreachableNodes(full=ONLY_D)),
+    "connection lost": (nodes(A, B, C), UnreachableNodes(lost={D: "no route to h"})),
+    "never reached": (nodes(A, B, C), UnreachableNodes(unmet=ONLY_D)),
+    "specified node down": (nodes(A, B, C, apart=(D,)), UnreachableNodes(absent={D: ""})),
     "specified node unreachable": (
         nodes(A, B, C, apart=(D,)),
-        Unheard(absent={D: f"{_NO_EPMD}, so d@h is not found"}, short_causes={D: _NO_EPMD}),
+        UnreachableNodes(
+            absent={D: f"{_NO_EPMD}, so d@h is not found"}, short_causes={D: _NO_EPMD}
+        ),
     ),
     "mailbox stuck": (with_processes(b=(HUNG_SERVER,)),),
     "mailbox growing": (with_processes(b=(replace(SERVER, longer=True),)),),
@@ -195,7 +200,7 @@ SCENARIOS = {
 
 def diagnose(answers, unheard=ALL_RESPOND, registered=frozenset()):
     """Return the findings of the first poll, and those after the state has lasted long enough."""
-    judge = ErlangServiceJudge()
+    judge = ErlangHealthChecker()
     first, _ = judge.judge(answers, unheard, registered, 1)
     lasting, unsettled = judge.judge(answers, unheard, registered, 1 + LASTS_US)
     assert not unsettled

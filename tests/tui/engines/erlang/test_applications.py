@@ -7,7 +7,14 @@ from typing import Any, cast
 from tui.engines.erlang.applications import PROCESSES_MAX, TreeReader
 from tui.engines.erlang.calls import CallAnswer, RemoteCall, count_children_of
 from tui.engines.erlang.dist.terms import Atom, Pid, Port, Term
-from tui.engines.erlang.programs import CHILDREN_MAX, LINKED, MASTERS, MET, SAMPLE, SAMPLED
+from tui.engines.erlang.programs import (
+    CHILDREN_MAX,
+    DESCRIBED_SUPERVISED,
+    LINKED,
+    MASTERS,
+    SAMPLE,
+    SAMPLED,
+)
 
 HERE = Atom("n1@h")
 CONTROLLER, MASTER, STARTER, TOP, WIDE, ROUTER = range(1, 7)
@@ -65,7 +72,7 @@ class Node:
         if expression is SAMPLED:
             some = [*map(pid, range(given, given + SAMPLE))]
             return self._value(some, [(Atom("parent"), pid(WIDE)) for _ in some])
-        assert expression is MET
+        assert expression is DESCRIBED_SUPERVISED
         self.sent += len(given)
         begun: list[Term] = [
             self.begun.get(each.id, call("Elixir.Quiz.Player", "init", 1)) for each in given

@@ -31,7 +31,7 @@ from tui.engines.erlang.dist.handshake import (
     StuckError,
 )
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Term, encode_term
-from tui.sources.polled import ForeignError, ForeignSource, open_adapter
+from tui.sources.polled import EngineError, ForeignSource, open_adapter
 
 CHANGING = {
     "halt", "apply", "spawn", "send", "disconnect_node", "connect_node", "set_cookie", "exit", "put",
@@ -285,7 +285,7 @@ async def test_arbitrary_responses_do_not_break_the_adapter() -> None:
 
 @pytest.mark.parametrize("address", ["erlang://", "erlang://n1", "erlang://n1@", "erlang://a@b,c"])
 def test_address_without_a_node_name_reports_the_expected_format(address: str) -> None:
-    with pytest.raises(ForeignError, match="erlang://NAME@HOST"):
+    with pytest.raises(EngineError, match="erlang://NAME@HOST"):
         open_adapter(address, lambda _word: None)
 
 
@@ -293,12 +293,12 @@ def test_address_without_a_node_name_reports_the_expected_format(address: str) -
 def test_invalid_epmd_port_is_rejected(port: str, tmp_path: Path) -> None:
     file = tmp_path / "cookie"
     file.write_text(COOKIE)
-    with pytest.raises(ForeignError, match=r"epmd=.*65535"):
+    with pytest.raises(EngineError, match=r"epmd=.*65535"):
         open_adapter(f"erlang://{NAME}?epmd={port}&cookie-file={file}", lambda _word: None)
 
 
 def test_cookie_in_an_address_is_rejected_and_not_echoed() -> None:
-    with pytest.raises(ForeignError, match="--cookie FILE") as raised:
+    with pytest.raises(EngineError, match="--cookie FILE") as raised:
         open_adapter(f"erlang://{NAME}?cookie=hunter2", lambda _word: None)
     assert "hunter2" not in str(raised.value)
 
@@ -307,9 +307,9 @@ def test_cookie_in_an_address_is_rejected_and_not_echoed() -> None:
 def test_invalid_or_missing_cookie_file_is_rejected(text: str, tmp_path: Path) -> None:
     file = tmp_path / "cookie"
     file.write_text(text)
-    with pytest.raises(ForeignError, match=r"255.*ASCII"):
+    with pytest.raises(EngineError, match=r"255.*ASCII"):
         open_adapter(f"erlang://{NAME}?cookie-file={file}", lambda _word: None)
-    with pytest.raises(ForeignError, match=r"No such file.*--cookie FILE"):
+    with pytest.raises(EngineError, match=r"No such file.*--cookie FILE"):
         open_adapter(f"erlang://{NAME}?cookie-file={tmp_path / 'none'}", lambda _word: None)
 
 
@@ -318,7 +318,7 @@ async def test_cookie_is_read_from_the_default_location(
 ) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("XDG_CONFIG_HOME", raising=False)
-    with pytest.raises(ForeignError, match=r"~/\.erlang\.cookie"):
+    with pytest.raises(EngineError, match=r"~/\.erlang\.cookie"):
         open_adapter(f"erlang://{NAME}", lambda _word: None)
     (tmp_path / ".erlang.cookie").write_text(COOKIE)
     async with Fake(NAME, plain(NAME)).up() as fake:

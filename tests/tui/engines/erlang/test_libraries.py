@@ -39,7 +39,7 @@ from tui.engines.erlang.libraries import (
     library_lines,
 )
 from tui.engines.erlang.node_details import ErlangAnswers, extras
-from tui.engines.erlang.replies import spelled
+from tui.engines.erlang.replies import format_term
 
 A, C = "a@127.0.0.1", "c@127.0.0.1"
 LIBRARIES = ("horde", "swarm", "phoenix_pubsub", "libcluster", "libring")
@@ -120,7 +120,7 @@ class Node:
         self.silent: set[tuple[str, str]] = set()
         self.now = 0.0
         self.asked: list[RemoteCall] = []
-        self.reader = LibraryReader(A, self.ask, lambda: self.now, spelled)
+        self.reader = LibraryReader(A, self.ask, lambda: self.now, format_term)
 
     async def ask(self, questions: Sequence[RemoteCall]) -> list[CallAnswer]:
         """As a link is asked."""

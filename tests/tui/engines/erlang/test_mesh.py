@@ -93,7 +93,7 @@ def test_long_unlisted_node_is_forgotten() -> None:
 
 def test_lost_connection_recorded_by_global_marks_the_peer_as_dead() -> None:
     mesh = ErlangMesh()
-    mesh.were_linked([(A, B), (B, A)])
+    mesh.record_past_links([(A, B), (B, A)])
     assert states(mesh, 0, a=listing(), b=listing()) == {"a": {"b": DEAD}, "b": {"a": DEAD}}
 
 

@@ -9,7 +9,7 @@ from tests.tui.engines.erlang.fake import chars
 from tui.engines.erlang.calls import NO_ANSWER, CallAnswer
 from tui.engines.erlang.dist.terms import Atom, ErlangRecord, Map, Term
 from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
-from tui.engines.erlang.replies import sizes, spelled, text, versions, whole
+from tui.engines.erlang.replies import as_integer, format_term, sizes, text, versions
 
 
 def test_node_without_responses_has_no_lines() -> None:
@@ -74,16 +74,16 @@ def test_unexpected_responses_parse_as_empty() -> None:
         assert sizes(odd) == {}
         assert versions(odd) == {}
         assert isinstance(text(odd), str)
-        assert isinstance(whole(odd, -1), int)
+        assert isinstance(as_integer(odd, -1), int)
 
 
 def test_names_of_every_term_type_are_formatted() -> None:
-    assert spelled(Atom("leader")) == "leader"
-    assert spelled((Atom("game"), 7)) == "game:7"
-    assert spelled(b"room-1") == "room-1"
-    assert spelled(chars("text")) == "text"
+    assert format_term(Atom("leader")) == "leader"
+    assert format_term((Atom("game"), 7)) == "game:7"
+    assert format_term(b"room-1") == "room-1"
+    assert format_term(chars("text")) == "text"
     assert (
-        spelled((Atom("game"), ErlangRecord(Atom("shop"), Atom("cart"), (), ())))
+        format_term((Atom("game"), ErlangRecord(Atom("shop"), Atom("cart"), (), ())))
         == "game:#shop:cart"
     )
-    assert spelled(Map(())) == "…"
+    assert format_term(Map(())) == "…"

@@ -10,7 +10,13 @@ import pytest
 
 from tui.engines.erlang.calls import ForbiddenError, RemoteCall, call_bytes, is_allowed, program
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid, Term
-from tui.engines.erlang.processes import HELD, LEFT, NONE_US, ProcessReader, taken_in
+from tui.engines.erlang.processes import (
+    PROCESS_BACKLOG,
+    SERVER_BACKLOG,
+    STUCK_AFTER_US,
+    ProcessReader,
+    estimate_handled_messages,
+)
 from tui.engines.erlang.programs import (
     BUSIEST,
     DESCRIBED,
@@ -81,7 +87,7 @@ class Node:
                 [],
             )
         if expression is WATCHED:
-            return Atom("value"), (0, NONE_US, []), []
+            return Atom("value"), (0, STUCK_AFTER_US, []), []
         self.asked.append(given)
         last = min(self.count, given + SLICE - 1)
         top = [process(number) for number in range(last, max(given, last - TOP + 1) - 1, -1)]
@@ -146,10 +152,10 @@ def mailbox(*lengths: int, begun: Term = SERVER, now: Term = SERVER) -> ProcessR
     [
         (SERVER, [200] * 100, True),
         (SERVER, [*[200] * 50, *[260] * 50], True),
-        (SERVER, [HELD - 1] * 100, False),
+        (SERVER, [SERVER_BACKLOG - 1] * 100, False),
         (SERVER, [*[200] * 50, *[199] * 50], False),
-        (UNTOLD, [LEFT] * 100, False),
-        (UNTOLD, [*[LEFT] * 50, *[LEFT + 5] * 50], True),
+        (UNTOLD, [PROCESS_BACKLOG] * 100, False),
+        (UNTOLD, [*[PROCESS_BACKLOG] * 50, *[PROCESS_BACKLOG + 5] * 50], True),
         (SERVER, [200, -1], False),
     ],
     ids=[
@@ -173,13 +179,13 @@ async def test_slow_server_reports_its_consumption_rate() -> None:
 def test_consumption_is_estimated_despite_concurrent_arrivals() -> None:
     chance = Random(20)
     length, lengths, taken = 500, [500], 0
-    for _ in range(NONE_US // 1_000):
+    for _ in range(STUCK_AFTER_US // 1_000):
         takes = chance.random() < 0.05
         taken += takes
         length += (chance.random() < 0.6) - takes
         lengths.append(length)
-    assert taken_in(lengths) == pytest.approx(taken, rel=0.35)
-    assert taken_in(range(500, 900)) < 0, "none can be seen"
+    assert estimate_handled_messages(lengths) == pytest.approx(taken, rel=0.35)
+    assert estimate_handled_messages(range(500, 900)) < 0, "none can be seen"
 
 
 async def test_waiting_server_reports_the_server_that_it_called() -> None:

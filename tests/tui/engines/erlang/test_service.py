@@ -24,8 +24,8 @@ from tests.tui.engines.erlang.scenarios import (
     with_lock,
     with_processes,
 )
-from tui.engines.erlang.health import LASTS_US, ErlangServiceJudge
-from tui.engines.erlang.replies import Unheard
+from tui.engines.erlang.health import LASTS_US, ErlangHealthChecker
+from tui.engines.erlang.replies import UnreachableNodes
 from tui.engines.erlang.stopped_applications import NodeApplications
 
 D_STUCK = ("member-away", "node-stuck", "d")
@@ -163,7 +163,7 @@ STANDBY = NodeApplications(elsewhere=QUIZ, stopped=("quiz",))
 NO_FINDINGS = {
     "healthy": (with_applications(),),
     "clean partition": (nodes(A, B, apart=(C, D)) | nodes(C, D, apart=(A, B)),),
-    "stuck node already dropped": (nodes(A, B, C, apart=(D,)), Unheard(stuck=ONLY_D)),
+    "stuck node already dropped": (nodes(A, B, C, apart=(D,)), UnreachableNodes(stuck=ONLY_D)),
     "mailbox shrinking": (with_processes(b=(replace(SERVER, grows=False),)),),
     "mailbox empty in 20 s": (with_processes(b=(replace(SLOW_SERVER, queue=200),)),),
     "slow process is no server": (with_processes(b=(replace(SLOW_SERVER, begun="quiz:work/1"),)),),
@@ -199,14 +199,14 @@ def test_no_finding(scenario):
 
 
 def test_transient_problem_is_not_reported():
-    judge, rest = ErlangServiceJudge(), (ALL_RESPOND, frozenset())
+    judge, rest = ErlangHealthChecker(), (ALL_RESPOND, frozenset())
     assert judge.judge(one_link_missing(), *rest, 1) == ((), True)
     assert judge.judge(nodes(*ALL), *rest, 1 + LASTS_US) == ((), False)
     assert judge.judge(one_link_missing(), *rest, 2 + LASTS_US) == ((), True)
 
 
 def test_successive_short_locks_are_not_reported():
-    judge = ErlangServiceJudge()
+    judge = ErlangHealthChecker()
     for second in range(9):
         answers = with_lock(20 + second)
         assert judge.judge(answers, ALL_RESPOND, frozenset(), 1 + second * 1_000_000)[0] == ()

@@ -7,7 +7,7 @@ from tests.tui.engines.erlang.fake import Fake, plain
 from tests.tui.engines.erlang.polling import NAME, until, watched
 from tests.tui.engines.erlang.scenarios import SCENARIOS, findings_of
 from tui.engines.erlang.dist.handshake import epmd_timeout
-from tui.sources.polled import ForeignError, open_adapter
+from tui.sources.polled import EngineError, open_adapter
 
 pytestmark = pytest.mark.wording
 TEXT_FIELDS = ("impact", "cause", "next_step", "short_cause", "short_step", "first_step")
@@ -414,7 +414,7 @@ def error_text(fault):
 
 
 def address_error(address):
-    with pytest.raises(ForeignError) as raised:
+    with pytest.raises(EngineError) as raised:
         open_adapter(address, lambda _fact: None)
     return str(raised.value)
 

@@ -64,7 +64,7 @@ class Recorded:
         """Recorded ports that the address names."""
         self.adapter: etcd.EtcdAdapter | None = None
         patch.setattr(etcd.clock, "now", lambda: self.at)
-        patch.setattr(etcd_member, "MEASURED_S", 0)  # the loop's clock is the machine's
+        patch.setattr(etcd_member, "METRICS_INTERVAL_S", 0)  # the loop's clock is the machine's
         patch.setattr(etcd, "RETRY_S", 0)
         patch.setattr(etcd, "PATIENCE_S", 5)  # a busy machine changes nothing
 

@@ -20,7 +20,7 @@ from tests.tui.engines.watcher import now, watching
 from tui.cli.status_text import status
 from tui.engines.etcd import adapter as etcd
 from tui.engines.etcd import client as etcd_member
-from tui.sources.polled import ForeignError, open_adapter
+from tui.sources.polled import EngineError, open_adapter
 
 N1, N2, N3 = (NodeId(f"n{number}") for number in (1, 2, 3))
 Play = Callable[..., Recorded]
@@ -240,7 +240,7 @@ async def test_single_slow_read_does_not_count_as_sustained(
 ) -> None:
     now = START
 
-    class Slow(etcd_member.Access):
+    class Slow(etcd_member.EtcdSession):
         took_s = 0.0
 
         async def ask(self, at: Address, path: str, body: bytes | None = None) -> bytes:
@@ -281,7 +281,7 @@ async def test_token_is_cached_and_refetched_when_rejected(
 
 @pytest.mark.parametrize("address", scenarios.INVALID_ADDRESSES)
 def test_invalid_address_is_rejected_without_revealing_the_password(address: str) -> None:
-    with pytest.raises(ForeignError) as caught:
+    with pytest.raises(EngineError) as caught:
         open_adapter(address, lambda _: None)
     assert "secret" not in str(caught.value)
 

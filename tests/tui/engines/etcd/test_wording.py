@@ -17,11 +17,11 @@ from tests.tui.draw.every_screen import SCREENS, SIZES, paint
 from tests.tui.engines.etcd import scenarios
 from tests.tui.engines.wording import GoldenMessages
 from tests.tui.test_explanations import SENTENCES, labels
-from tui.engines.etcd.client import Access
+from tui.engines.etcd.client import EtcdSession
 from tui.scene import Scene
 from tui.screens import ring
 from tui.screens.explanation import words_of
-from tui.sources.polled import ForeignError, open_adapter
+from tui.sources.polled import EngineError, open_adapter
 
 pytestmark = pytest.mark.wording
 GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), scenarios, random_ports=True)
@@ -47,12 +47,12 @@ def test_invalid_addresses() -> None:
         "cannot read the password file /nowhere",
     )
     for address, message in zip(scenarios.INVALID_ADDRESSES, messages, strict=True):
-        with pytest.raises(ForeignError, match=message):
+        with pytest.raises(EngineError, match=message):
             open_adapter(address, lambda _: None)
 
 
 def test_hint_for_a_masterless_node() -> None:
-    error = Access("", "", None)._refusal(Address("h:1"), 404, b'{"error": "no such path"}')
+    error = EtcdSession("", "", None)._refusal(Address("h:1"), 404, b'{"error": "no such path"}')
     assert (
         error.detail
         == "h:1 responded, but not as an etcd member (HTTP 404); for a masterless node, omit etcd://"

@@ -108,7 +108,7 @@ class Recorded:
         patch.setattr(redis_node.RedisServer, "_execute", answer)
         patch.setattr(redis, "_refuses", refuses)
         patch.setattr(clock, "now", lambda: self.at)
-        patch.setattr(redis_node, "INFO_S", 0)  # the loop's clock is the machine's
+        patch.setattr(redis_node, "INFO_INTERVAL_S", 0)  # the loop's clock is the machine's
         ports = seeds or tuple(int(place.rpartition(":")[2]) for place in self.answers)[:1]
         self.adapter = redis.open_engine("redis", ",".join(f"127.0.0.1:{p}" for p in ports), None)
 

@@ -20,9 +20,9 @@ from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers, f
 from tests.tui.engines.watcher import now, watching
 from tui.cli.status_text import status
 from tui.recording.reader import Recording
-from tui.sources.polled import ForeignError, ForeignSource, open_adapter, poll_once
+from tui.sources.polled import EngineError, ForeignSource, open_adapter, poll_once
 from tui.status.agreement import agreement
-from tui.status.coverage import common_ring, served
+from tui.status.coverage import common_ring, partitions_by_replica_count
 from tui.status.verdict import verdict
 
 COMMAND = [sys.executable, str(Path(__file__).parents[4] / "masterless.py")]
@@ -59,7 +59,9 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
     async with watching(f"redis://127.0.0.1:{seed}") as watcher:
 
         def is_replicated() -> bool:
-            counts = served(watcher.view.nodes, agreement(watcher.view, now()), now())
+            counts = partitions_by_replica_count(
+                watcher.view.nodes, agreement(watcher.view, now()), now()
+            )
             return watcher.is_healthy(6) and len(counts) == 3 and not any(counts[:2])
 
         await watcher.until("all six", is_replicated)
@@ -85,7 +87,9 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
         assert six.say(int(heir[1:]), "ROLE").startswith("master")
         assert watcher.reports("copies-missing/promoted", heir, name)
         judged = agreement(watcher.view, now())
-        assert served(watcher.view.nodes, judged, now())[0] == 0, "all slots are covered again"
+        assert partitions_by_replica_count(watcher.view.nodes, judged, now())[0] == 0, (
+            "all slots are covered again"
+        )
         six.start(dead)
         await watcher.until("the end", lambda: bool(watcher.record(name).ended))
         assert verdict(watcher.view, now()).text.startswith(f"{name} ")
@@ -335,5 +339,5 @@ async def test_closed_port_is_a_refused_connection() -> None:
     ],
 )
 def test_invalid_address_reports_the_expected_format(address: str) -> None:
-    with pytest.raises(ForeignError, match=r"rediss?://\[USER:PASSWORD@\]HOST:PORT"):
+    with pytest.raises(EngineError, match=r"rediss?://\[USER:PASSWORD@\]HOST:PORT"):
         open_adapter(address, lambda _word: None)

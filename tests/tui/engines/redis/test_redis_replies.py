@@ -13,9 +13,9 @@ from tui.engines.redis.replies import (
     NodesLine,
     RedisNames,
     calls,
-    fields_of,
-    nodes_of,
     number,
+    parse_cluster_nodes,
+    parse_info,
     table_of,
 )
 
@@ -39,7 +39,7 @@ FOUR = f"{A} :7001 myself,master - 0 0 connected\n{B} 10.0.0.2:7002 slave {A} 0 
 
 
 def test_cluster_nodes_of_redis_6_is_parsed() -> None:
-    own, second, third, copy = nodes_of(SIX)
+    own, second, third, copy = parse_cluster_nodes(SIX)
     assert (own.id, own.host, own.port, own.slots) == (A, "10.0.0.1", 6379, ((0, 5460),))
     assert "myself" in own.flags
     assert (second.state, third.state) == (MemberState.ALIVE, MemberState.SUSPECT)
@@ -48,7 +48,7 @@ def test_cluster_nodes_of_redis_6_is_parsed() -> None:
 
 
 def test_redis_7_hostname_and_shard_fields_are_parsed() -> None:
-    own, failed, nowhere = nodes_of(SEVEN)
+    own, failed, nowhere = parse_cluster_nodes(SEVEN)
     assert (own.host, own.port) == ("redis-1.example", 7001)
     assert own.slots == ((0, 8191), (8192, 16383))
     assert (failed.host, failed.state) == ("127.0.0.1", MemberState.DEAD)
@@ -56,30 +56,30 @@ def test_redis_7_hostname_and_shard_fields_are_parsed() -> None:
 
 
 def test_node_in_handshake_is_skipped() -> None:
-    assert D not in {known.id for known in nodes_of(SEVEN)}
+    assert D not in {known.id for known in parse_cluster_nodes(SEVEN)}
 
 
 def test_node_without_a_bus_port_is_parsed() -> None:
-    (copy,) = nodes_of(FOUR)
+    (copy,) = parse_cluster_nodes(FOUR)
     assert (copy.host, copy.port) == ("10.0.0.2", 7002)
 
 
 def test_ipv6_address_keeps_its_colons() -> None:
-    (known,) = nodes_of(f"{A} ::1:7001@17001 myself,master - 0 0 1 connected 7\n")
+    (known,) = parse_cluster_nodes(f"{A} ::1:7001@17001 myself,master - 0 0 1 connected 7\n")
     assert (known.host, known.port, known.slots) == ("::1", 7001, ((7, 7),))
 
 
 def test_migrating_slots_are_counted_per_peer() -> None:
     moves = f"[93-<-{B}] [94-<-{B}] [77->-{C}] [1->-] [99999-<-{B}] 5-3 0-99999 x-y"
-    (known,) = nodes_of(f"{A} h:1@2 myself,master - 0 0 1 connected 0-10 {moves}\n")
+    (known,) = parse_cluster_nodes(f"{A} h:1@2 myself,master - 0 0 1 connected 0-10 {moves}\n")
     assert known.slots == ((0, 10),)
     assert known.moving == (("from", B, 2), ("to", C, 1))
 
 
 @given(st.text())
 def test_arbitrary_text_does_not_raise(text: str) -> None:
-    assert all(known.port >= 0 for known in nodes_of(text))
-    fields_of(text)
+    assert all(known.port >= 0 for known in parse_cluster_nodes(text))
+    parse_info(text)
     number(text)
 
 
@@ -93,7 +93,7 @@ WORDS = st.one_of(
 
 @given(st.lists(st.lists(WORDS, min_size=6, max_size=14), max_size=6))
 def test_malformed_node_lines_still_produce_a_table(rows: list[list[str]]) -> None:
-    known = nodes_of("\n".join(" ".join(row) for row in rows))
+    known = parse_cluster_nodes("\n".join(" ".join(row) for row in rows))
     names = RedisNames()
     names.take(known)
     table = table_of(known, names.by_id)
@@ -102,7 +102,7 @@ def test_malformed_node_lines_still_produce_a_table(rows: list[list[str]]) -> No
 
 
 def test_info_is_parsed_as_one_field_per_line() -> None:
-    assert fields_of("# Server\r\nredis_version:7.0.15\r\ndb0:keys=7,expires=0\r\nnone\r\n") == {
+    assert parse_info("# Server\r\nredis_version:7.0.15\r\ndb0:keys=7,expires=0\r\nnone\r\n") == {
         "redis_version": "7.0.15",
         "db0": "keys=7,expires=0",
     }
@@ -197,9 +197,9 @@ def test_excess_slot_ranges_are_merged() -> None:
     lines = [
         f"{number:040x} 127.0.0.1:{number}@1 master - 0 0 1 connected {words}" for number in (1, 2)
     ]
-    first, second = nodes_of("\n".join(lines))
+    first, second = parse_cluster_nodes("\n".join(lines))
     assert first.slots == ((0, 16_383),)
     assert len(second.slots) == 1
     overlapping = "5-9 7-12 13 20-30"
-    (one,) = nodes_of(f"{1:040x} 127.0.0.1:1@1 master - 0 0 1 connected {overlapping}")
+    (one,) = parse_cluster_nodes(f"{1:040x} 127.0.0.1:1@1 master - 0 0 1 connected {overlapping}")
     assert one.slots == ((5, 12), (13, 13), (20, 30))

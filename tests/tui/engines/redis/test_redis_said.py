@@ -21,7 +21,7 @@ from tests.tui.engines.redis.servers import free_port
 from tui.engines.redis.adapter import RETRY_S, open_engine
 from tui.engines.redis.client import ALLOWED, REPLIES_MAX, STANDING_S, classify_error, login
 from tui.fold.fold import fold
-from tui.sources.polled import ForeignError, ForeignSource, open_adapter
+from tui.sources.polled import EngineError, ForeignSource, open_adapter
 from tui.view.model import ClusterView
 
 CHANGING = {
@@ -227,7 +227,7 @@ async def test_a_password_is_read_from_a_file_or_the_environment(
     monkeypatch.setenv("REDISCLI_AUTH", "from the shell")
     assert login("", {}, tls=False)["password"] == "from the shell"
     assert login(":given", {}, tls=False)["password"] == "given"
-    with pytest.raises(ForeignError, match="No such file"):
+    with pytest.raises(EngineError, match="No such file"):
         open_adapter(f"redis://h:1?password-file={tmp_path}/none", lambda _word: None)
 
 

@@ -11,16 +11,16 @@ from tui.engines.redis.replies import (
     NodesLine,
     ReplicationOffset,
     behind,
-    nodes_of,
-    offset_words,
-    offsets_of,
-    waiting_of,
-    waiting_words,
+    bus_queue_rows,
+    parse_cluster_nodes,
+    parse_link_queues,
+    parse_shard_offsets,
+    replication_rows,
 )
 
 A, B, C = ("a" * 40, "b" * 40, "c" * 40)
 NAMES = {A: NodeId("m"), B: NodeId("s1"), C: NodeId("s2")}
-KNOWN = nodes_of(
+KNOWN = parse_cluster_nodes(
     f"{A} 10.0.0.1:1@2 myself,master - 0 0 1 connected 0-16383\n"
     f"{B} 10.0.0.2:1@2 slave {A} 0 0 1 connected\n"
     f"{C} 10.0.0.3:1@2 slave {A} 0 0 1 connected\n"
@@ -34,7 +34,7 @@ def words(
 ) -> list[tuple[str, str]]:
     """What is said of a node where these stand so."""
     held = {name * 40: standing for name, standing in stands.items()}
-    return offset_words(own, known, {k.id: held.get(k.id) for k in known}, NAMES, MB)
+    return replication_rows(own, known, {k.id: held.get(k.id) for k in known}, NAMES, MB)
 
 
 def online(offset: int) -> ReplicationOffset:
@@ -68,15 +68,15 @@ def test_shards_are_read_by_id() -> None:
         ["slots", [0, 16383], "nodes", [said, other]],
         ["slots", [], "nodes", [["id", C]]],
     ]
-    assert offsets_of(answer) == {A: online(50), B: ReplicationOffset("loading", 0)}
+    assert parse_shard_offsets(answer) == {A: online(50), B: ReplicationOffset("loading", 0)}
 
 
 def test_a_link_counts_when_it_has_something_to_send() -> None:
     """Valkey 8 calls 48 bytes of an empty buffer used, so it is the events that tell."""
     idle = ["node", A, "events", "r", "send-buffer-allocated", 48, "send-buffer-used", 48]
     busy = ["node", B, "events", "rw", "send-buffer-allocated", 2_048, "send-buffer-used", 99]
-    assert waiting_of([idle, busy, busy]) == {B: 4_096}
-    assert waiting_words({}, NAMES) == []
+    assert parse_link_queues([idle, busy, busy]) == {B: 4_096}
+    assert bus_queue_rows({}, NAMES) == []
 
 
 def test_replica_lag_is_the_difference_of_the_offsets() -> None:
@@ -98,7 +98,7 @@ def test_master_names_its_successor_only_if_a_failover_would_lose_much() -> None
 @pytest.mark.wording
 def test_wording_of_lag_and_backlog() -> None:
     loading = ReplicationOffset("loading", 0)
-    assert waiting_words({B: 4_096}, NAMES) == [("waits on its bus", "4.1 kB, most to s1")]
+    assert bus_queue_rows({B: 4_096}, NAMES) == [("waits on its bus", "4.1 kB, most to s1")]
     assert words(S1, a=online(900), b=online(400)) == [("behind its master", "500 B")]
     assert words(S1, b=online(900)) == [("behind its master", "not reported")]
     assert words(MASTER, a=online(9 * MB), c=online(5 * MB)) == [
@@ -121,7 +121,7 @@ def test_replica_has_no_lag_if_both_offsets_are_zero() -> None:
 
 
 def test_dead_replica_is_not_a_successor() -> None:
-    dead = nodes_of(
+    dead = parse_cluster_nodes(
         f"{A} 10.0.0.1:1@2 myself,master - 0 0 1 connected 0-16383\n"
         f"{B} 10.0.0.2:1@2 slave,fail {A} 0 0 1 connected\n"
     )
@@ -140,5 +140,5 @@ NONSENSE = st.recursive(
 
 @given(NONSENSE)
 def test_malformed_replies_are_ignored(answer: object) -> None:
-    assert all(standing.offset >= 0 for standing in offsets_of(answer).values())
-    assert all(size > 0 for size in waiting_of(answer).values())
+    assert all(standing.offset >= 0 for standing in parse_shard_offsets(answer).values())
+    assert all(size > 0 for size in parse_link_queues(answer).values())

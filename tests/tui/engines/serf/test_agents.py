@@ -114,7 +114,7 @@ async def test_poll_does_not_wait_for_a_member_that_never_responded(
         source = SerfAdapter([Address(address.removeprefix("serf://"))], "", lambda _word: None)
         stranger = Address(elsewhere.removeprefix("serf://"))
         try:
-            source.meet(stranger)
+            source.add_agent(stranger)
             for _ in range(3):
                 look = await source.look(250_000)
                 assert (list(look.rows), look.silent) == (["n1"], {})

@@ -19,12 +19,12 @@ from tests.tui.engines.serf.fake import free_ports
 from tests.tui.sources.diagnosis import all_agree
 from tui.cli.argument_types import address
 from tui.engines.serf.client import ALLOWED
-from tui.engines.serf.replies import fact_in_log, texts
+from tui.engines.serf.replies import decode_strings, parse_log_fact
 from tui.fold.fold import fold
 from tui.sources.polled import (
-    ForeignError,
+    EngineError,
     ForeignSource,
-    is_foreign,
+    is_external_address,
     open_adapter,
     without_secrets,
 )
@@ -43,27 +43,27 @@ def test_allowlist_contains_no_mutating_command() -> None:
 
 def test_log_lines_are_parsed_into_facts() -> None:
     line = "2026/11/22 [INFO] memberlist: Suspect n2 has failed, no acks received"
-    word = fact_in_log(line, NodeId("n1"), 7)
+    word = parse_log_fact(line, NodeId("n1"), 7)
     assert word is not None
     assert isinstance(word.payload, SuspicionRaised)
     assert (word.payload.subject, word.basis, word.at) == ("n2", "inferred", 7)
     line = "[INFO] memberlist: Marking n2 as failed, suspect timeout reached (1 peer confirmations)"
-    word = fact_in_log(line, NodeId("n1"), 7)
+    word = parse_log_fact(line, NodeId("n1"), 7)
     assert word is not None
     assert isinstance(word.payload, SuspicionConfirmed)
     assert word.payload.confirmations == 1
-    assert fact_in_log("[INFO] serf: EventMemberJoin: n4 127.0.0.1", NodeId("n1"), 7) is None
+    assert parse_log_fact("[INFO] serf: EventMemberJoin: n4 127.0.0.1", NodeId("n1"), 7) is None
 
 
 def test_strings_are_decoded_and_addresses_stay_bytes() -> None:
     raw = {b"Name": b"n1", b"Addr": b"\x7f\x00\x00\x01", b"Tags": {b"a": [b"b"]}}
-    assert texts(raw) == {"Name": "n1", "Addr": b"\x7f\x00\x00\x01", "Tags": {"a": ["b"]}}
+    assert decode_strings(raw) == {"Name": "n1", "Addr": b"\x7f\x00\x00\x01", "Tags": {"a": ["b"]}}
 
 
 @pytest.mark.parametrize("address", ["serf://", "serf://:x", "serf://h:99999", "erl://n@h"])
 def test_invalid_address_reports_the_expected_format(address: str) -> None:
-    assert is_foreign(address)
-    with pytest.raises(ForeignError, match="serf://HOST:PORT"):
+    assert is_external_address(address)
+    with pytest.raises(EngineError, match="serf://HOST:PORT"):
         open_adapter(address, lambda _word: None)
 
 
@@ -136,10 +136,10 @@ def test_secrets_are_removed_from_addresses() -> None:
     assert without_secrets("redis://me:hun@ter2@h:1") == "redis://me@h:1"
     assert without_secrets("erlang://a@h,b@h") == "erlang://a@h,b@h"
     assert without_secrets("127.0.0.1:7400") == "127.0.0.1:7400"
-    with pytest.raises(ForeignError) as raised:
+    with pytest.raises(EngineError) as raised:
         open_adapter("serf://h:99999?auth=hunter2", lambda _word: None)
     assert "hunter2" not in str(raised.value)
-    with pytest.raises(ForeignError) as raised:
+    with pytest.raises(EngineError) as raised:
         open_adapter("redis://me:hun?ter2@127.0.0.1:1", lambda _word: None)
     assert "hun" not in str(raised.value)
 
@@ -154,7 +154,7 @@ def test_at_sign_in_a_file_name_does_not_hide_the_host() -> None:
 
 
 def test_non_ascii_erlang_name_is_rejected() -> None:
-    with pytest.raises(ForeignError, match=r"ASCII.*'ä'"):
+    with pytest.raises(EngineError, match=r"ASCII.*'ä'"):
         open_adapter("erlang://käse@host", lambda _word: None)
 
 

@@ -20,10 +20,10 @@ from tui.engines.serf.replies import (
     SerfProtocol,
     SerfProtocolError,
     SerfStats,
-    fact_in_log,
+    build_polled_node,
+    parse_log_fact,
     read,
     round_trip_us,
-    row_of,
 )
 
 MSGPACK: Any = import_module("msgpack")
@@ -83,8 +83,8 @@ def understood(answers: list[SerfAnswer]) -> None:
             place = read(answer.body, SerfCoordinate)
             round_trip_us(place.coord or Coordinate(), Coordinate([0.0] * 8))
         elif answer.seq == MONITOR and answer.body is not None:
-            fact_in_log(read(answer.body, SerfLogLine).log, N1, 1)
-    row = row_of(members.members, stats, Address("127.0.0.1:7373"))
+            parse_log_fact(read(answer.body, SerfLogLine).log, N1, 1)
+    row = build_polled_node(members.members, stats, Address("127.0.0.1:7373"))
     if row is not None:
         assert all(len(name) <= 128 and name.isprintable() for name in row.opinions)
 
@@ -104,7 +104,7 @@ def test_stream_is_decoded_at_any_chunk_size() -> None:
             MONITOR,
         ]
         members, stats = read(found[2].body, SerfMembers), read(found[3].body, SerfStats)
-        row = row_of(members.members, stats, Address("127.0.0.1:7373"))
+        row = build_polled_node(members.members, stats, Address("127.0.0.1:7373"))
         assert row is not None
         assert [opinion.state for opinion in row.opinions.values()] == [
             MemberState.ALIVE, MemberState.DEAD, MemberState.LEFT,
@@ -142,7 +142,9 @@ def test_unknown_fields_and_statuses_are_ignored() -> None:
         "More": 1,
     }
     (answer,) = conversation().feed(header(MEMBERS) + packed(body))
-    row = row_of(read(answer.body, SerfMembers).members, SerfStats({"name": "n1"}), Address(""))
+    row = build_polled_node(
+        read(answer.body, SerfMembers).members, SerfStats({"name": "n1"}), Address("")
+    )
     assert row is not None
     assert list(row.opinions) == ["n1"], "a status that nobody knows is no belief"
 
@@ -151,7 +153,7 @@ def test_invalid_numbers_and_names_are_sanitized() -> None:
     odd = [member("a\x1b[2Jb"), member("x" * 900), {**member("n3"), "Port": -5, "Addr": b"\0" * 16}]
     (answer,) = conversation().feed(header(MEMBERS) + packed({"Members": odd}))
     stats = SerfStats({"name": "n1"}, {"health_score": "²", "event_queue": "9" * 5_000})
-    row = row_of(read(answer.body, SerfMembers).members, stats, Address(""))
+    row = build_polled_node(read(answer.body, SerfMembers).members, stats, Address(""))
     assert row is not None
     assert list(row.opinions) == ["a?[2Jb", "x" * 128, "n3"]
     assert (row.health, row.opinions[NodeId("n3")].address) == (0, "")
@@ -235,10 +237,12 @@ def test_member_without_a_coordinate_is_valid() -> None:
 def test_names_of_128_characters_are_read_whole_from_members_and_logs() -> None:
     name = "rack-" + "9" * 123
     (answer,) = conversation().feed(header(MEMBERS) + packed({"Members": [member(name)]}))
-    row = row_of(read(answer.body, SerfMembers).members, SerfStats({"name": "n1"}), Address(""))
+    row = build_polled_node(
+        read(answer.body, SerfMembers).members, SerfStats({"name": "n1"}), Address("")
+    )
     assert row is not None
     assert list(row.opinions) == [name]
     line = f"[INFO] memberlist: Suspect {name} has failed, no acks received"
-    word = fact_in_log(line, N1, 1)
+    word = parse_log_fact(line, N1, 1)
     assert word is not None
     assert getattr(word.payload, "subject", "") == name

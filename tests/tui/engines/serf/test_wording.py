@@ -10,8 +10,8 @@ from tests.tui.engines.serf.fake import Agent
 from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
 from tui.cli.errors import CommandError
 from tui.cli.live_text import record_cluster
-from tui.engines.serf.replies import SerfStats, row_of
-from tui.sources.polled import ForeignError, open_adapter
+from tui.engines.serf.replies import SerfStats, build_polled_node
+from tui.sources.polled import EngineError, open_adapter
 from tui.status.verdict import verdict
 
 pytestmark = pytest.mark.wording
@@ -121,7 +121,7 @@ def test_verdict_counts_the_unjoined_agents_that_respond():
 
 
 def test_labels_of_an_agent():
-    row = row_of([], SerfStats(agent={"name": "s1"}), Address("127.0.0.1:7373"))
+    row = build_polled_node([], SerfStats(agent={"name": "s1"}), Address("127.0.0.1:7373"))
     assert row is not None
     assert [label for label, _ in row.extras] == ["health score", "messages queued", "goroutines"]
 
@@ -134,7 +134,7 @@ def test_labels_of_an_agent():
     ],
 )
 def test_address_error(address, start):
-    with pytest.raises(ForeignError, match=f"^{re.escape(start)}"):
+    with pytest.raises(EngineError, match=f"^{re.escape(start)}"):
         open_adapter(address, lambda _fact: None)
 
 

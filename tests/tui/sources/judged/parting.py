@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import EngineInfo
-from tui.engines.erlang.adapter import MENDS
+from tui.engines.erlang.adapter import RECOVERY_NOTES
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -18,7 +18,7 @@ Links = set[frozenset[NodeId]]
 WHOLE: Links = {frozenset((A, B)), frozenset((A, C)), frozenset((B, C))}
 PARTED: Links = set()
 HALVES: Links = {frozenset((B, C))}
-TELLING = EngineInfo("Erlang", 250_000, ("memory",), suspects=False, mends=MENDS)
+TELLING = EngineInfo("Erlang", 250_000, ("memory",), suspects=False, mends=RECOVERY_NOTES)
 
 
 class Parting:
