@@ -67,7 +67,7 @@ def shown(app: MasterlessApp) -> str:
 
 
 async def see(pilot: Pilot[int], what: Callable[[], bool]) -> None:
-    """Let the app run until something is so; on a busy machine that takes a while."""
+    """Run the app until the condition holds."""
     for _ in range(6_000):
         if what():
             return

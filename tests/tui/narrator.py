@@ -67,7 +67,7 @@ def names(count: int) -> list[NodeId]:
 
 
 class Teller:
-    """Makes consistent facts. Everything it says is kept in `facts`, in order of time."""
+    """Generates consistent facts, and stores them in `facts`."""
 
     succeeding = True
     """Whether the workload's answers succeed."""
@@ -76,7 +76,7 @@ class Teller:
         self.names = names(nodes)
         self.architecture: ArchitectureName = "masterless"
         self.rules: dict[NodeId, FollowedMaster] = {}
-        """Whom each takes for the master; see `tests.tui.status.mastered`."""
+        """The master according to each node. See `tests.tui.status.mastered`."""
         self.random = Random(4)
         self.facts: list[Fact] = []
         self.epoch: dict[NodeId, int] = dict.fromkeys(self.names, 0)
@@ -88,7 +88,7 @@ class Teller:
         self.oldest: dict[tuple[NodeId, NodeId], int] = {}
         self.filling: dict[NodeId, int] = {}
         self.deaf: dict[NodeId, int] = {}
-        """Since when nobody has heard of a node."""
+        """The time at which each node became unreachable."""
         self.down: set[NodeId] = set()
         self.load = 36.0
         self.chatter = 4
@@ -104,7 +104,7 @@ class Teller:
     def say(
         self, node: NodeId, at: int, payload: Payload, causes: tuple[FactId, ...] = ()
     ) -> FactId:
-        """One fact. Its number is provisional: `sorted` gives the one its node would have."""
+        """Add a fact. `sorted` assigns its final sequence number."""
         epoch = self.epoch.get(node, START)
         seq = self._seq[node, epoch] = self._seq.get((node, epoch), 0) + 1
         basis = "inferred" if node == OBSERVER else "reported"
@@ -125,7 +125,7 @@ class Teller:
         )
 
     def claim(self, name: NodeId, state: MemberState, accuser: NodeId | str = "") -> Claim:
-        """A claim about the present life of a node."""
+        """Return a claim about the current epoch of a node."""
         port = 7400 + int(name[1:])
         return Claim(
             name,
@@ -146,7 +146,7 @@ class Teller:
     # --- lives ----------------------------------------------------------------------------------
 
     def start(self, name: NodeId, at: int) -> None:
-        """A process comes up."""
+        """Start a node."""
         self.down.discard(name)
         self.deaf.pop(name, None)
         self.epoch[name] = at
@@ -162,7 +162,7 @@ class Teller:
         self.snapshot(name, at + 130 * MS)
 
     def snapshot(self, name: NodeId, at: int) -> None:
-        """Its whole state, for an observer that has just come."""
+        """Add a snapshot of a node."""
         own = self.claim(name, ALIVE)
         fates = [KnownMember(own, self.epoch[name], 0)]
         fates += [
@@ -178,7 +178,7 @@ class Teller:
         self.say(name, at, payload)
 
     def kill(self, name: NodeId, at: int) -> None:
-        """SIGKILL, and what is seen of it from outside."""
+        """Kill a node, and add the facts that observers report."""
         self.say(LAB, at, FaultInjected("kill", name))
         self.say(LAB, at + 4 * MS, ProcessObserved(name, "gone", 0, Address("")))
         self.say(OBSERVER, at + 9 * MS, WindowClosed(name))
@@ -190,7 +190,7 @@ class Teller:
     def believe(
         self, node: NodeId, at: int, claim: Claim, via: Via = "gossip", teller: NodeId | str = ""
     ) -> FactId:
-        """A node changes its mind about another."""
+        """Change one node's belief about another node."""
         old = self.beliefs[node].get(claim.name)
         self.beliefs[node][claim.name] = claim
         self.since[node, claim.name] = at
@@ -208,7 +208,7 @@ class Teller:
         return changed
 
     def meet_all(self, at: int) -> None:
-        """Everybody learns of everybody, then follows one ring."""
+        """Let all nodes discover each other and adopt one ring."""
         for index, node in enumerate(self.names):
             for other in self.names:
                 if other != node and node not in self.down:
@@ -222,7 +222,7 @@ class Teller:
     def spread(
         self, at: int, claim: Claim, steps: list[tuple[int, str, str]], via: Via = "gossip"
     ) -> None:
-        """Gossip: (delay in ms, who learns it, from whom; "" is by itself)."""
+        """Spread a claim. Each step is (delay in ms, receiver, sender), with "" for own detection."""
         own: Via = "probe" if claim.state is SUSPECT else "timer"
         for delay, node, teller in steps:
             self.believe(
@@ -232,7 +232,7 @@ class Teller:
     # --- depths ---------------------------------------------------------------------------------
 
     def keep_hints(self, node: NodeId, target: NodeId, at: int, more: int) -> None:
-        """Writes kept for an absent owner."""
+        """Store hints for an unreachable replica."""
         depth = self.hints[node].get(target, 0)
         self.oldest.setdefault((node, target), at)
         for new in range(depth + 1, depth + more + 1):
@@ -250,7 +250,7 @@ class Teller:
             self.say(node, at, HintsDelivered(target, given, depth - given))
 
     def depths(self, node: NodeId) -> tuple[HintCount, ...]:
-        """As a pulse tells them."""
+        """Return the hint counts for a pulse."""
         held = self.hints[node].items()
         return tuple(HintCount(t, c, self.oldest[node, t]) for t, c in sorted(held) if c)
 
@@ -262,7 +262,7 @@ class Teller:
     def _index(self, node: NodeId) -> int:
         return self.ring(node).members.index(node)
 
-    # --- the steady beat ------------------------------------------------------------------------
+    # --- periodic facts -------------------------------------------------------------------------
 
     def beat(self, since: int, until: int) -> None:
         """Pulses, messages and the workload's counts between two moments."""
@@ -319,7 +319,7 @@ class Teller:
         self.say(node, at, payload)
 
     def trees(self, node: NodeId, at: int) -> tuple[TreeComparison, ...]:
-        """Compared every two seconds with all who are up; hints on their way are a difference."""
+        """Return the anti-entropy comparisons. Undelivered hints count as differences."""
         compared = at - at % (2 * SECOND)
         differ = {n: int(any(held.get(n) for held in self.hints.values())) for n in self.names}
         return tuple(
@@ -329,7 +329,7 @@ class Teller:
         )
 
     def _settled(self, at: int) -> bool:
-        """Whether everybody holds the fallen dead, so that nobody waits for them."""
+        """Return whether all nodes consider the stopped nodes dead."""
         return all(
             self.beliefs[n][d].state >= DEAD_STATE
             for n in self.names if n not in self.down
@@ -337,7 +337,7 @@ class Teller:
         )  # fmt: skip
 
     def _chatter(self, at: int) -> None:
-        """A few traced messages, told by both ends unless the far end is down."""
+        """Add traced messages, as reported by the sender and by the receiver if it is running."""
         alive = [n for n in self.names if n not in self.down and self.epoch[n]]
         if len(alive) < 2:
             return
@@ -379,7 +379,7 @@ def times(count: int, most_us: int, last_us: int) -> DurationBuckets:
 
 @lru_cache(maxsize=32)
 def whole(members: tuple[NodeId, ...]) -> RingTable:
-    """The table of a cluster in which everybody holds everything."""
+    """Return the table of a cluster in which every node stores every partition."""
     kind = ArchitectureConfig(kind="failover", founders=members)
     ring = build_layout(kind, DEMO.ring, members)
     everybody = tuple(range(len(ring.members)))
@@ -388,7 +388,7 @@ def whole(members: tuple[NodeId, ...]) -> RingTable:
 
 @lru_cache(maxsize=32)
 def table(members: tuple[NodeId, ...]) -> RingTable:
-    """The ring of a member set as facts tell it."""
+    """Return the ring table for a set of members."""
     ring = build_ring(members, 64, 3, DEMO.ring.load_slack)
     index = {name: i for i, name in enumerate(ring.members)}
     owners = tuple(tuple(index[o] for o in held) for held in ring.owners)

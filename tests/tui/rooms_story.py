@@ -1,7 +1,6 @@
-"""Stories with rooms: a cluster of paper (`tests.tui.narrator`) that opens, hands over and loses rooms.
+"""Stories in which a scripted cluster (`tests.tui.narrator`) opens, moves and loses rooms.
 
-from tests.tui.rooms_story import EMPTYING, fallen, view_at
-view_at(EMPTYING, fallen)      forty rooms, n4 killed, some of its rooms serve elsewhere again
+For example, `view_at(EMPTYING, fallen)` has forty rooms, shortly after n4 was killed.
 """
 
 from __future__ import annotations
@@ -57,7 +56,7 @@ class Landlord(Teller):
         self.sizes: dict[str, int] = {}
 
     def home(self, room: str, without: tuple[NodeId, ...] = ()) -> NodeId:
-        """The best owner of a room's partition that is there, else a node that stands in."""
+        """Return the first running owner of a room's partition, or a fallback node."""
         ring = self.ring(next(n for n in self.names if n not in without))
         owners = ring.owners[partition_of(room_key(room), ring.partitions)]
         there = [m for m in (ring.members[o] for o in owners) if m not in without]
@@ -85,7 +84,7 @@ class Landlord(Teller):
         return [room for room, (where, _) in self.rooms.items() if where == node]
 
     def hand(self, room: str, to: NodeId, at: int, lost: int = 4 * MS) -> None:
-        """A live handoff, told by both ends."""
+        """Add a live handoff, as reported by both nodes."""
         source, token = self.rooms[room]
         size = self.sizes[room]
         self.say(source, at, RoomMoveBegan(room, token, to, size))
@@ -94,7 +93,7 @@ class Landlord(Teller):
         self.say(source, at + lost + 1 * MS, RoomExited(room, token, "moved"))
 
     def crash(self, room: str, at: int) -> None:
-        """It crashes, and its supervisor starts it again."""
+        """Crash a room, and restart it on the same node."""
         node, token = self.rooms[room]
         self.say(node, at, RoomExited(room, token, "crashed", "it was asked to"))
         self.run(room, node, at + 2 * MS, "crashed", 1 * MS)
@@ -118,7 +117,7 @@ class Landlord(Teller):
         self.facts[-1] = replace(told, payload=replace(told.payload, rooms=tally))
 
     def snapshot_with_rooms(self, node: NodeId, at: int) -> None:
-        """Its whole state, rooms too."""
+        """Add a snapshot of a node that includes its rooms."""
         self.snapshot(node, at)
         told = self.facts[-1]
         assert isinstance(told.payload, SnapshotTaken)
@@ -130,7 +129,7 @@ class Landlord(Teller):
 
 
 def settled(count: int, nodes: int = 5) -> Landlord:
-    """A cluster that has opened so many rooms."""
+    """Return a cluster that has opened `count` rooms."""
     teller = Landlord(nodes)
     opening(teller, OPENED)
     teller.open(count, OPENED, min(5 * MS, 2 * SECOND // count))
@@ -155,7 +154,7 @@ def fallen() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def thousand() -> tuple[Fact, ...]:
-    """The same with a thousand."""
+    """Return the story of `fallen` with a thousand rooms."""
     return _fallen(1_000)
 
 
@@ -223,7 +222,7 @@ def twins() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def stopped() -> tuple[Fact, ...]:
-    """Forty rooms; n4's process is stopped, held dead after 3.6 s, and its rooms serve elsewhere."""
+    """Forty rooms. n4 is paused and declared dead after 3.6 s, and its rooms restart elsewhere."""
     teller = settled(40)
     teller.say(LAB, KILLED, FaultInjected("pause", N4))
     teller.say(LAB, KILLED, ProcessObserved(N4, "paused", 4104, Address("")))

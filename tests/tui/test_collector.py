@@ -9,7 +9,7 @@ from tui.dashboard import OLDER_AFTER, OLDEST_AFTER, YOUNG_MIN, collect_garbage
 
 
 class Knot:
-    """Something that only the collector finds."""
+    """An object in a reference cycle."""
 
     def __init__(self) -> None:
         self.itself = self

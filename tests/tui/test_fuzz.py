@@ -59,7 +59,7 @@ def incident(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def seed() -> int:
-    """Another one with FUZZ_SEED."""
+    """Return the seed, which FUZZ_SEED overrides."""
     return int(os.environ.get("FUZZ_SEED", "1"))
 
 

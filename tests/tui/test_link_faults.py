@@ -23,7 +23,7 @@ N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
 class Ward:
-    """Three windows that keep what they are told, as nodes with --allow-faults do."""
+    """Three fake HTTP APIs that store faults, as nodes with --allow-faults do."""
 
     def __init__(self) -> None:
         self.cut: dict[str, set[str]] = {"n1": set(), "n2": set(), "n3": set()}

@@ -26,7 +26,7 @@ from tui.recording.timeline import MARKED_LIVE
 
 
 async def click(pilot: Pilot[int], text: str, *, last: bool = False) -> None:
-    """On the first (or last) place where that stands."""
+    """Click the first or last occurrence of the text."""
     app = pilot.app
     assert isinstance(app, MasterlessApp)
     await see_text(pilot, text)
@@ -36,7 +36,7 @@ async def click(pilot: Pilot[int], text: str, *, last: bool = False) -> None:
 
 
 async def turn(pilot: Pilot[int], step: int, at: tuple[int, int]) -> None:
-    """One notch of the wheel, as the terminal tells of it."""
+    """Scroll the mouse wheel by one step."""
     view = pilot.app.query_one(FrameView)
     kind = MouseScrollDown if step > 0 else MouseScrollUp
     x, y = at

@@ -43,11 +43,11 @@ class Terminal:
         return subprocess.run(command, check=check, capture_output=True, text=True).stdout
 
     def text(self) -> str:
-        """What a person sees."""
+        """Return the visible text."""
         return self._tmux("capture-pane", "-p", check=False)
 
     def colours(self) -> list[str]:
-        """What the terminal was told to colour (SGR 30 to 48, 90 to 107)."""
+        """Return the colour codes on the screen (SGR 30 to 48, 90 to 107)."""
         told = self._tmux("capture-pane", "-e", "-p", check=False)
         codes = re.findall(r"\x1b\[([0-9;]*)m", told)
         return [code for code in codes if COLOURS.search(code)]
@@ -95,7 +95,7 @@ class Terminal:
         return found.stdout.split()
 
     def pid(self) -> int:
-        """The program's own."""
+        """Return the process ID of the program."""
         return int(self._tmux("list-panes", "-F", "#{pane_pid}"))
 
     def taken(self) -> bool:
@@ -104,11 +104,11 @@ class Terminal:
         return "1" in self._tmux("list-panes", "-F", asked, check=False)
 
     def ended(self) -> bool:
-        """Whether the program has left."""
+        """Return whether the program has exited."""
         return self._tmux("list-panes", "-F", "#{pane_dead}", check=False).strip() in ("1", "")
 
     def close(self) -> None:
-        """The server and all in it."""
+        """Stop the tmux server and its programs."""
         self._tmux("kill-server", check=False)
 
 

@@ -57,7 +57,7 @@ def contrast(one: str, other: str) -> float:
 
 @lru_cache(maxsize=1_024)
 def lab(colour: str, eyes: Eyes) -> Triple:
-    """CIE L*a*b* of a colour, as those eyes see it (D65)."""
+    """Return the CIE L*a*b* (D65) of a colour under the given type of colour vision."""
     light = _linear(colour)
     red, green, blue = (
         min(1.0, max(0.0, sum(a * b for a, b in zip(row, light, strict=True))))
@@ -103,5 +103,5 @@ def difference(one: Triple, other: Triple) -> float:
 
 
 def apart(one: str, other: str, eyes: Eyes) -> float:
-    """How different two colours look to those eyes."""
+    """Return the perceived difference of two colours under the given type of colour vision."""
     return difference(lab(one, eyes), lab(other, eyes))

@@ -18,11 +18,11 @@ from tui.draw.themes import COLOURS, PALETTES, ColourDepth, Palette, Theme
 
 COLOURED: Final[tuple[Palette, ...]] = ("dark", "light", "contrast")
 FIXED: Final[tuple[ColourDepth, ...]] = ("truecolor", "256")
-"""Depths whose colours are the same everywhere; the 16 are the terminal's own choice."""
+"""Depths with fixed colours. The 16-colour palette depends on the terminal."""
 TEXT_MIN: Final[dict[Palette, float]] = {"dark": 4.5, "light": 4.5, "contrast": 7.0}
 """WCAG 2.2: 1.4.3 (AA), and 1.4.6 (AAA) for high contrast."""
 BAND_MIN: Final[dict[Palette, float]] = {"dark": 2.4, "light": 2.4, "contrast": 4.5}
-"""Of an owner's second band, which is sparklines and arcs, never text."""
+"""Minimum contrast of an owner's second band, which is used for sparklines and arcs, not text."""
 APART_MIN: Final[dict[ColourDepth, float]] = {"truecolor": 10.0, "256": 9.5}
 DECORATION: Final = ("rule", "thread", "track", "border", "band")
 TUI: Final = Path(__file__).parents[3] / "tui"
@@ -38,7 +38,7 @@ def _hex(triplet: ColorTriplet) -> str:
 
 
 def written(frame: Frame) -> set[Ink]:
-    """The inks that words and figures are written in."""
+    """Return the inks that are used for text and numbers."""
     return {
         ink_at(ink)
         for chars, inks in zip(frame.chars, frame.inks, strict=True)

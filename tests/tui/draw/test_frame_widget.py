@@ -24,7 +24,7 @@ class Canvas(App[None]):
 
 
 class Terminal:
-    """Cells as a terminal has them: each with the code that it was written in."""
+    """A model of a terminal that stores each cell with its SGR code."""
 
     def __init__(self, view: FrameView) -> None:
         self._rows = view.render_lines(view.size.region)

@@ -18,24 +18,24 @@ from tui.view.model import ClusterView
 
 
 def now() -> int:
-    """The wall's clock."""
+    """Return the wall-clock time in microseconds."""
     return time_ns() // 1_000
 
 
 class Watcher:
-    """What is seen of a cluster, for as long as somebody asks."""
+    """A view of a cluster that is updated on demand."""
 
     def __init__(self, source: ForeignSource) -> None:
         self.source = source
         self.view = ClusterView()
 
     def take(self) -> ClusterView:
-        """Everything that was told until now."""
+        """Fold all facts received so far."""
         self.view = fold(self.view, self.source.drain())
         return self.view
 
     async def until(self, what: str, condition: Callable[[], bool], within_s: float = 60.0) -> None:
-        """Look until something is seen."""
+        """Poll until a condition holds."""
         deadline = monotonic() + within_s
         while True:
             self.take()
@@ -58,13 +58,13 @@ class Watcher:
         return len(agreement(self.view, now()).observers) == size and result.agree and result.fine
 
     def agreed(self, name: str) -> MemberState | None:
-        """What all others hold of a node; None while they differ."""
+        """Return the state of a node according to its peers, or None if they disagree."""
         subject = agreement(self.view, now()).subjects.get(NodeId(name))
         held = subject.majority if subject is not None and subject.agreed else None
         return held.state if held is not None else None
 
     def record(self, name: str) -> Incident:
-        """Its last failure."""
+        """Return the latest incident of a node."""
         return [i for i in self.view.incidents if i.subject == name][-1]
 
 

@@ -130,7 +130,7 @@ def test_export_option_without_export_is_rejected(
 def test_animation_stops_at_the_end_of_the_recording(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """What follows would say that its nodes are silent."""
+    """Frames after the end would show all nodes as silent."""
     file = tmp_path / "A.CAST"
     words = ["--at", "4", "--for", "60", "--glyphs", "ascii"]
     assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
@@ -222,7 +222,7 @@ async def test_html_export_plays_every_screen_and_explains_its_terms(tmp_path: P
 def test_animation_starts_before_the_first_mark(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A failure teaches nothing to who has not seen the cluster well."""
+    """The viewer must see the healthy cluster before the failure."""
     file = tmp_path / "a.cast"
     words = ["--for", "3", "--size", "120x36"]
     assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
@@ -246,7 +246,7 @@ def test_html_export_is_animated_unless_a_time_is_given(
 def test_bundled_recording_is_exported_from_its_first_frame(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Its first marks are from before any node was there."""
+    """Its first marks precede the start of all nodes."""
     recording = str(ROOT / "talk" / "slides" / "road.rec")
     export_to = ["replay", recording, "--export", str(tmp_path / "a.svg")]
     assert masterless.main(export_to) == 0

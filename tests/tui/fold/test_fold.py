@@ -48,7 +48,7 @@ from tui.view.model import EVENTS_MAX, LAB, MESSAGES_MAX, OBSERVER, SAMPLES_US, 
 
 N1, N2 = NodeId("n1"), NodeId("n2")
 UNSHRUNK = (Phase.explicit, Phase.reuse, Phase.generate)
-"""A smaller seed is no simpler an order."""
+"""Hypothesis phases without shrinking, because a smaller seed doesn't give a simpler order."""
 
 
 def fact(seq: int, payload: Payload, node: NodeId = N1, epoch: int = 7, at: int = START) -> Fact:
@@ -56,7 +56,7 @@ def fact(seq: int, payload: Payload, node: NodeId = N1, epoch: int = 7, at: int 
 
 
 def told(*payloads: Payload, node: NodeId = N1) -> ClusterView:
-    """The view after one node has said these."""
+    """Return the view after one node has reported these payloads."""
     return fold(ClusterView(), [fact(seq, p, node) for seq, p in enumerate(payloads, 1)])
 
 
@@ -145,7 +145,7 @@ def test_view_tolerates_reordering_between_nodes(seed: int, jitter_ms: int) -> N
 
 
 def shuffled(facts: list[Fact], random: Random, jitter_us: int) -> list[Fact]:
-    """The facts as several connections might deliver them. What we see comes with its subject's."""
+    """Reorder facts as separate connections might. An observed fact stays with its subject's facts."""
     lag: dict[NodeId, int] = {}
     arrival: list[tuple[int, int, Fact]] = []
     for index, f in enumerate(facts):
@@ -233,7 +233,7 @@ def test_higher_incarnation_keeps_the_start_time_of_a_belief() -> None:
     assert (belief.since, belief.incarnation) == (START + 1, 2)
 
 
-# --- what others see -------------------------------------------------------------------------------
+# --- external observations -------------------------------------------------------------------------
 
 
 def test_observed_process_exit_does_not_change_beliefs() -> None:
@@ -292,7 +292,7 @@ def test_repeated_malformed_messages_are_logged_once() -> None:
     assert len(fold(ClusterView(), junk).events) == 1
 
 
-# --- the long view ---------------------------------------------------------------------------------
+# --- history ---------------------------------------------------------------------------------------
 
 
 def test_history_counts_partitions_by_serving_replicas() -> None:

@@ -75,7 +75,7 @@ def where(view: ClusterView, room: str = "room-7") -> dict[NodeId, str]:
 
 
 def recount(view: ClusterView) -> None:
-    """The figures that hang on the rooms are what counting them again gives."""
+    """Assert that the room totals match a recount."""
     held: dict[NodeId, int] = {}
     odd: set[str] = set()
     for room in view.rooms.by_name.values():
@@ -341,7 +341,7 @@ def test_rooms_tolerate_reordering_between_nodes(tell: Tell, seed: int, jitter_m
 @settings(phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32))
 def test_room_totals_match_a_recount_for_arbitrary_facts(seed: int) -> None:
-    """Facts in no sensible order at all, from nodes that are there and gone."""
+    """The facts are in arbitrary order and come from running and stopped nodes."""
     random = Random(seed)
     nodes = [NodeId(f"n{i}") for i in range(1, 5)]
     seq = dict.fromkeys((*nodes, LAB), 0)

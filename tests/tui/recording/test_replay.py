@@ -62,7 +62,7 @@ def replay(timeline: Recording) -> MasterlessApp:
 
 
 def live(until: int = DEAD) -> MasterlessApp:
-    """A cluster that is heard a few facts at a time."""
+    """Return a dashboard that receives a story in small batches."""
 
     class Slowly:
         async def run(self, take: FactSink) -> None:
@@ -208,7 +208,7 @@ async def test_random_keys_do_not_crash_replay_of_a_truncated_recording(path: Pa
 
 
 def slow_to_speak(path: Path) -> Path:
-    """A recording whose nodes say for eight seconds nothing that could be drawn."""
+    """Return a recording that has no drawable view for its first eight seconds."""
     facts = list(story())
     started = facts[0].at - 8 * SECOND
     payload = ProcessObserved(NodeId("n1"), "running", 1, Address("127.0.0.1:1"))

@@ -21,7 +21,7 @@ def path(tmp_path: Path) -> Path:
 
 
 def begun(path: Path) -> Recorder:
-    """A recorder that has written some facts and goes on."""
+    """Return an open recorder that has written some facts."""
     recorder = Recorder(path, "story", FACTS[0].at)
     recorder.observe(FACTS, FACTS[-1].at)
     return recorder

@@ -67,7 +67,7 @@ def test_routine_maintenance_reaches_the_panel_only_through_a_filter() -> None:
 
 
 def busy(lines: int) -> Scene:
-    """A log of so many lines, five a second, of which the last is of now."""
+    """Return a scene with `lines` events, five per second, that end at the current time."""
     now = START + 3_600 * SECOND
     said = tuple(
         EventLine(now - i * 200_000, NodeId("n1"), f"read repaired quiz/{i}", "plain")

@@ -18,12 +18,12 @@ SIZES = [(120, 36), (80, 24)]
 
 
 def done() -> Incident:
-    """n4 killed and whole again."""
+    """Return the incident in which n4 was killed and recovered."""
     return scene_at(RECOVERED).view.incidents[0]
 
 
 def earlier(share: float, ago_s: int, fault: str = "kill") -> Incident:
-    """The same failure, each of its stages `share` as long, so many seconds earlier."""
+    """Return the incident with its stages scaled by `share`, `ago_s` seconds earlier."""
     model, shift = done(), ago_s * SECOND
     began = model.began - shift
 

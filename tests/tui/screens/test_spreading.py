@@ -27,7 +27,7 @@ def said(scene: Scene, width: int = 120, height: int = 36) -> str:
 
 
 def played(nodes: int, rng: Random) -> list[int]:
-    """One rumour by gossip's own rule: whoever knows tells `fanout` others each period."""
+    """Simulate one rumour, which every informed node sends to `fanout` nodes per period."""
     knows = {0: 0}
     turns = [(rng.randrange(GOSSIP.gossip_period_us), 0)]
     while len(knows) < nodes:

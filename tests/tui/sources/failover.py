@@ -24,14 +24,14 @@ TELLING = EngineInfo("Redis", 100_000, ("ring", "keys", "operations", "heard", "
 
 
 class Story:
-    """Looks at three nodes, a tenth of a second after another."""
+    """Polls three nodes every tenth of a second."""
 
     def __init__(self) -> None:
         self.teller = PollDiffer(1)
         self.view = ClusterView()
         self.at = 1_000_000
         self.rules: dict[NodeId, FollowedMaster] = {}
-        """Whom somebody follows, where that is not told by who it is."""
+        """Overrides of the master that each node follows."""
         self.failure: PollErrorKind = "unreachable"
 
     def look(
@@ -44,7 +44,7 @@ class Story:
         filling: tuple[int, ...] = (),
         still_answers: bool = False,
     ) -> None:
-        """What the others hold of m1, and by which tables; it is silent unless all is well."""
+        """Poll with this state of m1 and these slot tables. By default, m1 doesn't respond."""
         self.at += 100_000
         held = tables or {}
         rows = {
@@ -67,12 +67,12 @@ class Story:
 
     @property
     def record(self) -> Incident:
-        """The only one."""
+        """The only incident."""
         (incident,) = self.view.incidents
         return incident
 
     def stages(self) -> dict[str, str]:
-        """How each stage that is shown stands."""
+        """Return the state of each displayed stage."""
         shown = (self.record.stage(name) for name in self.record.rows)
         return {
             s.name: "skipped"

@@ -37,7 +37,7 @@ N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
 class Window:
-    """A node's window that says what the test tells it to."""
+    """A fake HTTP API that streams the facts that the test supplies."""
 
     def __init__(self, name: NodeId) -> None:
         self.name = name
@@ -63,7 +63,7 @@ class Window:
         self.address = Address(f"127.0.0.1:{self._runner.addresses[0][1]}")
 
     async def close(self) -> None:
-        """As when its process dies."""
+        """Close the server as if its process had died."""
         for socket in list(self._sockets):
             await socket.close()
         if self._runner is not None:
@@ -154,7 +154,7 @@ async def until(source: LiveSource, seen: Callable[[list[Fact]], bool]) -> list[
 
 
 async def soon(condition: Callable[[], bool]) -> None:
-    """Let the loop turn until it holds."""
+    """Run the event loop until the condition holds."""
     async with asyncio.timeout(60):
         while not condition():  # noqa: ASYNC110 - other people's sockets have no event
             await asyncio.sleep(0)
@@ -227,7 +227,7 @@ async def test_invalid_fact_stream_is_a_wrong_protocol_failure() -> None:
 async def test_temporarily_missing_token_file_is_read_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As while its file is replaced."""
+    """The token is missing while its file is being replaced."""
     token = tmp_path / "token"
     monkeypatch.setenv(TOKEN_FILE, str(token))
     async with windows(N1) as (one,), following(one.address) as source:

@@ -52,7 +52,7 @@ class Court:
     def crown(
         self, master: NodeId, at: int, term: int, followers: list[NodeId], why: str = "elected"
     ) -> None:
-        """A master begins, and these follow it."""
+        """Elect a master with these followers."""
         say = self.teller.say
         say(master, at, MasterChosen(master, term, why))
         say(master, at, TermBegan(term))
@@ -63,7 +63,7 @@ class Court:
         cut_apart(self.teller)
 
     def heal(self) -> None:
-        """All see all again."""
+        """Heal the partition."""
         teller = self.teller
         teller.say(LAB, HEALED, FaultHealed("partition", N1, (N3, N4, N5)))
         for mine, theirs in (
@@ -79,7 +79,7 @@ class Court:
 
 @lru_cache(maxsize=1)
 def two_masters() -> tuple[Fact, ...]:
-    """`failover` in a split: n3 makes itself master beside n1, and yields when all is whole."""
+    """`failover` in a split: n3 becomes a second master, and steps down after the heal."""
     court = Court("failover")
     teller = court.teller
     court.split()

@@ -93,7 +93,7 @@ def count(tried: int, succeeded: int, unwritten_us: int = 0) -> WorkloadCounted:
 
 @cache
 def disks_full(*refusing: str, answered: int = 13, of: int = 13, until: int = END) -> ClusterView:
-    """Five quiet nodes; the disks of some refuse every write, and the load is answered so often."""
+    """Return five nodes, some with full disks, where `answered` of `of` operations succeed."""
     teller = Teller()
     opening(teller, QUIET)
     lines: list[tuple[int, NodeId, Payload]] = []
@@ -114,7 +114,7 @@ def disks_full(*refusing: str, answered: int = 13, of: int = 13, until: int = EN
 
 
 def with_operations(view: ClusterView, **recent: RecentOperations) -> ClusterView:
-    """The same nodes, and how clients' operations ended there by their own count."""
+    """Return the view with these per-node counts of recent operations."""
     rows = {
         name: replace(node, recent=recent.get(name, RecentOperations(10)))
         for name, node in view.nodes.items()
@@ -123,7 +123,7 @@ def with_operations(view: ClusterView, **recent: RecentOperations) -> ClusterVie
 
 
 def without(view: ClusterView, *lost: str, state: MemberState = MemberState.DEAD) -> ClusterView:
-    """All others hold them dead, and they say nothing any more."""
+    """Return the view in which the lost nodes are silent and have `state` for all other nodes."""
     rows = {
         name: replace(
             node,
@@ -140,7 +140,7 @@ def without(view: ClusterView, *lost: str, state: MemberState = MemberState.DEAD
 
 
 def began_again(*strange: NodeId, refused_at: int = 0) -> ClusterView:
-    """These have a new life, which the others have not heard of; each side holds the other dead."""
+    """Return a view in which these nodes restarted unnoticed, and each side marks the other dead."""
     three = quiet(3)
     rows = dict(three.nodes)
     for name, node in three.nodes.items():

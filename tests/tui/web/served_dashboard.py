@@ -25,18 +25,18 @@ class Pages(NamedTuple):
     """Where a dashboard can be seen."""
 
     looks: str
-    """For who only looks; ends with a slash."""
+    """The read-only URL, with a trailing slash."""
     acts: str
-    """For who may act too; empty: nobody may."""
+    """The URL that allows faults, or empty if there is none."""
 
     @property
     def origin(self) -> str:
-        """What a browser calls the page's server."""
+        """The origin of the page."""
         return self.looks.removesuffix("/")
 
     @property
     def token(self) -> str:
-        """What makes the difference."""
+        """The token that allows faults."""
         return self.acts.partition("?token=")[2]
 
 
@@ -65,18 +65,18 @@ async def served(*words: str) -> AsyncGenerator[Pages]:
 
 
 WRITTEN: Final = re.compile(r"\x1b\[(\d+)(?:;(\d+))?H|\x1b\[[\d;?<=>]*[A-Za-z]|\x1b[^\[]|([^\x1b])")
-"""Where the next cell is, another order, or a cell."""
+"""Matches a cursor move, another escape sequence or a character."""
 
 
 class Viewer:
-    """A page's end of a terminal, and what stands on it: only the cells that changed are sent."""
+    """A WebSocket client that rebuilds the screen from incremental updates."""
 
     def __init__(self, socket: ClientWebSocketResponse) -> None:
         self.socket = socket
         self._cells: dict[tuple[int, int], str] = {}
         self._decoder = getincrementaldecoder("utf-8")()
         self._rest = ""
-        """An order of which the end has not come."""
+        """An incomplete escape sequence."""
         self._at = (1, 1)
 
     async def press(self, keys: str) -> None:
@@ -84,7 +84,7 @@ class Viewer:
         await self.socket.send_json(["stdin", keys])
 
     async def until(self, text: str, within: float = 30.0) -> None:
-        """Read until this stands on the screen; TimeoutError, with all that does, if not."""
+        """Read until the text is on the screen, or raise TimeoutError with the screen's content."""
         try:
             async with asyncio.timeout(within):
                 while text not in self.screen():
@@ -104,7 +104,7 @@ class Viewer:
         return "\n".join("".join(self._cells.get((y, x), " ") for x in columns) for y in rows)
 
     async def read(self) -> bool:
-        """Whether something came; False: it has ended."""
+        """Read one message, and return False if the connection has closed."""
         message = await self.socket.receive()
         if message.type is WSMsgType.BINARY:
             self._write(self._rest + self._decoder.decode(message.data))
@@ -126,7 +126,7 @@ class Viewer:
 
 @asynccontextmanager
 async def viewer(session: ClientSession, pages: Pages, token: str = "") -> AsyncGenerator[Viewer]:
-    """Raises WSServerHandshakeError when he is not let in."""
+    """Connect a viewer. Raises WSServerHandshakeError if the server rejects it."""
     path = f"ws/{token}" if token else "ws"
     async with session.ws_connect(
         f"{pages.looks}{path}?width={SIZE[0]}&height={SIZE[1]}",

@@ -35,7 +35,7 @@ window.text = () => {
   return Array.from({length: kept[0].rows}, line).join("\\n");
 };
 """
-"""The page's script keeps its terminal to itself; what is drawn is a canvas, and text only here."""
+"""Exposes the terminal's text, because the page draws on a canvas and hides its terminal object."""
 FITS_THE_WINDOW: Final = """(() => {
   const cells = document.querySelector('.xterm-screen').getBoundingClientRect();
   return cells.bottom <= innerHeight && cells.right <= innerWidth;
@@ -43,7 +43,7 @@ FITS_THE_WINDOW: Final = """(() => {
 
 
 def shows(text: str) -> str:
-    """An expression: whether this stands on the terminal."""
+    """Return an expression that is true if the text is on the terminal."""
     return f"window.text().includes({text!r})"
 
 
@@ -57,7 +57,7 @@ async def look(
 ) -> Page:
     """Open the page and wait for the cluster."""
     page = await browser.open(address, size=size, phone=phone, first=SIGHT)
-    # Until a viewer's process has drawn, the page is not black without a word.
+    # The page shows a message until the viewer's process has drawn a frame.
     await page.until("document.querySelector('.coming')?.checkVisibility()")
     await page.until(f"window.text && {shows('n3')}", within=40)
     assert not await page.evaluate("document.querySelector('.coming').checkVisibility()")
@@ -107,7 +107,7 @@ async def it_redraws_when_it_is_resized(page: Page) -> None:
 
 
 async def it_is_a_picture(page: Page, path: Path) -> None:
-    """Letters were really painted: a page without any is a far smaller file."""
+    """Check that text was painted. The screenshot of an empty page is much smaller."""
     await page.press("2")
     await page.until(shows("Ownership"))
     drawn = await page.screenshot(path)
@@ -122,7 +122,7 @@ async def the_token_lets_a_viewer_act(browser: Browser, pages: Pages, looking: P
     acting = await look(browser, pages.acts)
     await acting.press("ArrowDown", "k")
     await acting.until(shows_alive(2))
-    # All look at one world: who only looks sees it too, and still cannot start the node again.
+    # All viewers share one simulation. A read-only viewer sees the fault but can't undo it.
     await looking.press("1")
     await looking.until(shows_alive(2))
     await looking.press("s")

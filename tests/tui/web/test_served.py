@@ -26,16 +26,16 @@ MEANINGLESS = (
     '["resize", {"width": 120, "height": 36, "acts": true}]',
     '["resize", {"width": 999999999, "height": 999999999}]',
 )
-"""What a page that is not ours may say, and a viewer lets pass."""
+"""Unknown messages that a viewer ignores."""
 REFUSED = ('["act", "kill", "n1"]', '["quit"]', "{", '["stdin", "' + "k" * 5_000 + '"]')
-"""What ends his view."""
+"""Messages that close the viewer's connection."""
 
 
 @asynccontextmanager
 async def page(
     host: str = "127.0.0.1", token: str = ""
 ) -> AsyncGenerator[tuple[Pages, SiteProcess]]:
-    """A server of pages, whose viewers nobody tells anything."""
+    """Yield a web server whose viewers receive no facts."""
     ends: list[socket.socket] = []
     server = SiteProcess(SiteOptions(0, host, "demo", token), lambda end, _acts: ends.append(end))
     await server.start()

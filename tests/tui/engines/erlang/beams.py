@@ -30,11 +30,11 @@ end,
 io:format("=> up~n"),
 Serve(Serve).
 """
-"""Does what is written to it, a line at a time, and ends when nobody writes any more."""
+"""Evaluates its input line by line, and exits at the end of the input."""
 
 
 GUARD: Final = 'read _; kill -9 "$@" 2>/dev/null'
-"""When whoever holds its input is gone, so are these. Nodes end by themselves then, port mappers do not."""
+"""Kills the given processes when its input closes. Unlike nodes, port mappers don't exit then."""
 
 
 class Beam:
@@ -45,7 +45,7 @@ class Beam:
         self.process = process
 
     async def answer(self) -> str:
-        """What it says next."""
+        """Return the node's next line of output."""
         assert self.process.stdout is not None
         async with asyncio.timeout(WITHIN_S):
             while line := await self.process.stdout.readline():
@@ -55,14 +55,14 @@ class Beam:
         raise AssertionError(f"{self.name} has ended")
 
     async def does(self, expression: str) -> str:
-        """What an Erlang expression is there."""
+        """Evaluate an Erlang expression on the node."""
         assert self.process.stdin is not None
         self.process.stdin.write(f"{expression}.\n".encode())
         await self.process.stdin.drain()
         return await self.answer()
 
     async def until(self, expression: str, wanted: str) -> None:
-        """Wait until it is so."""
+        """Wait until an expression has the expected value."""
         deadline = monotonic() + WITHIN_S
         while (said := await self.does(expression)) != wanted:
             assert monotonic() < deadline, f"{self.name}: {expression} is {said}, not {wanted}"
@@ -70,7 +70,7 @@ class Beam:
 
 
 class Beams:
-    """Some nodes, and the port mapper they are found by."""
+    """A group of nodes and their port mapper."""
 
     def __init__(self, home: Path) -> None:
         self.home = home
@@ -83,11 +83,11 @@ class Beams:
         self._processes: list[Process] = []
 
     def address(self, *names: str) -> str:
-        """Of these nodes, as it is written on the command line."""
+        """Return the command-line address of these nodes."""
         return f"erlang://{','.join(names)}?epmd={self.epmd}&cookie-file={self.cookie_file}"
 
     async def start_epmd(self) -> None:
-        """The port mapper, until it answers."""
+        """Start the port mapper, and wait until it responds."""
         process = await self._run("epmd", "-port", str(self.epmd), "-address", HOST)
         await self._run("sh", "-c", GUARD, "guard", str(process.pid))
         deadline = monotonic() + WITHIN_S
@@ -105,7 +105,7 @@ class Beams:
     async def node(
         self, name: str, *options: str, cookie: str = "", long_name: bool = True
     ) -> Beam:
-        """One more node, when it is up."""
+        """Start a node, and wait until it is running."""
         named = ("-name" if long_name else "-sname", name)
         process = await self._run(
             *("erl", "-noshell", *named, "-setcookie", cookie or self.cookie),
@@ -132,7 +132,7 @@ class Beams:
         return process
 
     async def end(self) -> None:
-        """Whatever was started."""
+        """Stop all started processes."""
         for process in reversed(self._processes):
             if process.returncode is None:
                 with suppress(ProcessLookupError):

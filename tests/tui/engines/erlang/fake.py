@@ -20,12 +20,12 @@ Answers = Callable[[Call], Term]
 
 
 def chars(text: str) -> list[Term]:
-    """A string of theirs."""
+    """Return an Erlang string."""
     return [*map(ord, text)]
 
 
 def plain(name: str, *others: str) -> Answers:
-    """What a small node says, which lists these others."""
+    """Return the responses of a small node that is connected to `others`."""
     process = Pid(Atom(name), 50, 0, 7)
     said: dict[tuple[str, str], Term] = {
         ("erlang", "nodes"): [Atom(other) for other in others],
@@ -79,13 +79,13 @@ class Fake:
         self.proves = True
         self.deaf = False
         self.full = False
-        """It ends each connection at once."""
+        """Whether the node closes each connection immediately."""
         self.says: list[bytes] = []
-        """Sent as they are, before any answer."""
+        """Raw frames to send before any response."""
         self._port = 0
 
     async def mapped(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """As the port mapper."""
+        """Handle a connection to the port mapper."""
         size = int.from_bytes(await reader.readexactly(2))
         asked = await reader.readexactly(size)
         if asked == b"z" + self.name.partition("@")[0].encode():
@@ -96,7 +96,7 @@ class Fake:
         writer.close()
 
     async def met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """As the node."""
+        """Handle a connection to the node."""
         if self.full:
             writer.close()
             return
@@ -169,12 +169,11 @@ class Fake:
                 raise asyncio.IncompleteReadError(frame, None)
 
     def address(self, *names: str) -> str:
-        """Of it, and of others."""
         return f"erlang://{','.join(names or (self.name,))}?epmd={self.epmd}&cookie-file="
 
     @asynccontextmanager
     async def up(self) -> AsyncGenerator[Fake]:
-        """While it listens."""
+        """Listen for the duration of the context."""
         mapper = await asyncio.start_server(self.mapped, HOST, 0)
         node = await asyncio.start_server(self.met, HOST, 0)
         self.epmd = mapper.sockets[0].getsockname()[1]

@@ -32,7 +32,7 @@ async def watched(fake: Fake, *names: str, cookie: str = COOKIE) -> AsyncGenerat
 
 
 async def until(adapter: ErlangAdapter, condition: Callable[[Poll], bool]) -> Poll:
-    """Look until it is so."""
+    """Poll until the condition holds."""
     deadline = monotonic() + 45
     while True:
         look = await adapter.look(250_000)
@@ -43,5 +43,5 @@ async def until(adapter: ErlangAdapter, condition: Callable[[Poll], bool]) -> Po
 
 
 def kinds(fake: Fake) -> set[tuple[str, str, int]]:
-    """What was asked of it."""
+    """Return the module, function and arity of each call that the node received."""
     return {(module, function, len(arguments)) for module, function, arguments in fake.calls}

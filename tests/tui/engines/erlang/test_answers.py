@@ -13,7 +13,7 @@ from tui.engines.erlang.node_details import ErlangAnswers, extras
 from tui.engines.poll import Poll
 
 LATER = Opaque(b"\xfe\x01\x02")
-"""A term of a kind that no Erlang has yet."""
+"""A term with a tag that no Erlang release uses."""
 
 
 async def test_undecodable_response_does_not_close_the_connection(

@@ -31,7 +31,7 @@ def call(module: str, function: str, arity: int) -> Term:
 
 
 class Node:
-    """An application with one worker, and a supervisor of very many."""
+    """An application with one worker and a supervisor that has very many children."""
 
     def __init__(self) -> None:
         self.links: dict[int, list[Term]] = {

@@ -41,7 +41,7 @@ CHANGING = {
 }  # fmt: skip
 
 
-# --- what is said --------------------------------------------------------------------------------
+# --- allowed calls -------------------------------------------------------------------------------
 
 
 def test_allowlist_contains_no_mutating_call() -> None:
@@ -118,7 +118,7 @@ def test_caller_names_come_from_a_small_pool() -> None:
     assert len(next(names).name.partition("@")[0]) == len("remsh-masterless-ffff")
 
 
-# --- what goes wrong -----------------------------------------------------------------------------
+# --- failures ------------------------------------------------------------------------------------
 
 
 async def test_wrong_cookie_is_an_auth_failure_and_is_not_retried_at_once() -> None:

@@ -19,7 +19,7 @@ NAME = "n1@127.0.0.1"
 
 
 async def run(*words: str, typed: str = "") -> tuple[int | None, str, str]:
-    """(exit code, what it said, what it complained of)."""
+    """Run the command, and return its exit status, stdout and stderr."""
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, str(ROOT / "masterless.py"), *words), stdin=PIPE, stdout=PIPE, stderr=PIPE
     )
@@ -29,7 +29,7 @@ async def run(*words: str, typed: str = "") -> tuple[int | None, str, str]:
 
 @pytest.fixture
 def cookie_file(tmp_path: Path) -> str:
-    """Where the right cookie is."""
+    """Return the path of a file with the correct cookie."""
     file = tmp_path / "a cookie & more"
     file.write_text(f"{COOKIE}\n")
     return str(file)

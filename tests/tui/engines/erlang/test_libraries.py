@@ -80,7 +80,7 @@ PUBS: Term = [
 
 
 def real(call: Call) -> Term:
-    """What the first of the nodes said."""
+    """Return the recorded response of the first node."""
     module, function, arguments = call
     first = arguments[0] if arguments else ""
     match module, function, first:
@@ -113,7 +113,7 @@ def real(call: Call) -> Term:
 
 
 class Node:
-    """Answers as the real one, but for what a test changes."""
+    """A node that returns the recorded responses, unless a test overrides them."""
 
     def __init__(self) -> None:
         self.other: dict[tuple[str, str], CallAnswer] = {}
@@ -123,7 +123,7 @@ class Node:
         self.reader = LibraryReader(A, self.ask, lambda: self.now, format_term)
 
     async def ask(self, questions: Sequence[RemoteCall]) -> list[CallAnswer]:
-        """As a link is asked."""
+        """Respond to a remote call."""
         self.asked += questions
         assert all(is_allowed(question) for question in questions)
         if any((each.module, each.function) in self.silent for each in questions):
@@ -138,11 +138,11 @@ class Node:
         return NO_ANSWER if answer is REFUSED else answer
 
     async def read(self, *applications: str) -> LibraryState:
-        """All that it holds."""
+        """Read the state of the node's libraries."""
         return await self.reader.read(REGISTERED, applications or LIBRARIES)
 
     def of(self, module: str, function: str) -> list[RemoteCall]:
-        """Such questions as were asked."""
+        """Return the received calls of one function."""
         return [each for each in self.asked if (each.module, each.function) == (module, function)]
 
 

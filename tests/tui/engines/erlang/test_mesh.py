@@ -12,7 +12,7 @@ ALIVE, DEAD = MemberState.ALIVE, MemberState.DEAD
 def listing(
     *others: NodeId, apart: tuple[NodeId, ...] = (), everybody: bool = True
 ) -> ConnectedNodes:
-    """What a node says: those connected, those it only knows."""
+    """Return a node's connected peers and the peers that it only knows by name."""
     return ConnectedNodes(frozenset(others), frozenset(apart), everybody)
 
 

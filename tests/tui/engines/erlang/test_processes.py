@@ -72,7 +72,7 @@ def test_no_other_program_is_ever_sent() -> None:
 
 
 class Node:
-    """Tells so many processes, each with its number as its queue, memory and work."""
+    """A node whose processes each use their number as queue length, memory and reductions."""
 
     def __init__(self, count: int) -> None:
         self.count = count
@@ -123,11 +123,11 @@ async def test_process_row_has_name_functions_and_reduction_rate() -> None:
 
 SERVER: Term = (Atom("quiz"), Atom("init"), 1)
 LOOK_US = 10_000
-"""Between two looks at these mailboxes."""
+"""Microseconds between two samples of a mailbox."""
 
 
 def mailbox(*lengths: int, begun: Term = SERVER, now: Term = SERVER) -> ProcessReader:
-    """Of a node with one process, whose mailbox has these lengths, and then stays as it is."""
+    """Return a reader for one process whose mailbox has these lengths and then stays constant."""
     looks = 0
 
     async def run(expression: Term, _: list[Term]) -> object:

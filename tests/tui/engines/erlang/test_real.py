@@ -41,17 +41,17 @@ RESTS = "lists:sort(nodes())"
 
 
 def now() -> int:
-    """The wall's clock."""
+    """Return the wall-clock time in microseconds."""
     return time_ns() // 1_000
 
 
 async def three(some: Beams, *options: str) -> list[Beam]:
-    """Three nodes that have heard nothing of each other."""
+    """Start three unconnected nodes."""
     return list(await asyncio.gather(*(some.node(name, *options) for name in (N1, N2, N3))))
 
 
 async def linked(nodes: list[Beam]) -> None:
-    """All of them with each other."""
+    """Connect every node to every other node."""
     for place, node in enumerate(nodes):
         for other in nodes[:place]:
             assert await node.does(f"net_kernel:connect_node('{other.name}')") == "true"
@@ -60,7 +60,7 @@ async def linked(nodes: list[Beam]) -> None:
 
 
 async def seen(source: ForeignSource, *names: NodeId) -> ClusterView:
-    """Look until all of these have been seen."""
+    """Poll until all these nodes are in the view."""
     view, deadline = ClusterView(), monotonic() + 60
     while not set(names) <= set(view.nodes):
         view = fold(view, await source.look())
@@ -69,7 +69,7 @@ async def seen(source: ForeignSource, *names: NodeId) -> ClusterView:
 
 
 class Watch:
-    """A source that is followed, and the view of what it told."""
+    """A running source and the view of its facts."""
 
     def __init__(self, address: str) -> None:
         self.source = ForeignSource(address)
@@ -78,7 +78,7 @@ class Watch:
         """The codes of all findings so far."""
 
     async def until(self, what: str, so: Callable[[], bool], within_s: float = 60.0) -> None:
-        """Follow until it is so."""
+        """Fold facts until the condition holds."""
         deadline = monotonic() + within_s
         while True:
             facts = self.source.drain()
@@ -92,17 +92,17 @@ class Watch:
             await asyncio.sleep(0.02)
 
     def agree(self, count: int) -> bool:
-        """Whether so many agree that all is well."""
+        """Return whether this many nodes agree and are healthy."""
         return all_agree(self.view, now(), count)
 
     def held(self, observer: NodeId, subject: NodeId) -> MemberState | None:
-        """What one holds of another."""
+        """Return the state of one node according to another."""
         node = self.view.nodes.get(observer)
         belief = node.beliefs.get(subject) if node is not None else None
         return belief.state if belief is not None else None
 
     def incident(self, subject: NodeId) -> Incident | None:
-        """The last one about a node."""
+        """Return the latest incident of a node."""
         found = [each for each in self.view.incidents if each.subject == subject]
         return found[-1] if found else None
 

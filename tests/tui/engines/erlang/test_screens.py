@@ -68,7 +68,7 @@ SAID = ErlangAnswers(
 
 
 def row(name: NodeId, *, lost: bool) -> PolledNode:
-    """What one node says."""
+    """Return the poll result of one node."""
     opinions = {
         other: PolledState(MemberState.DEAD if lost and other == LOST else MemberState.ALIVE)
         for other in NAMES
@@ -99,7 +99,7 @@ def scene() -> Scene:
 
 
 def said(frame: Frame) -> list[str]:
-    """Its lines."""
+    """Return the lines of a frame."""
     return ["".join(chars) for chars in frame.chars]
 
 

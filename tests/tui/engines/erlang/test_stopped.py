@@ -13,7 +13,7 @@ QUIZ = frozenset(("quiz",))
 
 
 class Node:
-    """What `application:info()` and the like say of one node."""
+    """A node that responds to `application:info()` and related calls."""
 
     def __init__(self) -> None:
         self.loaded: list[str] = ["kernel", "quiz"]

@@ -40,24 +40,24 @@ def read_case(name: str) -> Answers:
 
 
 class Recorded:
-    """A cluster that answers from a file, looked at in a time of its own."""
+    """A cluster that responds from a file and is polled in virtual time."""
 
     def __init__(self, patch: pytest.MonkeyPatch, name: str) -> None:
         self.answers = read_case(name)
         self.asked: list[str] = []
-        """Every path."""
+        """The path of every request."""
         self.token = ""
-        """What is wanted of everybody who asks; empty: nothing."""
+        """The token that requests must carry, or empty if none is required."""
         self.slow: dict[str, float] = {}
         """How many seconds an answer takes, by its path."""
         self.paused: set[str] = set()
-        """Recorded ports that take connections and say nothing."""
+        """Recorded ports that accept connections but never respond."""
         self.at = START
         self.observations: list[Observation] = []
         self.view = ClusterView()
         self.unsettled = False
         self._ports: dict[str, int] = {}
-        """Where each recorded port is played."""
+        """The actual address of each recorded port."""
         self._sites: dict[str, web.AppRunner] = {}
         self._differ = PollDiffer(1)
         self.named = [next(iter(self.answers))]
@@ -72,7 +72,7 @@ class Recorded:
         return self._ports.setdefault(recorded, free_port())
 
     async def play(self, name: str = "") -> None:
-        """From now on these are the answers."""
+        """Start serving the current responses."""
         self.answers = read_case(name) if name else self.answers
         for port in self.answers.keys() - self._sites.keys():
             runner = web.AppRunner(self._server(port), access_log=None, shutdown_timeout=0.05)
@@ -106,7 +106,7 @@ class Recorded:
         return app
 
     async def look(self, seconds: float = 0.25, every: float = 0.25) -> Status:
-        """Poll for so long; what `status` says then."""
+        """Poll for the given time, and return the status."""
         if self.adapter is None:
             await self.play()
             places = ",".join(f"127.0.0.1:{self.port(port)}" for port in self.named)
@@ -122,7 +122,7 @@ class Recorded:
         return result
 
     async def _reads_end(self) -> None:
-        """They go on between two looks, and would seem to take as long as our time jumps."""
+        """Wait for pending requests, which would otherwise appear slow when virtual time jumps."""
         quick = self.answers.keys() - self.paused if etcd_member.RANGE not in self.slow else ()
         addresses = {f"127.0.0.1:{self.port(port)}" for port in quick}
         assert self.adapter is not None

@@ -42,7 +42,7 @@ def id_of(cluster: Recorded, port: str) -> int:
 
 
 def elect(cluster: Recorded, port: str, term: int) -> None:
-    """From now on all say that this member leads."""
+    """Make all members report this member as the leader."""
     leader = id_of(cluster, port)
     for answer in cluster.answers.values():
         said = re.sub(r'"leader":"\d+"', f'"leader":"{leader}"', answer[etcd_member.STATUS])
@@ -50,7 +50,7 @@ def elect(cluster: Recorded, port: str, term: int) -> None:
 
 
 def kill(cluster: Recorded, port: str) -> None:
-    """It refuses connections, and the others have lost theirs."""
+    """Make a member refuse connections, and disconnect its peers from it."""
     gone = f'Remote="{id_of(cluster, port):x}"'
     del cluster.answers[port]
     for answer in cluster.answers.values():
@@ -59,7 +59,7 @@ def kill(cluster: Recorded, port: str) -> None:
 
 
 def part(cluster: Recorded, one: str, other: str) -> None:
-    """Neither is connected with the other any more."""
+    """Disconnect two members from each other."""
     for port, gone in ((one, other), (other, one)):
         answer, mark = cluster.answers[port], f'Remote="{id_of(cluster, gone):x}"'
         lines = answer[etcd_member.METRICS].splitlines()

@@ -31,7 +31,7 @@ class Members:
         return f"127.0.0.1:{self.clients[place]}"
 
     def start(self, place: int) -> None:
-        """Start it (again)."""
+        """Start or restart a member."""
         assert SERVER is not None
         port = self.clients[place]
         peers = [f"n{n}=http://127.0.0.1:{p + 10_000}" for n, p in enumerate(self.clients, 1)]
@@ -67,7 +67,7 @@ class Members:
         self._processes[place].send_signal(signal.SIGCONT)
 
     def end(self) -> None:
-        """All of them."""
+        """Stop all members."""
         for process in self._processes.values():
             with suppress(ProcessLookupError):
                 process.kill()

@@ -71,7 +71,7 @@ def read_case(name: str) -> dict[str, Answers]:
 
 
 class Recorded:
-    """A cluster that answers from a file, looked at in a time of its own."""
+    """A cluster that responds from a file and is polled in virtual time."""
 
     def __init__(self, patch: pytest.MonkeyPatch, name: str, *seeds: int) -> None:
         self.at = START
@@ -81,17 +81,17 @@ class Recorded:
         self._differ = PollDiffer(1)
 
         self.failing: dict[int, Exception] = {}
-        """By port: nodes that take connections, and what comes of a question."""
+        """The result of a request, by port, for nodes that accept connections but fail."""
 
         self.paused: set[int] = set()
-        """Of those, who answers other nodes, though a question of ours takes too long."""
+        """Failing nodes that time out on polls but still respond to their peers."""
         self._stuck: dict[int, int] = {}
 
         self.wanted = "1"
         """Replicas that must answer before a master takes writes."""
 
         self.shards: list[object] = []
-        """What all say to `CLUSTER SHARDS`."""
+        """The reply of every node to `CLUSTER SHARDS`."""
 
         async def answer(
             server: redis_node.RedisServer, asked: list[tuple[str, ...]], *, strict: bool = True
@@ -113,7 +113,7 @@ class Recorded:
         self.adapter = redis.open_engine("redis", ",".join(f"127.0.0.1:{p}" for p in ports), None)
 
     def play(self, name: str) -> None:
-        """From now on these are the answers."""
+        """Replace the current responses."""
         self.answers = read_case(name)
 
     def _answer(self, address: str, asked: str) -> object:
@@ -135,7 +135,7 @@ class Recorded:
                 return ""
 
     async def look(self, seconds: float = 0.1) -> Status:
-        """Poll for so long, ten times a second; what `status` says then."""
+        """Poll ten times per second for the given time, and return the status."""
         for _ in range(max(1, round(seconds * 10))):
             self.at += 100_000
             stuck = {port for port, why in self.failing.items() if isinstance(why, TimeoutError)}
@@ -198,7 +198,7 @@ def record(ports: Sequence[str]) -> str:
 
 
 def others_answer(cluster: Recorded, *ports: int) -> None:
-    """As the first does, each from its own place."""
+    """Make these nodes respond like the first node, each from its own address."""
     first = next(iter(cluster.answers.values()))
     text = "\n".join(first.nodes).replace("myself,", "")
     for port in ports:

@@ -17,7 +17,7 @@ WATCHER: Final = (
     "user watcher on >secret resetkeys resetchannels -@all +info "
     "+cluster|nodes +cluster|info +cluster|count-failure-reports +cluster|shards +cluster|links +client|list"
 )
-"""A user that may do what a watcher says, and nothing else."""
+"""An ACL user that may run only the commands that the adapter sends."""
 PATIENCE_S: Final = 60.0
 
 
@@ -35,7 +35,7 @@ def free_port() -> int:
 
 
 class Servers:
-    """Some of them, in one directory."""
+    """A group of servers that share one directory."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -43,7 +43,7 @@ class Servers:
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
 
     def begin(self, *lines: str, cluster: bool = True, tls: bool = False) -> int:
-        """One more, empty; its port."""
+        """Start an empty server, and return its port."""
         port = free_port()
         home = self.folder / str(port)
         home.mkdir()
@@ -62,7 +62,7 @@ class Servers:
         return port
 
     def start(self, port: int) -> None:
-        """Start it (again), and wait until it listens."""
+        """Start or restart a server, and wait until it listens."""
         assert SERVER is not None
         home = self.folder / str(port)
         with (home / "log").open("ab") as log:
@@ -77,16 +77,16 @@ class Servers:
             sleep(0.02)
 
     def process(self, port: int) -> subprocess.Popen[bytes]:
-        """Its process."""
+        """Return the process of a server."""
         return self._processes[port]
 
     def kill(self, port: int) -> None:
-        """End it without a farewell."""
+        """Kill a server without a clean shutdown."""
         self._processes[port].kill()
         self._processes[port].wait()
 
     def say(self, port: int, *words: str) -> str:
-        """Give one of them an order, as an operator would."""
+        """Send a command to a server."""
         assert CLI is not None
         told = subprocess.run(
             [CLI, "-p", str(port), *words], capture_output=True, text=True, timeout=PATIENCE_S
@@ -94,11 +94,11 @@ class Servers:
         return told.stdout.strip()
 
     def id(self, port: int) -> str:
-        """What its cluster calls it."""
+        """Return the cluster node ID of a server."""
         return self.say(port, "CLUSTER", "MYID")
 
     def until(self, port: int, what: str, *words: str, times: int = 1) -> None:
-        """Wait until an answer says this (so often)."""
+        """Wait until the reply to a command contains the text `times` times."""
         deadline = monotonic() + PATIENCE_S
         while self.say(port, *words).count(what) < times:
             assert monotonic() < deadline, f"{port} never said {what}: {self.say(port, *words)}"
@@ -123,7 +123,7 @@ class Servers:
             self.until(port, "master_link_status:up", "INFO", "replication")
 
     def end(self) -> None:
-        """All of them."""
+        """Stop all servers."""
         for process in self._processes.values():
             with suppress(ProcessLookupError):
                 process.kill()

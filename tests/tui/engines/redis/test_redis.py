@@ -40,7 +40,7 @@ def servers(tmp_path: Path) -> Generator[Servers]:
 
 @pytest.fixture
 def six(servers: Servers) -> Servers:
-    """Three masters, each with a replica; a user that may only be a watcher."""
+    """Start three masters with one replica each, and create a read-only user."""
     for _ in range(6):
         servers.begin(WATCHER)
     servers.found()
@@ -195,7 +195,7 @@ def test_commands_work_against_a_real_cluster(six: Servers, tmp_path: Path) -> N
 @real
 @needs_redis
 async def test_effect_on_clients_is_reported_first_for_real_servers(six: Servers) -> None:
-    """One trouble after another, each mended before the next."""
+    """Each fault is repaired before the next fault is injected."""
     first, second, third = six.ports[:3]
     replica = next(
         port
@@ -261,7 +261,7 @@ async def test_unresolvable_announced_hostnames_are_not_a_failure(six: Servers) 
     assert len(agreement(view, at).observers) == 6, "their IPs answer"
 
 
-# --- what is none --------------------------------------------------------------------------------
+# --- connection errors ---------------------------------------------------------------------------
 
 
 @real

@@ -51,22 +51,22 @@ POURED_MAX = 256 * 1_048_576
 
 
 class Scripted:
-    """A server that answers what it is told to, and notes every order."""
+    """A server that sends scripted replies and records every command."""
 
     def __init__(self, nodes: str = "") -> None:
         self.orders: list[str] = []
         self.nodes = nodes
         self.info = "redis_version:7.0.15\r\nrun_id:1\r\ntotal_commands_processed:9"
         self.lists: dict[str, object] = {}
-        """Answers that are no text, by order."""
+        """Replies that are not strings, by command."""
         self.endless = ""
-        """The order that is answered without end."""
+        """The command whose reply never ends."""
         self.listed = False
-        """And whether by a list."""
+        """Whether the endless reply is an array."""
         self.poured = 0
         self._links: list[asyncio.StreamWriter] = []
         self.raw = b""
-        """Instead of any answer."""
+        """Bytes to send instead of any reply."""
 
     async def __aenter__(self) -> Scripted:
         self._server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
@@ -77,7 +77,7 @@ class Scripted:
         self._server.close()
 
     def hang_up(self) -> None:
-        """On everybody."""
+        """Close all client connections."""
         for link in self._links:
             link.close()
         self._links.clear()
@@ -99,7 +99,7 @@ class Scripted:
             writer.close()
 
     async def _pour(self, writer: asyncio.StreamWriter) -> None:
-        """One text of two gigabytes, or a list of texts, for as long as anybody reads it."""
+        """Send a 2 GB string or an array of strings for as long as the client reads."""
         writer.write(b"*1000000000\r\n" if self.listed else b"$2000000000\r\n")
         part = b"$65536\r\n%b\r\n" if self.listed else b"%b"
         while self.poured < POURED_MAX:
@@ -400,7 +400,7 @@ async def test_replication_offsets_are_polled_less_often() -> None:
 @pytest.mark.parametrize("listed", [False, True])
 @pytest.mark.parametrize("order", ["AUTH", "CLUSTER NODES", "CLUSTER SHARDS"])
 async def test_endless_reply_fails_with_bounded_memory(order: str, *, listed: bool) -> None:
-    """Holds what `redis_node.BoundedReader` puts around redis-py's private streams: an upgrade may drop it silently."""
+    """`BoundedReader` wraps redis-py's private streams, so an upgrade could silently bypass it."""
     async with Scripted(OWN) as server:
         server.endless, server.listed = order, listed
         tracemalloc.start()

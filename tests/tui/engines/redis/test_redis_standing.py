@@ -32,7 +32,7 @@ MB = 1_000_000
 def words(
     own: NodesLine, known: list[NodesLine] = KNOWN, **stands: ReplicationOffset
 ) -> list[tuple[str, str]]:
-    """What is said of a node where these stand so."""
+    """Return the detail lines of a node for these replication offsets."""
     held = {name * 40: standing for name, standing in stands.items()}
     return replication_rows(own, known, {k.id: held.get(k.id) for k in known}, NAMES, MB)
 

@@ -15,14 +15,14 @@ BODIES = ("handshake", "auth", "monitor", "get-coordinate")
 
 
 class Agent:
-    """Says who it is, and whom it knows."""
+    """An agent that reports its name and its members."""
 
     def __init__(self, name: str, *members: str, error: str = "") -> None:
         self.name, self.members, self.error = name, members, error
         self.states: dict[str, str] = {}
-        """Of members that are not alive."""
+        """The status of each member that is not alive."""
         self.ports: dict[str, int] = {}
-        """Where members gossip; else all have one port."""
+        """The gossip port of each member. By default, all members use one port."""
         self.encrypted = False
 
     async def _met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -62,7 +62,7 @@ class Agent:
 
     @asynccontextmanager
     async def up(self) -> AsyncGenerator[str]:
-        """Its address."""
+        """Listen, and yield the agent's address."""
         server = await asyncio.start_server(self._met, "127.0.0.1", 0)
         try:
             yield f"serf://127.0.0.1:{server.sockets[0].getsockname()[1]}"
@@ -71,7 +71,7 @@ class Agent:
 
 
 class Deaf(Agent):
-    """Takes a connection and every question, and answers none of them."""
+    """An agent that accepts connections and requests but never responds."""
 
     async def _met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while await reader.read(65_536):

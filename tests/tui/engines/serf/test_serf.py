@@ -125,7 +125,7 @@ async def test_killed_agent_is_suspected_and_then_marked_dead_by_all(tmp_path: P
 
 
 def now() -> int:
-    """The wall's clock."""
+    """Return the wall-clock time in microseconds."""
     return time_ns() // 1_000
 
 

@@ -32,7 +32,7 @@ N1 = NodeId("n1")
 
 
 def packed(thing: object) -> bytes:
-    """As an agent packs: texts and addresses are raw."""
+    """Encode a value as an agent does, with strings and addresses as raw bytes."""
     return MSGPACK.packb(thing, use_bin_type=False)
 
 
@@ -72,7 +72,7 @@ def conversation() -> SerfProtocol:
 
 
 def understood(answers: list[SerfAnswer]) -> None:
-    """All that the agent's reader makes of answers. Raises NonsenseError."""
+    """Parse the responses as the adapter does. Invalid responses raise a protocol error."""
     members, stats = SerfMembers(), SerfStats()
     for answer in answers:
         if answer.seq == MEMBERS:
@@ -175,7 +175,7 @@ def test_incompatible_coordinates_give_no_round_trip_time(other: Coordinate) -> 
 
 
 def mutated(rng: Random) -> bytes:
-    """A conversation with some of it changed, cut, doubled or made up."""
+    """Return a valid byte stream with random changes."""
     data = bytearray(WHOLE)
     for _ in range(rng.randint(1, 4)):
         at = rng.randrange(len(data) + 1)
@@ -198,7 +198,7 @@ def mutated(rng: Random) -> bytes:
 
 
 def fuzz(seed: int, count: int) -> tuple[int, int]:
-    """(understood, nonsense) of so many inputs; anything else is raised, with its seed and number."""
+    """Return the numbers of accepted and rejected inputs. Other errors are raised with the seed."""
     rng = Random(seed)
     fine = 0
     for number in range(count):

@@ -22,7 +22,7 @@ TELLING = EngineInfo("Erlang", 250_000, ("memory",), suspects=False, mends=RECOV
 
 
 class Parting:
-    """Looks at three nodes that all answer; each holds dead whom it is not linked with."""
+    """Polls three responsive nodes, each of which marks its unconnected peers as dead."""
 
     def __init__(self, names: tuple[NodeId, ...] = NAMES) -> None:
         self.names = dict(zip(NAMES, names, strict=True))
@@ -31,7 +31,7 @@ class Parting:
         self.at = 10_000_000
 
     def live(self, links: Links, seconds: float = 5) -> Scene:
-        """So long they are linked so."""
+        """Poll for a period with the given links."""
         called = self.names
         for _ in range(int(seconds * 4)):
             self.at += 250_000

@@ -22,7 +22,7 @@ SUSPECTLESS = EngineInfo("Erlang", 250_000, ("memory",), suspects=False)
 
 
 class Watch:
-    """Looks at three members of which all hold all alive, four in a second."""
+    """Polls three members that consider each other alive, four times per second."""
 
     def __init__(self, telling: EngineInfo = TELLING) -> None:
         self.telling = telling
