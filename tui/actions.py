@@ -266,7 +266,7 @@ class LinkFaults:
 
     async def isolate(self, name: NodeId) -> str:
         """Cut all links of a node, or heal them if this dashboard has cut them."""
-        description = f"{name} off from all others"
+        description = f"the links of {name}"
         for cut in self._cuts:
             if cut[0] == description:
                 return await self._revert_cut(cut)
@@ -282,7 +282,7 @@ class LinkFaults:
         if not side or not others:
             raise LabError("A split needs nodes on both sides.")
         return await self._cut_between(
-            f"{', '.join(side)} off from {', '.join(others)}", side, others
+            f"the links between {', '.join(side)} and {', '.join(others)}", side, others
         )
 
     async def heal(self) -> str:
@@ -308,7 +308,7 @@ class LinkFaults:
             try:
                 await self._send_orders("heal", orders)
             except LabError as error:
-                self.unhealed.append(f"{description} is still cut: {error}")
+                self.unhealed.append(f"cannot heal {description}: {error}")
 
     def _others(self, side: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
         return tuple(name for name in self._view().nodes if name not in side)
@@ -329,7 +329,7 @@ class LinkFaults:
         orders = {name: peers for name, peers in orders.items() if name in allowed}
         if not orders:
             raise LabError(
-                f"Neither end of the link allows faults. These nodes do: {', '.join(allowed)}"
+                f"Neither node allows fault injection. Nodes that allow it: {', '.join(allowed)}"
             )
         try:
             await self._send_orders("cut", orders)

@@ -309,7 +309,11 @@ async def serve_untagged(
     if_match, if_none_match = conditions.if_match, conditions.if_none_match
     no_match = if_match is not None and not if_match.wildcard
     only_if_absent = if_none_match is not None and if_none_match.wildcard
-    failed = HttpError(412, "changed", "If-Match failed, because only /kv/KEY has ETags")
+    failed = HttpError(
+        412,
+        "changed",
+        "the If-Match condition failed because this path has no ETag. Only /kv/KEY has one",
+    )
     if request.method not in ("GET", "HEAD"):
         if no_match:
             raise failed

@@ -144,7 +144,7 @@ async def fault(api: ApiContext, _rest: str, request: HttpRequest) -> HttpRespon
         raise HttpError(
             400,
             "bad peer",
-            f"{node.name} is the node that received the request, so it cannot be a peer",
+            f"the list of peers must not include {node.name}, the node that received this request",
         )
     try:
         in_force = node.fault(
@@ -243,7 +243,7 @@ def _parse_since(text: str) -> tuple[int, int] | None:
         raise HttpError(
             400,
             "bad number",
-            "since must have the form EPOCH.SEQ and identify the last fact that was received",
+            "invalid 'since' parameter. Use the ID of the last fact that you received, in the form EPOCH.SEQ",
         )
     return int(epoch), int(seq)
 

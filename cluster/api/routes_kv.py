@@ -115,7 +115,7 @@ async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpR
     doesn't store the key.
     """
     if request.parameters("here") != {"here": "1"}:
-        raise HttpError(400, "bad number", "here must be 1 or omitted")
+        raise HttpError(400, "bad number", "the 'here' parameter must be 1 or omitted")
     response = await request_node(node, GetRequest(key, here=True), ReadResponse)
     return json_response(
         describe_copy(response.replicas[0], response.primaries > 0, response.versions)
@@ -227,7 +227,11 @@ def _coding_parameter(request: HttpRequest) -> str:
         return ""
     parameter = f"; content-coding={codings.replace(',', '+')}"
     if not _CODING_PARAMETER.fullmatch(parameter):
-        raise HttpError(400, "bad header", "Content-Encoding must list codings, such as gzip")
+        raise HttpError(
+            400,
+            "bad header",
+            "the Content-Encoding header must be a list of encodings, such as gzip",
+        )
     return parameter
 
 
@@ -342,7 +346,9 @@ def parse_context_header(header: str) -> Context:
         return _context.decode(b64decode(header, validate=True))
     except (Base64Error, ValueError, *UNDECODABLE):
         raise HttpError(
-            400, "bad header", f"{CONTEXT} is invalid. Send the value that a read returned"
+            400,
+            "bad header",
+            f"the {CONTEXT} header is invalid. Send the value that a read returned",
         ) from None
 
 

@@ -44,7 +44,7 @@ async def health(api: ApiContext, _rest: str, request: HttpRequest) -> HttpRespo
     """
     parameters = request.parameters("ready")
     if parameters not in ({}, {"ready": "1"}):
-        raise HttpError(400, "bad number", "ready must be 1 or omitted")
+        raise HttpError(400, "bad number", "the 'ready' parameter must be 1 or omitted")
     response = await api.node.request(SnapshotQuery())
     reason = "it is shutting down"
     if isinstance(response, Fact) and isinstance(response.payload, SnapshotTaken):

@@ -238,7 +238,7 @@ ROUTES: Final = (
 
 def _reject_body(request: HttpRequest, action: str) -> None:
     if request.body:
-        raise HttpError(400, "bad message", f"{action} must not have a body")
+        raise HttpError(400, "bad message", f"the {action} request must not have a body")
 
 
 def _room_response(room_request: RoomRequest, response: RoomResponse) -> HttpResponse:

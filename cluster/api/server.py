@@ -410,7 +410,9 @@ class HttpApi:
             if path.startswith(before) and rest.endswith(after):
                 return route, rest.removesuffix(after)
         *paths, last = (route.path for route in ROUTES)
-        raise HttpError(404, "no such path", f"the valid paths are {', '.join(paths)} and {last}")
+        raise HttpError(
+            404, "no such path", f"unknown path. The valid paths are {', '.join(paths)} and {last}"
+        )
 
     def _check_host_and_origin(self, request: HttpRequest) -> None:
         host = request.headers.get("host", "")

@@ -102,7 +102,7 @@ def delete(
 
 def _conditions(context: str | None, conditional: bool) -> dict[str, str]:
     if context is None:
-        raise ValueError("if_unchanged requires the context of an earlier read")
+        raise ValueError("if_unchanged requires the context that an earlier read returned")
     check_header("context", context)
     if conditional:
         return {"If-Match": f'"{context}"'} if context else {"If-None-Match": "*"}

@@ -173,20 +173,21 @@ def result_violations(row: ArchitectureResult) -> list[str]:
     if measures.lost_count:
         first = measures.lost[0].write
         violations.append(
-            f"lost {measures.lost_count} of {measures.acknowledged} acknowledged writes, "
-            f"the first {first.value!r} in {first.key!r}"
+            f"lost {measures.lost_count} of {measures.acknowledged} acknowledged writes, starting with {first.value!r} in {first.key!r}"
         )
     if measures.unread:
-        violations.append(f"could not show {measures.unread} acknowledged writes in the end")
+        violations.append(
+            f"could not read back {measures.unread} acknowledged writes at the end of the run"
+        )
     if measures.nowhere_count:
-        violations.append(f"showed {measures.nowhere_count} values that nobody had written")
+        violations.append(f"returned {measures.nowhere_count} values that no client had written")
     if row.split_terms:
         terms = ", ".join(map(str, row.split_terms))
         violations.append(f"had writes acknowledged by two masters in term {terms}")
     if row.settled_us is None:
-        violations.append("did not settle after everything was healed")
+        violations.append("did not converge after all faults were healed")
     if row.architecture == "majority" and row.single.answer == "no":
-        violations.append(f"was no single register: {row.single.anomaly}, {row.single.sentence}")
+        violations.append(f"was not linearizable: {row.single.anomaly}, {row.single.sentence}")
     return violations
 
 

@@ -50,12 +50,12 @@ CHURN_LASTING_US: Final = 32 * SECOND
 """Default duration of the `churn` schedule, which has six consecutive episodes, in microseconds."""
 PERMANENT_US: Final = 3_600 * SECOND
 SCHEDULE_DESCRIPTIONS: Final[dict[ScheduleName, str]] = {
-    "kill-one": "a node that is not the master dies, and is started again",
-    "kill-master": "the first master dies, and is started again later",
-    "pause-master": "the first master stands still for some seconds, and goes on",
-    "split-2-3": "the network splits: the first master and n2 on one side, n3 n4 n5 on the other",
+    "kill-one": "a node other than the master is killed and restarted",
+    "kill-master": "the initial master is killed and later restarted",
+    "pause-master": "the initial master is paused for a few seconds",
+    "split-2-3": "the network splits: the initial master and n2 are separated from n3, n4 and n5",
     "grow-5-to-6": "a sixth node joins",
-    "churn": "deaths, pauses, a join and leaves, one after the other",
+    "churn": "nodes crash, pause, join and leave in sequence",
 }
 
 
@@ -182,17 +182,17 @@ def _episode_labels(episode: Episode) -> tuple[str, str]:
     name = episode.subject
     match episode.kind:
         case "kill":
-            return f"{name} dies", f"{name} is started again"
+            return f"{name} dies", f"{name} restarts"
         case "pause":
-            return f"{name} stands still", f"{name} goes on"
+            return f"{name} is paused", f"{name} resumes"
         case "join":
             return f"{name} joins", f"{name} leaves"
         case "leave":
-            return f"{name} leaves", f"{name} is back"
+            return f"{name} leaves", f"{name} rejoins"
         case _:
             side = (name, *episode.peers)
             rest = " ".join(other for other in FOUNDERS if other not in side)
-            return f"{' '.join(side)} | {rest}", "one network again"
+            return f"{' '.join(side)} | {rest}", "the network heals"
 
 
 CLIENT_TIMEOUT_US: Final = 2_500 * MS

@@ -365,13 +365,13 @@ class Lab:
     async def kill(self, name: NodeId) -> str:
         """Kill a node with SIGKILL, and return a status message."""
         message = await self._kill(name)
-        self._push_undo(f"start {name} again", name, self._restart, running=False)
+        self._push_undo(f"restart {name}", name, self._restart, running=False)
         return message
 
     async def wipe(self, name: NodeId) -> str:
         """Kill a node with SIGKILL and delete its data directory. Return a status message."""
         message = await self._wipe(name)
-        self._push_undo(f"start {name} again", name, self._restart, running=False)
+        self._push_undo(f"restart {name}", name, self._restart, running=False)
         return message
 
     async def restart(self, name: NodeId) -> str:
@@ -413,7 +413,7 @@ class Lab:
     async def leave(self, name: NodeId) -> str:
         """Make a node leave the cluster gracefully with SIGTERM, and return a status message."""
         message = await self._leave(name)
-        self._push_undo(f"start {name} again", name, self._restart, running=False)
+        self._push_undo(f"restart {name}", name, self._restart, running=False)
         return message
 
     def can_undo(self) -> str:

@@ -122,7 +122,7 @@ class Demo:
         return self.lab.http_addresses_by_node()
 
     def can_undo(self) -> str:
-        """Return a description of the next undo step, such as "start n4 again", or "" if there is
+        """Return a description of the next undo step, such as "restart n4", or "" if there is
         none.
         """
         return self.lab.can_undo()
@@ -229,7 +229,7 @@ class Demo:
         """Report how many acknowledged answers a room that `quiz` opened still has."""
         if room not in self._quizzes:
             raise LabError(
-                f"Room {room} has no recorded answers. Open it first with `fill {room} heir`.",
+                f"Room {room} has no recorded answers. Open the room first with `fill {room} heir`.",
                 kind="room-state-unknown",
             )
         keep, acknowledged = self._quizzes[room]

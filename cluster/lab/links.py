@@ -214,7 +214,7 @@ class LabLinks:
         self._nodes.process(name)
         if not late_ms and name not in self._delays_ms:
             raise LabError(
-                f"{name} has no injected delay. To inject one, specify a duration, such as 1 s.",
+                f"{name} has no injected delay. To add a delay, specify a duration, such as 1 s.",
                 kind="not-delayed",
             )
         message = await self._slow(name, late_ms)

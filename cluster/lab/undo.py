@@ -18,7 +18,7 @@ class UndoStep(Struct, frozen=True):
     """The inverse of one action."""
 
     label: str
-    """Description of the step in the imperative, such as "start n4 again"."""
+    """Description of the step in the imperative, such as "restart n4"."""
     apply: Callable[[], Awaitable[str]]
     applies: Callable[[], bool]
     """Callback that returns whether the step still applies."""

@@ -169,7 +169,8 @@ class Handoffs:
                 process.name, process.token, sender, process.size, downtime_us, len(process.queue)
             )
         )
-        self._runner.remove(process, "lost" if body.twin else "moved", f"to {sender}")
+        detail = f"{sender} runs a duplicate" if body.twin else f"to {sender}"
+        self._runner.remove(process, "lost" if body.twin else "moved", detail)
         self._redirect_queued(process, sender)
         self.start_queued()
 

@@ -210,7 +210,7 @@ class JsonBehaviour:
         if not isinstance(kind.name, str) or not re.match(BEHAVIOUR_NAME_PATTERN, kind.name):
             requirement = "1 to 32 lowercase letters, digits, hyphens or underscores"
             raise ValueError(
-                f"{type(kind).__name__} needs a name of {requirement}, not {kind.name!r}"
+                f"{type(kind).__name__} has an invalid name: expected {requirement}, but got {kind.name!r}"
             )
 
     def init(self, argument: bytes, moment: CallbackContext) -> CallbackResult[bytes]:

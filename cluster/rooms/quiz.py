@@ -460,8 +460,7 @@ def _single_request(
     ]
     if len(requests) != 1:
         raise UnknownMessageError(
-            "a quiz call must have exactly one of the keys join, ask, answer and scores, "
-            f"but it has {len(requests)}"
+            f"a quiz message must contain exactly one action (join, ask, answer or scores), but this one contains {len(requests)}"
         )
     return requests[0]
 

@@ -161,9 +161,7 @@ def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
     stored = _read_identity(path)
     if (path / OLDER_COPY_FILE).exists():
         raise StoreError(
-            f"{path} is an older copy of the data of {wanted.name}. Choose an empty --data "
-            "directory, and the other nodes will restore the data. Only if no other node "
-            f"has the data, delete {path / OLDER_COPY_FILE} and restart the node.",
+            f"{path} is an older copy of the data of {wanted.name}. Choose an empty --data directory, and the other nodes will restore the data. If this is the only remaining copy, delete {path / OLDER_COPY_FILE} and restart the node.",
             kind="older-copy",
         )
     if stored is not None:

@@ -79,7 +79,7 @@ class RoomHost:
     async def _serve_job(self, driver: Driver, job: RoomJob) -> JobResult | None:
         """Run a job and return its result, or None if the result has already been reported."""
         if not self._worker.is_connected:
-            LOG.warning("rooms: %s while it was idle", await self._worker.kill())
+            LOG.warning("rooms: an idle worker failed: %s", await self._worker.kill())
             await self._replace_worker(driver)
         result = await self._run(job)
         if result.failure != "fatal":

@@ -75,11 +75,13 @@ class TransportFaults:
                 self._cut |= dict.fromkeys(peers, fault.direction)
             case "loss":
                 if not 0 <= fault.fraction <= 1:
-                    raise FaultError("loss needs a fraction between 0 and 1")
+                    raise FaultError("a packet loss fault requires a fraction between 0 and 1")
                 self._loss |= dict.fromkeys(peers, fault.fraction)
             case "delay":
                 if not 0 <= fault.delay_ms <= DELAY_MS_MAX:
-                    raise FaultError(f"delay needs delay_ms between 0 and {DELAY_MS_MAX}")
+                    raise FaultError(
+                        f"a delay fault requires a delay_ms value between 0 and {DELAY_MS_MAX}"
+                    )
                 self._delay_us |= dict.fromkeys(peers, fault.delay_ms * 1_000)
             case "heal":
                 healed = self._heal(fault.peers)

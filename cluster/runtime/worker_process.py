@@ -191,7 +191,9 @@ class _OutputLog:
         for line in lines[:allowed]:
             self._log(line)
         if self._lines <= OUTPUT_LINES_PER_S < self._lines + len(lines):
-            LOG.info("rooms: output beyond %d lines per second is dropped", OUTPUT_LINES_PER_S)
+            LOG.info(
+                "rooms: dropping worker output that exceeds %d lines per second", OUTPUT_LINES_PER_S
+            )
         self._lines += len(lines)
         return bool(data)
 

@@ -291,8 +291,7 @@ class AnswerInvariant(Invariant):
                 old = "a tombstone" if other.value is None else text_of(other.value)
                 raise InvariantBrokenError(
                     "siblings",
-                    f"{where} shows {old} as a sibling of write {op.number} of {key}, "
-                    "although that write had read it and supersedes it",
+                    f"{where} shows {old} as a sibling of write {op.number} of {key}, although that write should have replaced the older value",
                     "superseded-sibling",
                 )
 
@@ -456,8 +455,7 @@ class DotInvariant(Invariant):
             a, b = _describe_sibling(before), _describe_sibling(sibling)
             raise InvariantBrokenError(
                 "dots",
-                f"{host.name} stored {b} with the dot {sibling.actor}:{sibling.counter} of "
-                f"{text_of(key)}, which already identifies {a}",
+                f"{host.name} stored {b} in {text_of(key)} with version {sibling.actor}:{sibling.counter}, but that version already belongs to {a}",
                 "dot-reused",
             )
 
@@ -611,9 +609,7 @@ class TypedValueInvariant(Invariant):
                 ):
                     raise InvariantBrokenError(
                         "exact",
-                        f"addition {op.number} of {element} to the set {op.key} was "
-                        f"acknowledged, but the element is missing at {where} and no "
-                        "removal can have seen it",
+                        f"addition {op.number} of {element} to the set {op.key} was acknowledged, but the element is missing at {where}, although no client could have removed it",
                         "element-lost",
                     )
 
@@ -631,7 +627,7 @@ class TypedValueInvariant(Invariant):
                 raise InvariantBrokenError(
                     "exact",
                     f"{element} reappeared in the set {op.key} at {where}, although the "
-                    f"acknowledged removal {removal.number} had seen addition {op.number}",
+                    f"acknowledged removal {removal.number} should have cancelled addition {op.number}",
                     "element-resurrected",
                 )
 
@@ -768,9 +764,7 @@ class FactInvariant(Invariant):
         if claim.state is MemberState.DEAD and payload.via == "pushpull":
             raise InvariantBrokenError(
                 "membership",
-                f"{fact.node} marked {claim.name} as dead after a push/pull with "
-                f"{payload.teller}, but a push/pull can be stale and may only cause a "
-                "suspicion",
+                f"{fact.node} marked {claim.name} as dead after a push/pull with {payload.teller}; push/pull data can be stale, so the node should only have become suspect",
                 "death-from-push-pull",
             )
         key = (fact.node, fact.epoch, claim.name)
@@ -787,8 +781,7 @@ class FactInvariant(Invariant):
         if own is not None and claim.incarnation > own:
             raise InvariantBrokenError(
                 "incarnations",
-                f"{fact.node} received incarnation {claim.incarnation} of {claim.name}, "
-                f"whose own incarnation is {own}, so another node raised it",
+                f"another node raised the incarnation of {claim.name}: {fact.node} received {claim.incarnation}, but {claim.name} itself is at {own}",
                 "incarnation-raised-by-peer",
             )
 
@@ -970,7 +963,7 @@ class SurvivalInvariant(Invariant):
                 raise InvariantBrokenError(
                     "resurrection",
                     f"{what} of {op.key} reappeared at {where}, although the acknowledged "
-                    f"write {op.number} had read and {verb} it",
+                    f"write {op.number} had read and {verb} that value",
                     "value-resurrected",
                 )
 

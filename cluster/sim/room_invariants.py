@@ -93,8 +93,7 @@ class TokenInvariant:
                 if over >= token:
                     raise InvariantBrokenError(
                         "tokens",
-                        f"{fact.node} claimed {room} with token {token}, which is not "
-                        f"higher than {over}",
+                        f"{fact.node} claimed {room} with token {token}, which is not higher than the previous token {over}",
                         "token-not-rising",
                     )
             case SupervisorEscalated(level=2, room=room):
@@ -107,8 +106,7 @@ class TokenInvariant:
         if (token.node, token.epoch) != (fact.node, fact.epoch):
             raise InvariantBrokenError(
                 "tokens",
-                f"{fact.node} {how} {room} with token {token}, which belongs to another "
-                "node or boot",
+                f"{fact.node} {how} {room} with token {token}, but that token was issued to another node or before a restart",
                 "token-of-other-epoch",
             )
         if (how, room, token) in self._announcements:
@@ -165,9 +163,7 @@ class TokenInvariant:
         if response.token < asked.before:
             raise InvariantBrokenError(
                 "fences",
-                f"{op.who} received a response from {op.key} on {response.node} with token "
-                f"{response.token} through {asked.life[0]}, which had already returned "
-                f"token {asked.before}",
+                f"{op.who} received the outdated token {response.token} from {op.key} on {response.node}, although {asked.life[0]} had already returned token {asked.before}",
                 "stale-token-answered",
             )
         at = (asked.life, op.key)

@@ -18,7 +18,9 @@ the precondition, but they reject any write that specifies a quorum.
 """
 
 CHANGED: Final = Refusal(
-    412, "changed", "not written: the key has changed since it was read; read it again"
+    412,
+    "changed",
+    "not written: the key has changed since you read it; read the key again and retry",
 )
 UNSUPPORTED: Final = Refusal(
     501,

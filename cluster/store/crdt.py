@@ -521,7 +521,7 @@ def _parse_set_update(body: bytes) -> SetAdd | SetRemove:
         return SetAdd(change.add)
     if change.remove is not None and change.add is None:
         return SetRemove(change.remove)
-    raise msgspec.ValidationError("specify exactly one of add and remove")
+    raise msgspec.ValidationError("specify either 'add' or 'remove', but not both")
 
 
 def _parse_map_update(body: bytes) -> MapUpdate | MapRemove:

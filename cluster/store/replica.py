@@ -101,13 +101,12 @@ _CONTEXT_TOO_LONG = Refusal(
 _TYPED_VALUE_CONFLICT = Refusal(
     409,
     "does not fit",
-    "not written: the key contains a typed value; change it with an update, or overwrite "
-    "it with a put that has the context of a read",
+    "not written: the key contains a typed value; use an update to change the value. To overwrite it, read the key and pass the returned context to put",
 )
 _TOO_MANY_HINTS = Refusal(
     503,
     "too many hints",
-    "not written: this fallback node has reached its hint limit for an unavailable owner; "
+    "not written: an owner of the key is unavailable, and this node cannot store any more hints for that owner; "
     "send the request to another node",
 )
 

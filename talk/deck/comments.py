@@ -91,7 +91,7 @@ def parse_comment(
     if after.strip():
         raise source.error(
             line + (body[:4] + inside).count("\n"),
-            f"a comment must be on lines of its own; move {shown(after)} to the next line",
+            f"a comment cannot share a line with other text; move {shown(after)} to the next line",
         )
     content = inside.strip()
     first = line + inside[: len(inside) - len(inside.lstrip())].count("\n")
@@ -241,7 +241,7 @@ class _BoundedLoader(yaml.BaseLoader):
         self._size_left -= 1 + (len(node.value) if isinstance(node, yaml.ScalarNode) else 0)
         if self._size_left < 0:
             raise _RejectedYamlError(
-                f"has aliases that make it more than {ALIAS_GROWTH_MAX} times as large"
+                f"expands to more than {ALIAS_GROWTH_MAX} times its size through aliases"
             )
         if not isinstance(node, yaml.ScalarNode):
             for item in node.value:
@@ -258,7 +258,7 @@ def _load_yaml(source: DeckSource, text: str, line: int) -> object:
     try:
         return yaml.load(text, Loader=_BoundedLoader)
     except _RejectedYamlError as error:
-        raise source.error(line, f"this YAML {error}, which a deck doesn't allow") from None
+        raise source.error(line, f"the YAML is too complex: it {error}") from None
     except yaml.MarkedYAMLError as error:
         line_number = error.problem_mark.line if error.problem_mark else 0
         reason = error.problem or "syntax error"

@@ -131,7 +131,7 @@ class DeckSource:
         if match is None:
             hint = f"{text}s" if re.fullmatch(NUMBER, text) else "3s, 500ms or 2min"
             raise self.error(
-                line, f"{what} must be a duration with a unit, as in {hint}, not {shown(text)}"
+                line, f"invalid duration {shown(text)}: {what} needs a unit, as in {hint}"
             )
         us = parse_number(match[1]) * US[match[2]]
         if (
@@ -204,8 +204,7 @@ def parse_predicate(
     if parts is None:
         raise source.error(
             line,
-            f"{shown(text)} has no comparison; write a measure, one of > >= < <= =, and a "
-            "number or `all`",
+            f"{shown(text)} has no comparison operator (>, >=, <, <= or =); write a condition such as `deaths = 0`",
         )
     left, right = parts["left"].split(), parts["right"].strip()
     beam = left[:1] == [BEAM]
@@ -269,9 +268,13 @@ def _check_measure_arguments(
         )
     for arg, kind in zip(args, parameters, strict=False):
         if "node" in kind.lower() and not node_number(arg):
-            raise source.error(line, f"{name} takes a node, as in n4, not {shown(arg)}")
+            raise source.error(
+                line, f"invalid node name {shown(arg)} for `{name}`; use a name such as n4"
+            )
         if kind == "ROOM" and not room_number(arg):
-            raise source.error(line, f"{name} takes a room, as in room-7, not {shown(arg)}")
+            raise source.error(
+                line, f"invalid room name {shown(arg)} for `{name}`; use a name such as room-7"
+            )
 
 
 def _parse_bound(source: DeckSource, text: str, unit: str | None, line: int) -> float:
@@ -281,7 +284,7 @@ def _parse_bound(source: DeckSource, text: str, unit: str | None, line: int) -> 
     if match is None:
         actual = shown(text) if text else "nothing"
         raise source.error(
-            line, f"a bound must be `all` or a number with an optional unit, but found {actual}"
+            line, f"expected a number or `all` after the comparison operator, but found {actual}"
         )
     value, given = parse_number(match["number"]), (match["unit"] or "").strip()
     if value < 0:
@@ -373,7 +376,9 @@ def _parse_placement(source: DeckSource, text: str, line: int) -> Place:
     for place in PLACES:
         if place == text:
             return place
-    raise source.error(line, f"place must be one of {', '.join(PLACES)}, not {shown(text)}")
+    raise source.error(
+        line, f"the `place` option must be one of {', '.join(PLACES)}, not {shown(text)}"
+    )
 
 
 CONTROL_STEPS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
@@ -530,7 +535,8 @@ def _parse_integer(
 def _parse_rate(source: DeckSource, text: str, line: int) -> float:
     if not re.fullmatch(NUMBER, text) or parse_number(text) > RATE_MAX:
         raise source.error(
-            line, f"answers must be a rate per second from 0 to {RATE_MAX:g}, not {shown(text)}"
+            line,
+            f"the `answers` option must be a rate per second from 0 to {RATE_MAX:g}, not {shown(text)}",
         )
     return parse_number(text)
 
@@ -583,11 +589,11 @@ def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: i
             return Show(parse_live(source, rest, line, context.pairs), line)
         case "hide":
             if rest:
-                raise source.error(line, "hide takes no arguments")
+                raise source.error(line, "`hide` takes no arguments")
             return Show(None, line)
         case "sleep":
             if len(rest) != 1:
-                raise source.error(line, "sleep takes one duration, as in `sleep 2s`")
+                raise source.error(line, "`sleep` takes one duration, as in `sleep 2s`")
             return Sleep(source.duration(rest[0], line, "sleep"), line)
         case "freeze" | "unfreeze" | "hold":
             if rest:
@@ -651,13 +657,15 @@ def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line:
             if not all(node_number(node) for node in nodes) or len(set(nodes)) < len(nodes):
                 raise source.error(
                     line,
-                    f"{name} takes a comma-separated list of nodes, as in n1,n2, not {shown(arg)}",
+                    f"invalid node list {shown(arg)} for `{name}`; use comma-separated names such as n1,n2",
                 )
         case "COUNT":
             _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
         case "ROOM":
             if not room_number(arg):
-                raise source.error(line, f"{name} takes a room, as in room-7, not {shown(arg)}")
+                raise source.error(
+                    line, f"invalid room name {shown(arg)} for `{name}`; use a name such as room-7"
+                )
         case "PAIR":
             if context.pairs is not None and arg not in context.pairs:
                 hint = suggest_keyword(arg, sorted(context.pairs))
@@ -672,8 +680,7 @@ def _check_value_argument(source: DeckSource, name: str, arg: str, kind: str, li
             if parse_loss_percent(arg) < 0:
                 raise source.error(
                     line,
-                    f"{name} takes 1% to {LOST_PERCENT_MAX}% of all packets, or `{name} {NOTHING}`, "
-                    f"not {shown(arg)}",
+                    f"invalid packet loss {shown(arg)}; use 1% to {LOST_PERCENT_MAX}%. To end the loss, write `{name} {NOTHING}`",
                 )
         case "KEEP":
             if arg not in KEEPS:
@@ -685,8 +692,7 @@ def _check_value_argument(source: DeckSource, name: str, arg: str, kind: str, li
                 maximum = f"{DELAY_MS_MAX // 1_000}s"
                 raise source.error(
                     line,
-                    f"{name} takes a time up to {maximum}, as in 2s or 300ms, or `{NOTHING}`, "
-                    f"not {shown(arg)}",
+                    f"invalid delay {shown(arg)} for `{name}`; use a duration such as 300ms (at most {maximum}). To end the delay, write `{NOTHING}`",
                 )
         case _:
             pass
@@ -699,7 +705,7 @@ def _parse_wait(context: BlockContext, words: list[str], line: int) -> Wait:
     if len(words) < 3 or words[-2] != "within":
         raise source.error(
             line,
-            "wait needs a timeout; write `wait PREDICATE within 3s`, optionally followed "
+            "`wait` needs a timeout; write `wait PREDICATE within 3s`, optionally followed "
             "by `else fallback`",
         )
     condition = parse_predicate(source, " ".join(words[:-2]), line, context.measures)
@@ -750,7 +756,9 @@ def parse_claim(context: BlockContext, text: str, line: int) -> DeckClaim | None
 
 def _parse_pair_claim(context: BlockContext, words: list[str], line: int) -> DeckClaim:
     if len(words) != 2:
-        raise context.source.error(line, "pair takes one experiment name, as in `pair two-masters`")
+        raise context.source.error(
+            line, "`pair` takes one experiment name, as in `pair two-masters`"
+        )
     if context.pairs is not None and words[1] not in context.pairs:
         hint = suggest_keyword(words[1], sorted(context.pairs))
         raise context.source.error(line, f"unknown experiment {shown(words[1])}; {hint}")

@@ -312,7 +312,7 @@ class _Reader:
                 case "include":
                     if not isinstance(item.value, str):
                         raise source.error(
-                            item.line, "include takes one file, as in <!-- include: more.md -->"
+                            item.line, "`include` takes one file, as in <!-- include: more.md -->"
                         )
                     self._include(item.value, item.line)
                 case _:

@@ -207,7 +207,7 @@ class SlideDraft:
             if (words := source.tokenize_unquoted(text, line_number))
         ]
         if not entries:
-            raise source.error(line, "missing diagram name; write one such as `ring`")
+            raise source.error(line, "missing diagram name; add a name such as `ring`")
         if len(entries) > 1:
             raise source.error(
                 entries[1][0],

@@ -362,7 +362,7 @@ class RecordedBackend:
             if recorded.label == act.words:
                 return recorded
         raise TalkBackendError(
-            f"the recording of this slide has no “{act.words}”; rehearse the talk again"
+            f"the recording of this slide does not include the step “{act.words}”; rehearse the talk again"
         )
 
     async def stop(self) -> None:

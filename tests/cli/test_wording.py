@@ -189,7 +189,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         lambda: flow_text(None),
         [
             "n3 is not responding.",
-            "quiz  demand: stages ask  STALLED: the pipeline is blocked because n3 is not responding",
+            "quiz  demand: backpressure  STALLED: the pipeline is blocked because n3 is not responding",
             "1,234 items waiting at the source for 2.0 s",
             "queue      57 of 100",
         ],
@@ -200,7 +200,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "flow-ended": (
         ended_flow,
-        ["quiz  shed: full queues refuse  FINISHED: 800 of 2,000 items processed, 1,100 refused"],
+        ["quiz  shed: load shedding  FINISHED: 800 of 2,000 items processed, 1,100 refused"],
     ),
     "flow-none": (lambda: PipelineWatch().text(merge_flows({}), 1), ["No pipelines are running."]),
     "incidents-none": (lambda: incidents_text(incidents_at(QUIET)), ["No incidents recorded."]),

@@ -218,8 +218,8 @@ def test_wording_of_violations() -> None:
     assert messages == [
         "n3 shows 7 in the counter c0, but it must be from 5 to 5: 1 acknowledged increments total 5, and 0 more have an unknown outcome",
         "n3 shows a set in c0, which was only ever used as a counter",
-        f"addition 2 of {element} to the set s1 was acknowledged, but the element is missing at n3 and no removal can have seen it",
+        f"addition 2 of {element} to the set s1 was acknowledged, but the element is missing at n3, although no client could have removed it",
         "n3 shows w9 in the set s1, but no client added it",
-        f"{element} reappeared in the set s1 at n3, although the acknowledged removal 3 had seen addition 2",
+        f"{element} reappeared in the set s1 at n3, although the acknowledged removal 3 should have cancelled addition 2",
         "addition 2 to the set s1 was rejected, but n3 shows its element",
     ]

@@ -415,7 +415,7 @@ def test_owner_that_serves_a_key_it_lacks_is_detected() -> None:
 @pytest.mark.parametrize(
     ("scenario", "phrase"),
     [
-        (reuse_a_dot, "w2 with the dot n1.1.1:1"),
+        (reuse_a_dot, "with version n1.1.1:1, but that version already"),
         (acknowledge_too_early, "1 (n1) of the required 2 disks"),
         (lose_a_write_at_one_node, "is missing at n3"),
         (lose_a_write_from_the_history, "was lost"),

@@ -379,7 +379,7 @@ async def test_messages_about_a_rehearsal_have_this_wording(
     assert (
         await backend.perform(Act("audit"), print)
     ).said == "skipped an audit that is not in the recording"
-    with pytest.raises(TalkBackendError, match="this slide has no “kill n1”"):
+    with pytest.raises(TalkBackendError, match="this slide does not include the step “kill n1”"):
         await backend.perform(Act("kill", ("n1",)), print)
     await backend.stop()
     path = tmp_path / "x.rec"

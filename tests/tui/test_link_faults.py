@@ -147,11 +147,11 @@ async def test_messages_about_links_have_this_wording() -> None:
         hand = LinkFaults(lambda: kept.view)
         assert await hand.cut(N1, N2) == "cut the link between n1 and n2; press u to undo"
         assert await hand.undo() == "Undone: cut the link between n1 and n2"
-        with pytest.raises(LabError, match="These nodes do: n2"):
+        with pytest.raises(LabError, match="Nodes that allow it: n2"):
             await hand.cut(N1, N3)
         await hand.cut(N1, N2)
         kept.refusing = "n2"
         await hand.stop()
         assert hand.unhealed[0].startswith(
-            "the link between n1 and n2 is still cut: The request to n2 failed"
+            "cannot heal the link between n1 and n2: The request to n2 failed"
         )

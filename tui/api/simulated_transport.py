@@ -70,7 +70,9 @@ class SimulatedTransport(Transport):
             coroutine.send(None)
         except StopIteration as end:
             return end.value
-        raise AssertionError("a handler awaited something other than its node")
+        raise AssertionError(
+            "a request handler awaited an operation that the simulator does not support"
+        )
 
     def open_stream(self, address: str, request: Request) -> tuple[HttpReply, None]:
         return self.send(address, request), None
@@ -106,6 +108,8 @@ async def _handle(node: ServedNode, request: HttpRequest) -> HttpResponse:
             if request.path.startswith(affixes[0]) if affixes else request.path == route.path:
                 argument = route.argument(node, request.path[len(affixes[0]) :] if affixes else "")
                 return await route.handler(request.method)(ApiContext(node), argument, request)
-        raise HttpError(501, "no such path", "a simulated node serves only keys and rooms")
+        raise HttpError(
+            501, "no such path", "a simulated node supports only key-value and room requests"
+        )
     except HttpError as error:
         return error.response()

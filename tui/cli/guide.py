@@ -148,7 +148,7 @@ def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
             or (f"did you mean {similar[0]}?" if similar else "")
             or f"`{prog} help` lists all topics"
         )
-        raise CommandError(f"there is no page, command or term {word!r}; {advice}", EXIT_USAGE)
+        raise CommandError(f"no help topic matches {word!r}; {advice}", EXIT_USAGE)
     paragraphs = [fill(text, 79) for text in (term.definition, term.application) if text]
     references = [f"See also: {', '.join(term.related)}"]
     if term.screen is not None:

@@ -109,8 +109,7 @@ def farewell_for(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> dict
     membership = agreement(view, now)
     if kinds := {node.architecture for node in view.nodes.values()} - {"masterless"}:
         raise PlanError(
-            f"cannot remove nodes from a {min(kinds)} cluster, because it depends on its "
-            "founding members. Restart the nodes instead."
+            f"cannot remove nodes from a {min(kinds)} cluster, because its membership is fixed. Restart the nodes instead."
         )
     for name in names:
         if name not in view.nodes:

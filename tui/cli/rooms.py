@@ -90,7 +90,7 @@ def add(words: Commands) -> None:
     add(
         "--keep",
         choices=("memory", "heir", "checkpoint"),
-        help="Durability of a new room's state: 'memory' loses it on a crash, 'heir' survives a crash of the room, and 'checkpoint' also survives a node failure (default: checkpoint)",
+        help="Durability of a new room's state. With 'memory', the state is lost if the room crashes. With 'heir', the state survives a room crash. With 'checkpoint', it also survives a node failure (default: checkpoint)",
     )
     add("--behaviour", metavar="TYPE", help="Type of room to open (default: quiz)")
     add(

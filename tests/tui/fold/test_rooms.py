@@ -397,7 +397,7 @@ def test_log_lines_about_rooms_have_this_wording() -> None:
     lines = {
         "opened room-7": told(started(N1, 1)),
         "moved room-7 to n2: 4.0 ms of downtime, 2 messages forwarded": told(started(N1, 1), moved),
-        "stopped its instance of room-7, which n2 merged": told(started(N1, 1), lost),
+        "stopped a duplicate of room-7 after a merge on n2": told(started(N1, 1), lost),
         "rooms restarted on 4 nodes, 1.5 s after it was killed, the last after 2.0 s": view_at(
             HOME_AGAIN, thousand
         ),

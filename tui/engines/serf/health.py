@@ -106,7 +106,7 @@ def find_duplicate_names(agents: Iterable[SerfAgent]) -> Iterator[Finding]:
                 "member-away",
                 impact,
                 nodes=(name,),
-                next_step=f"{rename}, because their peers know only one of them",
+                next_step=f"{rename}, because agent names must be unique",
                 short_step=rename,
                 subcode="duplicate-name",
             )

@@ -369,18 +369,18 @@ FINDINGS = {
 }
 """The text fields of each scenario's findings, without the empty fields."""
 ERRORS = {
-    "no proof of the cookie": "n1@127.0.0.1 could not prove that it knows the cookie, so masterless does not trust it",
+    "no proof of the cookie": "n1@127.0.0.1 could not prove that it knows the cookie, so masterless closed the connection",
     "protocol too old": "n1@127.0.0.1 uses version 5 of the Erlang distribution protocol, but masterless supports only version 6 (OTP 23 and later)",
     "protocol too new": "n1@127.0.0.1 requires version 7 or later of the Erlang distribution protocol, but masterless supports only version 6",
     "handshake too old": "n1@127.0.0.1 is older than OTP 23, the oldest release that masterless supports",
-    "not allowed": "n1@127.0.0.1 accepts only nodes on its allow list (net_kernel:allow), and masterless is not on it",
+    "not allowed": "n1@127.0.0.1 accepts only nodes on its allow list (net_kernel:allow), and masterless is not on that list",
     "busy": "n1@127.0.0.1 declined the connection for now; masterless will retry",
     "unknown status": "the server listening for n1@127.0.0.1 is not an Erlang node",
     "no response": "n1@127.0.0.1 accepts connections but does not respond: it is paused or hung; try another node's name",
     "process limit": "n1@127.0.0.1 closes new connections immediately: it is probably at its process limit (+P) or port limit (+Q); check its log",
     "oversized frame": "n1@127.0.0.1 sent an oversized message",
-    "invalid term": "n1@127.0.0.1 sent an unreadable message (a term with an unknown tag (255))",
-    "distribution header": "n1@127.0.0.1 sent an unreadable message (a message format that was not negotiated)",
+    "invalid term": "n1@127.0.0.1 sent an unreadable message (the Erlang term has an unknown tag (255))",
+    "distribution header": "n1@127.0.0.1 sent an unreadable message (the message uses a format that was not negotiated)",
     "HTTP server": "the server listening for n1@127.0.0.1 is not an Erlang node",
     "TLS": "n1@127.0.0.1 uses TLS distribution (-proto_dist inet_tls), but masterless supports only unencrypted distribution; specify a node without TLS",
     "no node list": "n1@127.0.0.1 does not report its connected nodes",
@@ -391,7 +391,7 @@ ERRORS = {
 }
 ADDRESS_ERRORS = {
     "erlang://n1": "invalid address 'erlang://n1'. Use erlang://NAME@HOST[,NAME@HOST...]",
-    "erlang://käse@host": "Erlang node names must be ASCII, and 'ä' is not; specify another node of that cluster",
+    "erlang://käse@host": "the Erlang node name contains the non-ASCII character 'ä'; specify another node of that cluster",
     "erlang://a@h?cookie=x": "don't put a cookie in the address, where other users can read it; use --cookie FILE",
     "erlang://a@h": "cannot connect to Erlang nodes because ~/.erlang.cookie does not exist; specify the cookie file with --cookie FILE (- for standard input)",
     "erlang://a@h?cookie-file=none": "cannot read the cookie file none: No such file or directory; specify the cookie file with --cookie FILE (- for standard input)",

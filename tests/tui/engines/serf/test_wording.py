@@ -67,7 +67,7 @@ FINDINGS = {
     "duplicate name": [
         {
             "impact": "2 agents are named s2, at 127.0.0.1:7946 and 127.0.0.1:7947",
-            "next_step": "restart one with a different -node, because their peers know only one of them",
+            "next_step": "restart one with a different -node, because agent names must be unique",
             "short_step": "restart one with a different -node",
         }
     ],

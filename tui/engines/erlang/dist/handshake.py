@@ -371,7 +371,7 @@ def parse_handshake_status(raw: bytes, node: str) -> bool:
         return False
     if status == "not_allowed":
         short = f"{node} accepts only nodes on its allow list (net_kernel:allow)"
-        raise ErlangError(f"{short}, and masterless is not on it", "auth", short)
+        raise ErlangError(f"{short}, and masterless is not on that list", "auth", short)
     if status == "nok":
         short = f"{node} declined the connection for now"
         raise ErlangError(f"{short}; masterless will retry", "not-ready", short)
@@ -414,4 +414,4 @@ def verify_challenge_ack(raw: bytes, cookie: str, ours: int, node: str) -> None:
     """Raise ErlangError unless the peer's acknowledgement proves that it knows the cookie."""
     if raw[:1] != b"a" or not compare_digest(raw[1 : 1 + DIGEST], proof(cookie, ours)):
         short = f"{node} could not prove that it knows the cookie"
-        raise ErlangError(f"{short}, so masterless does not trust it", "auth", short)
+        raise ErlangError(f"{short}, so masterless closed the connection", "auth", short)

@@ -225,7 +225,7 @@ def decode_term(data: bytes, at: int = 0) -> tuple[Term, int]:
     """
     reader = TermReader(data, at)
     if reader.byte() != VERSION:
-        raise TermError("a term without a version byte")
+        raise TermError("the Erlang term has no version byte")
     return reader.term(0), reader.at
 
 
@@ -269,7 +269,7 @@ class TermReader:
         elements = self.byte() if layout is U8 else self.number(layout)
         self.parts += elements
         if self.parts > PARTS_MAX or elements * least > len(self.data) - self.at:
-            raise TermError("a term with too many elements")
+            raise TermError("the Erlang term has too many elements")
         return elements
 
     # --- terms -----------------------------------------------------------------------------------
@@ -277,24 +277,24 @@ class TermReader:
     def term(self, depth: int) -> Term:
         """Read one term that has no version byte."""
         if depth > DEPTH_MAX:
-            raise TermError("a term that is nested too deeply")
+            raise TermError("the Erlang term is nested too deeply")
         read = KINDS.get(self.byte())
         if read is None:
-            raise TermError(f"a term with an unknown tag ({self.data[self.at - 1]})")
+            raise TermError(f"the Erlang term has an unknown tag ({self.data[self.at - 1]})")
         return read(self, depth + 1)
 
     def atom(self) -> Atom:
         """Read a term that must be an atom, such as a node, module or field name."""
         term = self.term(DEPTH_MAX)
         if not isinstance(term, Atom):
-            raise TermError("a name that is not an atom")
+            raise TermError("a name in the Erlang term is not an atom")
         return term
 
     def decode_atom(self, raw: bytes, encoding: str = "utf-8") -> Atom:
         try:
             text = raw.decode(encoding)
         except UnicodeDecodeError:
-            raise TermError("an atom that is not valid text") from None
+            raise TermError("an atom contains invalid text") from None
         if len(text) > ATOM_MAX:
             raise TermError("an oversized atom")
         return Atom(text)
@@ -348,13 +348,13 @@ class TermReader:
         size = self.number(U32)
         last = self.byte()
         if not 1 <= last <= 8 or not size:
-            raise TermError("an invalid bit string")
+            raise TermError("the bit string is invalid")
         return Bits(self.take(size), last)
 
     def reference(self, words: int, creation: Layout) -> ErlangRef:
         """Read a reference, which consists of a node, a creation number and `words` ID words."""
         if not 1 <= words <= REF_WORDS_MAX:
-            raise TermError("a reference of an unknown length")
+            raise TermError("the reference has an unsupported length")
         node = self.atom()
         creation_number = self.byte() if creation is U8 else self.number(creation)
         return ErlangRef(node, creation_number, tuple(self.number(U32) for _ in range(words)))
@@ -384,7 +384,7 @@ class TermReader:
         self.atom()
         self.atom()
         if self.byte() != 97:
-            raise TermError("a function without an arity")
+            raise TermError("the function has no arity")
         self.byte()
         return Opaque(b"q" + self.data[start : self.at])
 
@@ -426,5 +426,5 @@ KINDS: Final[dict[int, Read]] = {
 
 def _require_finite(value: float) -> float:
     if not math.isfinite(value):
-        raise TermError("a float that Erlang cannot represent")
+        raise TermError("the float is infinite or NaN, which Erlang cannot represent")
     return value
