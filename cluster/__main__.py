@@ -693,7 +693,9 @@ async def _wait_for_shutdown(
 
 
 def random_stream(seed: int | None, name: str, purpose: str) -> Random:
-    """Return a separate random generator for each purpose, so that using one doesn't affect the
+    """Return a random generator for one node and one purpose.
+
+    Each purpose has a separate generator, so that drawing from one generator doesn't affect the
     others.
     """
     return Random() if seed is None else Random(f"{seed}/{name}/{purpose}")

@@ -78,7 +78,7 @@ class DropRecord(Struct, frozen=True):
 
 
 class PutHint(Struct, frozen=True):
-    """A disk write that stores a hint that `target` still needs this key.
+    """A disk write that stores a hint, which records that the node `target` still needs this key.
 
     The hint has no value of its own. Delivery reads the key's record.
     """

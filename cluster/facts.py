@@ -285,7 +285,7 @@ class MessageDropped(Struct, frozen=True, array_like=True, tag="msg.drop"):
     def other_secret(self) -> bool:
         """Whether the message was dropped because the two nodes have different secrets.
 
-        This includes the case that only one of them has a secret. It excludes corrupt and replayed
+        The result is also true if only one node has a secret. It is false for corrupt and replayed
         messages.
         """
         if self.reason != "secret":
@@ -353,7 +353,7 @@ class SuspicionRefuted(Struct, frozen=True, array_like=True, tag="suspect.refute
 
 
 class MemberChanged(Struct, frozen=True, array_like=True, tag="member.state"):
-    """The node updated its record of the member `claim.name`."""
+    """The node updated its membership record for one member. `claim` is the new record."""
 
     claim: Claim
     old: MemberState | None
@@ -704,7 +704,8 @@ ExitReason = Literal["closed", "crashed", "moved", "lost", "escalated", "failed"
 
 
 class NameClaimed(Struct, frozen=True, array_like=True, tag="name.claim"):
-    """The node claimed a room's name by persisting `token` on W replicas.
+    """The node registered itself as the owner of a room by persisting the fencing token `token` on
+    a write quorum.
 
     `over` is the highest earlier token.
     """
@@ -762,9 +763,10 @@ class RoomExited(Struct, frozen=True, array_like=True, tag="proc.exit"):
 
 
 class RoomCheckpointed(Struct, frozen=True, array_like=True, tag="proc.checkpoint"):
-    """A room's state was persisted on W replicas, and `answers` callers received their responses.
+    """A room's state was persisted on a write quorum, and the waiting callers received their
+    responses.
 
-    Only traced checkpoints report this fact.
+    `answers` is the number of those callers. Only traced checkpoints report this fact.
     """
 
     room: str

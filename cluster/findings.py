@@ -88,7 +88,7 @@ class Finding(Struct, frozen=True, array_like=True):
     link: str = ""
     """The name of the dashboard screen that explains the finding. Empty to choose by `code`."""
     clients_served: bool = False
-    """Whether every client request still succeeds, so that the alarm reports only a risk."""
+    """Whether every client request still succeeds, so that the finding reports only a risk."""
     short_cause: str = ""
     """A short form of `cause`. Empty if there is none."""
     short_step: str = ""
@@ -96,7 +96,9 @@ class Finding(Struct, frozen=True, array_like=True):
     subcode: str = ""
     """Identifies the diagnosis among those that share `code`, such as "replica-link-down"."""
     ongoing: bool = False
-    """Whether `impact` is a lasting state whose age reads "for 12 s" instead of "(12 s)"."""
+    """Whether `impact` describes a lasting state. If so, its age is displayed as "for 12 s" instead
+    of "(12 s)".
+    """
     summary: str = ""
     """Text of the finding in the verdict. If empty, the verdict shows `impact` and `detail`."""
     first_step: str = ""

@@ -88,7 +88,9 @@ _FlowMessage = FlowDemand | FlowItems | FlowAnnouncement
 
 
 def _has_new_disk(packet: Packet, sender_claim: Claim) -> bool:
-    """Return whether the sender reports a newer data directory than the one that was forgotten."""
+    """Return whether a member that was declared permanently lost has returned with a new data
+    directory.
+    """
     view = packet.body.claims if isinstance(packet.body, PushPull) else ()
     return any(
         claim.name == sender_claim.name and claim.disk >= sender_claim.disk

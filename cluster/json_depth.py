@@ -8,7 +8,7 @@ from typing import Final
 
 JSON_DEPTH_MAX: Final = 512
 MESSAGE_DEPTH_MAX: Final = 1_000
-"""Nesting of a message to a `JsonRoom`. Python 3.11 can't parse more."""
+"""Maximum nesting depth of a message to a `JsonRoom`. Python 3.11 can't parse deeper JSON."""
 
 
 def check_json_depth(document: str, depth_max: int = JSON_DEPTH_MAX) -> None:

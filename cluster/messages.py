@@ -234,8 +234,8 @@ class UpdateRequest(Struct, frozen=True, array_like=True, tag=35):
 
 
 class WriteResponse(Struct, frozen=True, array_like=True, gc=False, tag=23):
-    """The result of a write, with the replicas that persisted it and the number of primaries among
-    them.
+    """The result of a write. It lists the replicas that persisted the write, and counts how many of
+    them own the key.
     """
 
     outcome: str
@@ -804,9 +804,10 @@ class RoomAnswer(Struct, frozen=True, array_like=True, tag=63):
 class RoomHandoff(Struct, frozen=True, array_like=True, tag=64):
     """The state of a stopped room, sent to the node that should run the room next.
 
-    The receiver merges the state into its own instance, if it has one, and claims the name with a
-    token above both. It responds with `RoomHandoffAck` once the claim is on W replicas. The sender
-    retries until then.
+    The receiver merges the state into its own instance of the room, if it has one. It then
+    registers itself as the room's owner with a fencing token above those of both instances. It
+    responds with `RoomHandoffAck` once the registration is on W replicas. The sender retries until
+    then.
     """
 
     room: RoomName
@@ -839,7 +840,8 @@ class RoomHandoffAck(Struct, frozen=True, array_like=True, tag=65):
 
 
 class RoomRecall(Struct, frozen=True, array_like=True, tag=66):
-    """A request to hand over a room, sent by its new home to the node that last claimed it.
+    """A request to hand over a room, sent by the node that should run the room to the node that
+    last ran it.
 
     The response is a `RoomHandoff` or a `RoomNotHere`.
     """
@@ -912,8 +914,10 @@ class BroadcastItem(Struct, frozen=True, array_like=True):
 
 
 class StreamPosition(Struct, frozen=True, array_like=True):
-    """The messages that a node has received from one origin: all up to `floor`, and those in
-    `above`.
+    """A summary of the broadcast messages that a node has received from one publishing node.
+
+    The node has received every message up to the number `floor`, and the later messages that are
+    listed in `above`.
     """
 
     origin: Name

@@ -360,10 +360,11 @@ class Node:
         self.view_exchange.update_seeds(event.seeds, sent=self._is_newcomer())
 
     def _is_newcomer(self) -> bool:
-        """Return whether this node may adopt the cluster that it finds at its seeds.
+        """Return whether this node is still new, so that it may join whichever cluster it finds at
+        its seed addresses.
 
-        Nodes that a `majority` cluster rejected for their founders may have met each other. They remain
-        newcomers until a master has served them.
+        Nodes that a `majority` cluster rejected for having a different list of voters may have
+        connected to each other. Such nodes still count as new until a master has served them.
         """
         founders = self.members.founders
         return self.identity.alone or (bool(founders.names) and not founders.established)
@@ -599,8 +600,8 @@ class Departure:
             self._send_gossip(name)
 
     def on_drain_ended(self, how: DrainOutcome) -> None:
-        """Leave after the drain has ended, first recording on disk if the local data is no longer
-        needed.
+        """Leave the cluster after the drain has ended. If the local data is no longer needed,
+        record that on disk first.
         """
         if how == "drained" and self._placement.has_quorum_of_members():
             # The mark must be durable before the announcement, because peers then expect this node

@@ -126,9 +126,9 @@ class Outbox:
         return fact
 
     def make_private_fact(self, payload: Payload) -> Fact:
-        """Return a fact for a single requester, without emitting it.
+        """Create a fact for one requester, without publishing the fact to other observers.
 
-        The fact reuses the latest sequence number, so that the node's emitted facts have no gaps.
+        The fact reuses the latest sequence number, so that the node's published facts have no gaps.
         """
         return Fact(self.name, self.epoch, self._seq, self.now, self._advance_clock(), payload)
 

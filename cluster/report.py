@@ -1,4 +1,4 @@
-"""Snapshots of a node's state, and its periodic metrics reports (pulses).
+"""Snapshots of a node's state, and its periodic metrics reports.
 
 The totals are exact regardless of tracing. Each component reports its own individual events.
 """

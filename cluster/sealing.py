@@ -69,8 +69,11 @@ class Keyring:
     def __init__(self, path: Path) -> None:
         self._file = SecretFile(path)
         self.speaks_clear = self.takes_clear = False
-        """Whether `clear` is the first entry, so the node sends unencrypted (`speaks_clear`), and
-        whether it is any entry, so the node accepts unencrypted traffic (`takes_clear`).
+        """Whether the node sends unencrypted traffic (`speaks_clear`), and whether it accepts
+        unencrypted traffic (`takes_clear`).
+
+        The first is true if `clear` is the first entry of the file, and the second if `clear` is
+        any entry.
         """
         self.secrets = self._read()
         self._unreadable = False
@@ -161,7 +164,9 @@ BOOT_RESPONSES_MAX: Final = 256
 
 
 class Session:
-    """The cipher and the replay window for one boot of one sender."""
+    """The cipher and the replay window for the datagrams from one sender, valid until that sender
+    restarts.
+    """
 
     __slots__ = ("_highest", "_seen", "cipher")
 
@@ -221,8 +226,10 @@ class DatagramSeal:
         self._responses_sent = 0
 
     def refresh(self, *, changed: bool) -> None:
-        """Reset the response limit, and reset all sessions if the secrets have `changed`. Call this
-        periodically.
+        """Reset the rate limit for boot ID responses. If the secrets have changed, also reset all
+        sessions.
+
+        Call this method periodically.
         """
         self._responses_sent = 0
         if changed:
@@ -453,8 +460,8 @@ class LinkSeal:
         return rest
 
     def _choose_secret(self, greeting: bytes) -> Secret | None:
-        """Return the connection's secret, which is the acceptor's first secret that the initiator
-        also knows.
+        """Return the secret that encrypts this connection: the first of the accepting node's
+        secrets that the connecting node also knows.
         """
         ids = greeting[len(GREETING) + NUMBER_BYTES :]
         if self._dialled:

@@ -93,8 +93,8 @@ class Opinion(NamedTuple):
 
     @property
     def accuses(self) -> bool:
-        """Whether the member is considered suspect, dead or removed. A graceful leave doesn't
-        count.
+        """Whether this opinion marks the member as suspect, dead or removed. A graceful leave
+        doesn't count.
         """
         return _SUSPECT <= self.state <= _REMOVED
 
@@ -177,8 +177,9 @@ class ObservedCluster(Struct, frozen=True, dict=True):
 
     @cached_property
     def by_subject(self) -> OpinionIndex:
-        """An index of opinions by subject. It isn't a field, so it is neither compared nor
-        recorded.
+        """An index of the nodes' opinions, by the member that each opinion is about.
+
+        The index isn't a field, so it is neither compared nor recorded.
         """
         return OpinionIndex(self.nodes, self.living)
 
@@ -191,8 +192,9 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         return after
 
     def observers(self, subject: NodeId) -> Mapping[NodeId, Opinion]:
-        """Return the opinions that the other live nodes have of `subject`. The result is valid only
-        until the next fact is applied.
+        """Return the state that each other live node reports for the member `subject`.
+
+        The result is valid only until the next fact is applied.
         """
         opinions = self.by_subject.opinions.get(subject, {})
         if subject in opinions:
@@ -246,8 +248,8 @@ class ObservedCluster(Struct, frozen=True, dict=True):
     ) -> ObservedCluster:
         """Return a copy of the cluster state in which one node is replaced.
 
-        `about` is the only member of which the node's opinion has changed. If it is None, any
-        opinion may have changed.
+        If the node changed its opinion of only one member, `about` names that member. If `about` is
+        None, any opinion may have changed.
         """
         living, oldest = self.living, self.oldest
         is_live = (
@@ -317,8 +319,9 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
 
 
 def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
-    """Return whether the `FaultHealed` fact ends `fault`. The kind "heal" ends every link fault
-    that involves its subject.
+    """Return whether the event `heal` ends the active fault `fault`.
+
+    An event of the kind "heal" ends every link fault that involves the healed node.
     """
     if heal.kind != "heal":
         return heal.kind in (fault.kind, FAULTS[fault.kind].inverse) and heal.subject in (
@@ -331,8 +334,10 @@ def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
 
 
 def _is_part_of(fault: ActiveFault, heal: FaultHealed) -> bool:
-    """Return whether `fault` is a link cut that a node reported as part of the larger fault that is
-    being healed. The node reports the end of the cut itself shortly afterwards.
+    """Return whether `fault` is one of the link cuts that make up the larger fault that `heal`
+    ends.
+
+    The node that reported such a cut also reports the end of the cut shortly afterwards.
     """
     if fault.kind != "cut" or fault.id.node != fault.subject:
         return False
@@ -409,8 +414,10 @@ def _apply_node_fact(cluster: ObservedCluster, fact: Fact, payload: FromNode) ->
 
 
 def _member_state(claim: Claim) -> MemberState:
-    """Return the member state to record for `claim`. A forgotten member didn't leave gracefully, so
-    it is treated as removed from the ring.
+    """Return the state to store for a membership record.
+
+    A member that an operator declared permanently lost didn't leave gracefully, so it counts as
+    removed from the ring.
     """
     return MemberState.REMOVED if claim.forgotten else claim.state
 
@@ -445,13 +452,14 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
 
 
 def count_led_partitions(table: RingTable) -> Counter[NodeId]:
-    """Return the number of partitions of which each member is the master, omitting zero counts."""
+    """Count the partitions that each master leads. Members that lead no partition are omitted."""
     return Counter(table.members[owners[0]] for owners in table.owners if owners)
 
 
 def find_successors(before: RingTable | None, after: RingTable) -> dict[NodeId, NodeId]:
-    """Return the successor of each member that was a master in `before` and isn't in `after`. The
-    successor is the member that took over most of its partitions.
+    """Map each member that stopped being a master between two partition tables to its successor.
+
+    The successor is the member that took over most of the former master's partitions.
     """
     if before is None:
         return {}
@@ -537,8 +545,8 @@ class OpinionIndex:
         """Update the index after the state of a node has changed.
 
         `old` is the node's previous state, or None if the node wasn't live. `counts` is whether the
-        node is live now. `about` is the only member of which its opinion may have changed, or None
-        if any opinion may have changed.
+        node is live now. If the node changed its opinion of only one member, `about` names that
+        member. Otherwise, `about` is None.
         """
         self._update_sets(name, new)
         before = old.opinions if old is not None else {}
@@ -563,7 +571,9 @@ class OpinionIndex:
 
 
 def changed_names(before: Mapping[NodeId, object], after: Mapping[NodeId, object]) -> list[NodeId]:
-    """Return the keys that don't map to the identical object in both mappings."""
+    """Return the keys that were added, removed or changed between two mappings. Values are compared
+    by identity.
+    """
     if before is after:
         return []
     names = [name for name, value in after.items() if before.get(name) is not value]
@@ -574,7 +584,9 @@ def changed_names(before: Mapping[NodeId, object], after: Mapping[NodeId, object
 
 
 def subject_of(payload: Payload) -> NodeId | None:
-    """Return the member whose state the fact reports, or None if the fact isn't an opinion."""
+    """Return the member whose state an event reports, or None if the event doesn't report a
+    member's state.
+    """
     match payload:
         case MemberChanged(claim=claim):
             return claim.name

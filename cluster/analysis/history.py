@@ -152,7 +152,8 @@ class OperationLog(Generic[Recorded]):
         return self._writers.get((key, value))
 
     def seen(self, key: str, values: Iterable[str], *, deleted: bool = False) -> tuple[int, ...]:
-        """Return the numbers of the writes that a client has observed after reading `values`.
+        """Return the operation numbers of the writes that a client has observed after reading
+        `values`.
 
         Set `deleted` if the read returned a tombstone. A tombstone doesn't identify the delete that
         created it, so every delete of the key so far is included.

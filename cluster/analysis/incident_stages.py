@@ -155,7 +155,10 @@ class IncidentStage(Struct, frozen=True):
 
 
 class Incident(Struct, frozen=True):
-    """One failure of the member `subject` during its boot epoch `epoch`."""
+    """One failure of one member, from its last sign of life until the cluster has recovered.
+
+    `subject` is the member, and `epoch` identifies the boot of its process that failed.
+    """
 
     subject: NodeId
     epoch: int
@@ -208,12 +211,12 @@ class Incident(Struct, frozen=True):
 
     @property
     def removed(self) -> bool:
-        """Whether the subject has been removed from the ring."""
+        """Whether the failed member has been removed from the ring."""
         return bool(self.stage("rebuilt").began)
 
     @property
     def returned(self) -> bool:
-        """Whether the subject has returned and every live node considers it alive."""
+        """Whether the failed member has returned and every live node considers it alive."""
         back = self.stage("back")
         return bool(back.ended) and not back.overtaken
 
@@ -253,8 +256,10 @@ class IncidentUpdate:
     def begin(
         self, name: StageName, at: int, witness: NodeId, causes: tuple[FactId, ...] = ()
     ) -> None:
-        """Begin a stage, unless it has already begun or was skipped. If `causes` is empty and the
-        witness reported the current fact, that fact becomes the cause.
+        """Begin a stage, unless it has already begun or was skipped.
+
+        `witness` is the node that observed the start. If `causes` is empty and that node reported
+        the current fact, the fact is recorded as the cause.
         """
         if not self.stages[name].began and not self.stages[name].skipped:
             causes = causes or self._causes(witness)
@@ -287,8 +292,8 @@ class IncidentUpdate:
     def move_transition_earlier(
         self, before: StageName, name: StageName, at: int, witness: NodeId
     ) -> None:
-        """Move the transition from the stage `before` to the open stage `name` back to the time
-        `at`.
+        """Set the end of the stage `before` and the start of the open stage `name` to the earlier
+        time `at`.
 
         This is necessary because facts from different nodes can arrive slightly out of order.
         """
@@ -333,7 +338,9 @@ class IncidentUpdate:
             self._put(replace(self.stages[name], count=number))
 
     def record_declarations(self, opinions: Mapping[NodeId, Opinion]) -> None:
-        """Record when each node declared the subject dead, before its opinion changes again."""
+        """Record when each node declared the failed member dead, before the node's view of that
+        member changes again.
+        """
         known = dict(self.declarations)
         self.declarations += tuple(
             (name, opinion.since)
@@ -375,11 +382,10 @@ class IncidentUpdate:
 
 
 def with_milestones(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
-    """Return the incident with any milestones from this fact or from before the incident was
-    opened.
+    """Return the incident with its milestones, such as the first missed probe, brought up to date.
 
-    Facts from different nodes can arrive slightly out of order, so an earlier time replaces a later
-    one.
+    The milestones come from this fact and from events before the incident was opened. Facts from
+    different nodes can arrive slightly out of order, so an earlier time replaces a later one.
     """
     payload = fact.payload
     incident = _record_fault(incident, cluster)
@@ -523,8 +529,8 @@ def _update_counts(update: IncidentUpdate) -> None:
 
 
 def _update_detection(update: IncidentUpdate) -> None:
-    """Update the "silent", "suspected" and "dead" stages from the other nodes' opinions of the
-    subject's failed epoch.
+    """Update the "silent", "suspected" and "dead" stages from the states that the other nodes
+    report for the failed process.
     """
     if update["dead"].settled and update["suspected"].settled and update["silent"].settled:
         return
@@ -572,15 +578,17 @@ def _update_detection(update: IncidentUpdate) -> None:
 def _current_accusations(
     update: IncidentUpdate, accused: dict[NodeId, Opinion]
 ) -> dict[NodeId, Opinion]:
-    """Return the accusations that were made during this incident. Some nodes might still have an
-    accusation from an earlier failure in the same epoch.
+    """Return the reports that marked the member as suspect or dead during this incident.
+
+    Older reports are omitted, because they can be left over from an earlier failure of the same
+    process.
     """
     return {n: o for n, o in accused.items() if o.since >= update.incident.began}
 
 
 def _first_accusation(opinions: Mapping[NodeId, Opinion]) -> tuple[NodeId, int]:
-    """Return the node that accused the subject first and the time of that accusation, including any
-    preceding suspicion.
+    """Return the node that first suspected the member or declared it dead, and the time at which
+    that happened.
     """
     since, name = min(
         (opinion.doubted or opinion.since, name) for name, opinion in opinions.items()
@@ -589,8 +597,8 @@ def _first_accusation(opinions: Mapping[NodeId, Opinion]) -> tuple[NodeId, int]:
 
 
 def _update_hints(update: IncidentUpdate) -> None:
-    """Update the "hints" stage, which lasts from the first hint for the subject until the subject
-    returns or is removed from the ring.
+    """Update the "hints" stage, which lasts from the first hint for the failed member until that
+    member returns or is removed from the ring.
 
     The stage's count includes every hint that was stored. After a removal, the hints go to the
     partitions' new owners, and later hints are counted only by the "returned" stage.
@@ -627,8 +635,8 @@ def total_hints_to_deliver(
 
 
 def _update_rebuilt(update: IncidentUpdate) -> None:
-    """Update the "rebuilt" stage, in which other nodes take over the partitions of a subject that
-    was removed from the ring.
+    """Update the "rebuilt" stage, in which other nodes take over the partitions of a failed member
+    that was removed from the ring.
     """
     if update["rebuilt"].settled and not update["hints"].open:
         return
@@ -669,8 +677,8 @@ def _update_rebuilt(update: IncidentUpdate) -> None:
 
 
 def _close_if_departed(update: IncidentUpdate) -> bool:
-    """Close the incident if the subject left gracefully but the other nodes missed its
-    announcement. Return whether the incident was closed.
+    """Close the incident if the member left gracefully but the other nodes missed its announcement.
+    Return whether the incident was closed.
     """
     node = update.cluster.node(update.subject)
     if not node.departed or node.epoch != update.incident.epoch or not update["rebuilt"].ended:
@@ -680,8 +688,8 @@ def _close_if_departed(update: IncidentUpdate) -> bool:
 
 
 def _update_back(update: IncidentUpdate) -> None:
-    """Update the "back" stage, which lasts from the return of the subject's process until every
-    live node considers it alive.
+    """Update the "back" stage, which lasts from the return of the failed process until every live
+    node considers the member alive.
     """
     incident, cluster = update.incident, update.cluster
     node = cluster.node(update.subject)
@@ -721,8 +729,10 @@ def _update_back(update: IncidentUpdate) -> None:
 
 
 def _is_detected_or_expired(update: IncidentUpdate) -> bool:
-    """Return whether the failure was detected, the subject restarted, or `UNNOTICED_US` has passed
-    since its return. Until then, a probe might still be about to fail.
+    """Return whether the failure was detected, or the member restarted, or the member has been back
+    for `UNNOTICED_US`.
+
+    Until one of these happens, a probe might still be about to fail.
     """
     return bool(
         update["suspected"].began
@@ -732,7 +742,7 @@ def _is_detected_or_expired(update: IncidentUpdate) -> bool:
 
 
 def _returned_at(update: IncidentUpdate, restarted: bool) -> int:
-    """Return the time at which the subject came back, or 0 if it hasn't."""
+    """Return the time at which the failed member came back, or 0 if it is still down."""
     cluster, incident = update.cluster, update.incident
     node = cluster.node(update.subject)
     accused = bool(update.accusing)
@@ -791,7 +801,7 @@ def _describe_return_wait(update: IncidentUpdate) -> tuple[WaitCode, str]:
 
 
 def _handle_false_alarm(update: IncidentUpdate) -> bool:
-    """Handle a false alarm, in which the subject responded in the same epoch before any node
+    """Handle a false alarm, in which the member responded without a restart before any node
     declared it dead. Return whether the incident is a false alarm.
     """
     node = update.cluster.node(update.subject)
@@ -837,7 +847,7 @@ def _close_false_alarm(update: IncidentUpdate, at: int) -> bool:
 
 
 def _update_returned(update: IncidentUpdate) -> None:
-    """Update the "returned" stage, in which the subject receives its hints and partitions."""
+    """Update the "returned" stage, in which the recovered member receives its hints and partitions."""
     if not update["back"].ended or update["returned"].settled:
         return
     cluster, subject = update.cluster, update.subject
@@ -875,8 +885,8 @@ def _update_returned(update: IncidentUpdate) -> None:
 
 
 def _update_trees_clean(update: IncidentUpdate) -> None:
-    """Update the "trees clean" stage, which ends when the subject's replicas have been compared
-    with those of every other owner and no differences remain.
+    """Update the "trees clean" stage, which ends when the recovered member's replicas have been
+    compared with those of every other owner and no differences remain.
     """
     if not update["back"].ended or not update["returned"].settled or update["trees clean"].settled:
         return
@@ -982,11 +992,11 @@ def _update_one_view(update: IncidentUpdate) -> None:
 
 
 def _update_promotion(update: IncidentUpdate) -> None:
-    """Update the "promoted" and "covered" stages, in which a replica replaces the subject as master
-    and every node learns of the change.
+    """Update the "promoted" and "covered" stages, in which a replica replaces the failed master and
+    every node learns of the change.
 
-    The new master is determined from the observers' partition tables. A node with an outdated table
-    keeps "covered" open, because it still routes clients to the failed master.
+    The new master is determined from the other nodes' partition tables. A node with an outdated
+    table keeps "covered" open, because it still routes clients to the failed master.
     """
     _insert_promotion(update)
     cluster, subject = update.cluster, update.subject

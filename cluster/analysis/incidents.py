@@ -76,8 +76,10 @@ changes. Such a report can only reveal that a node has been silent for too long.
 
 
 class OpenSubjects(NamedTuple):
-    """The members that have an open incident. They are used to decide whether another accusation is
-    an echo.
+    """The members that have an open incident.
+
+    If only these failed members report another member as down, their reports don't open a new
+    incident.
     """
 
     failed: frozenset[NodeId] = frozenset()
@@ -102,7 +104,9 @@ class IncidentLog(Struct, frozen=True):
     """Subjects of the incidents that the last fact changed. The next fact might change them again.
     """
     weights: OpenSubjects = OpenSubjects()
-    """The subjects that had open incidents at the last check for echoes."""
+    """The members that had open incidents when incidents were last checked for false failure
+    reports.
+    """
 
     def open_for(self, subject: NodeId) -> Incident | None:
         return next((i for i in self.incidents if i.subject == subject and not i.ended), None)
@@ -184,8 +188,8 @@ def _has_changes(before: ObservedNode, after: ObservedNode) -> bool:
 
 
 def _needs_every_report(incident: Incident) -> bool:
-    """Return whether a stage of the incident waits for new reports, so that no periodic report may
-    be skipped.
+    """Return whether the incident must be updated after every periodic report, because one of its
+    stages is waiting for new reports.
     """
     return bool(incident.stage("back").began) or incident.stage("rebuilt").open
 
@@ -292,8 +296,10 @@ def _open_for_accusation(
 
 
 def _return_time(incident: Incident) -> int:
-    """Return the time at which all nodes saw the subject return, or else the time at which its
-    return began. Return 0 if it hasn't returned.
+    """Return the time at which all nodes saw the failed member as alive again.
+
+    If some nodes haven't seen it yet, return the time at which the member came back. Return 0 if
+    the member is still down.
     """
     back = incident.stage("back")
     return back.ended or back.began
@@ -302,10 +308,10 @@ def _return_time(incident: Incident) -> int:
 def _fails_again(
     incident: Incident, fact: Fact, opinion: Opinion, views: Mapping[NodeId, Opinion]
 ) -> bool:
-    """Return whether an accusation indicates a new failure of a member that has returned.
+    """Return whether a node's report shows that a recovered member has failed again.
 
     A suspicion isn't enough, because it might be refuted during recovery. The initial snapshot of a
-    node is also ignored, and so is a stale opinion while other nodes consider the member alive.
+    node is also ignored, and so is a stale report while other nodes consider the member alive.
     """
     return (
         opinion.state is MemberState.DEAD
@@ -326,7 +332,10 @@ def _add_incident(
     *,
     certain: bool,
 ) -> tuple[Incident, ...]:
-    """Open an incident unless it is an echo, and close any open incident of the same member."""
+    """Open an incident for a member, and close that member's previous incident if it is still open.
+
+    Do nothing if the failure is reported only by nodes that have failed themselves.
+    """
     stages = tuple(IncidentStage(name) for name in STAGES)
     incident = Incident(subject, epoch, began, fault, stages, confirmed=certain)
     if _is_echo(incident, incidents, open_subjects(incidents), cluster.observers(subject)):
@@ -394,7 +403,11 @@ def _is_spurious(
     subjects: OpenSubjects,
     cluster: ObservedCluster,
 ) -> bool:
-    """Return whether an incident should be discarded because it is an echo or a graceful leave."""
+    """Return whether an incident should be discarded because the member didn't really fail.
+
+    That is the case if the member left gracefully, or if only nodes that have failed themselves
+    report it as down.
+    """
     if incident.fault in INJECTED:
         return False
     views = cluster.observers(incident.subject)
@@ -408,8 +421,10 @@ def _is_echo(
     subjects: OpenSubjects,
     views: Mapping[NodeId, Opinion],
 ) -> bool:
-    """Return whether all accusations against the subject come from nodes that have failed
-    themselves, directly or through gossip.
+    """Return whether every report that the member is down originates from a node that has failed
+    itself.
+
+    This includes reports that healthy nodes only learned through gossip.
     """
     if incident.confirmed:
         return False
@@ -430,10 +445,11 @@ def _is_echo(
 
 
 def _was_failing(name: NodeId, at: int, incidents: tuple[Incident, ...]) -> bool:
-    """Return whether the node `name` was itself failing at the time `at`.
+    """Return whether the node `name` had a confirmed failure at the time `at`.
 
-    Accusations that a node makes while it is failing spread after it returns. A member that was
-    removed from the ring still counts as failing, even though its incident has ended.
+    A failing node can wrongly suspect other members, and those suspicions spread after it returns.
+    A member that was removed from the ring still counts as failing, even though its incident has
+    ended.
     """
     return any(
         i.subject == name
@@ -464,7 +480,9 @@ class FactScope(NamedTuple):
     """Time of the previous fact, in microseconds."""
 
     def concerns(self, incident: Incident) -> bool:
-        """Return whether the rules must be applied to this idle incident."""
+        """Return whether the fact can affect this incident, so that the incident's stages must be
+        evaluated again.
+        """
         if self.all or incident.subject in self.subjects:
             return True
         back = incident.stage("back")
@@ -508,8 +526,9 @@ def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> Fac
 
 
 def progressed(old: Incident, new: Incident) -> bool:
-    """Return whether an incident changed in a way that affects the stage rules. Changes to what a
-    stage is waiting for are ignored, because they are only displayed.
+    """Return whether an incident changed in a way that requires its stages to be evaluated again.
+
+    Changes to what a stage is waiting for are ignored, because they are only displayed.
     """
     if old is new:
         return False

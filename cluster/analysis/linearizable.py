@@ -148,7 +148,9 @@ class _Search:
         return not self._required & ~state[0]
 
     def forced(self, placed: int, value: str) -> _State:
-        """Place every step that requires no choice, and return the resulting state."""
+        """Append to the order every operation whose position needs no search, and return the
+        resulting search state.
+        """
         while True:
             candidates = self._candidates(placed)
             matching_reads = [
@@ -167,8 +169,8 @@ class _Search:
             value = self._steps[unread_write].value
 
     def next(self, state: _State) -> Iterator[_State]:
-        """Yield the states that follow from placing one more write, in order of the writes' end
-        times.
+        """Yield each search state that results from appending one more write to the order. Writes
+        that ended earlier are tried first.
         """
         placed, value = state
         if self._pending_reads(value, placed) and not self._writes.get(value, 0) & ~placed:
@@ -184,7 +186,9 @@ class _Search:
             yield self.forced(placed | 1 << index, step.value)
 
     def _candidates(self, placed: int) -> list[int]:
-        """Return the indexes of the steps that can be placed next, in order of start time."""
+        """Return the indexes of the operations that can come next in the order, sorted by start
+        time.
+        """
         remaining = self._all & ~placed
         limit = NEVER
         indexes: list[int] = []
@@ -200,7 +204,7 @@ class _Search:
         return [index for index in indexes if self._steps[index].invoked <= limit]
 
     def _pending_reads(self, value: str, placed: int) -> int:
-        """Return a bit mask of the unplaced reads that need `value`."""
+        """Return a bit mask of the reads that returned `value` and aren't in the order yet."""
         return self._reads.get(value, 0) & ~placed
 
     def _is_unread_write(self, index: int, placed: int) -> bool:
@@ -209,8 +213,10 @@ class _Search:
 
 
 def _simplify_steps(steps: Sequence[OrderedStep]) -> list[OrderedStep]:
-    """Return the steps without uncertain writes that were never read. If a value has exactly one
-    write, narrow the time intervals of that write and its reads accordingly.
+    """Simplify the input of the search by removing writes that have an unknown outcome and were
+    never read.
+
+    If a value has exactly one write, also narrow the time intervals of that write and its reads.
     """
     read_by: dict[str, int] = {}
     written: dict[str, list[OrderedStep]] = {}
@@ -238,7 +244,7 @@ def _simplify_steps(steps: Sequence[OrderedStep]) -> list[OrderedStep]:
 
 
 class ValueCluster(Struct, frozen=True):
-    """The only write of a value, together with all reads of that value."""
+    """A group of operations that consists of the only write of a value and all reads of that value."""
 
     operations: tuple[ClientOperation, ...]
     settled: int
@@ -249,8 +255,8 @@ class ValueCluster(Struct, frozen=True):
     """Latest start time of the operations. The value hadn't been overwritten by this time."""
 
     def witnesses(self, other: ValueCluster) -> list[ClientOperation]:
-        """Return the operations of this cluster that prove that it must both precede and follow
-        `other`.
+        """Return the operations that prove a contradiction, in which this group of operations must
+        come both before and after `other`.
         """
         after = [op for op in self.operations if op.invoked > other.settled]
         witnesses = [op for op in self.operations if op.changes]
@@ -261,8 +267,10 @@ class ValueCluster(Struct, frozen=True):
 
 
 def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOperation, ...]:
-    """Return operations from two value clusters that must each precede the other, or an empty tuple
-    if there are none. If there are several such pairs, choose the one that occurred first.
+    """Return operations that prove that two values must each have been written before the other.
+
+    Return an empty tuple if there is no such pair of values. If there are several pairs, choose the
+    pair that occurred first.
     """
     ranked = sorted(find_value_clusters(operations), key=lambda cluster: cluster.settled)
     latest: list[tuple[ValueCluster, ...]] = [()]
@@ -285,8 +293,9 @@ def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOpe
 
 
 def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueCluster]:
-    """Return the cluster of each value that has exactly one write. The initial, absent state also
-    forms a cluster if the key was never deleted.
+    """Group each write with the reads of its value, for every value that was written exactly once.
+
+    If the key was never deleted, the reads that found no value also form a group.
     """
     groups: dict[str | None, list[ClientOperation]] = {}
     writes: dict[str | None, int] = {}
@@ -409,8 +418,10 @@ def _remove_operations(
     began = list(accumulate((invoked for _, invoked in certain_writes), max, initial=-1))
 
     def may_explain(read: ClientOperation) -> bool:
-        """Return whether one of the deletes might explain the read: the delete began before the
-        read ended, and no write is known to lie between them.
+        """Return whether one of the deletes could be the reason that the read found no value.
+
+        That is the case if the delete began before the read ended, and no write is known to lie
+        between them.
         """
         between = began[bisect_left(certain_writes, (read.invoked, -1))]
         return any(d.invoked <= read.ended and d.surely_over >= between for d in deletes)
@@ -454,8 +465,8 @@ class Anomaly(Struct, frozen=True):
 
 
 def impossible_read(key_history: KeyHistory) -> Anomaly | None:
-    """Return an anomaly for the first read that returned several values or a value that no write
-    explains, or None if there is no such read.
+    """Return an anomaly for the first read that returned several values, or a value that no write
+    could have produced. Return None if there is no such read.
     """
     anomalies: list[Anomaly] = []
     multi_read = min(

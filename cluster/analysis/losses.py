@@ -92,7 +92,7 @@ _UNEXPLAINED_TEXT: Final[dict[UnexplainedCode, str]] = {
 
 
 class UnexplainedValue(Struct, frozen=True):
-    """An observed value that no write explains."""
+    """A value that was read although no write could have produced it."""
 
     key: str
     value: str
@@ -150,8 +150,8 @@ class KeyHistory:
         return stale_reads
 
     def unexplained_values(self, found: Sequence[str] | None) -> list[UnexplainedValue]:
-        """Return the values that no write explains, from all reads and from the final values in
-        `found`.
+        """Return the values that no write could have produced. Check the results of all reads and
+        the final values in `found`.
         """
         unexplained = [
             UnexplainedValue(read.key, value, read, _UNEXPLAINED_TEXT[code], code)
@@ -194,9 +194,10 @@ class KeyHistory:
 
 
 class _LastWriteWins:
-    """Conflict resolution in which the last write wins. A horizon is the time by which the observed
-    values are known to have been written. It accounts for every write that began no later than that
-    time.
+    """Rules for detecting lost writes and stale reads in a store in which the last write wins.
+
+    Here, a horizon is the time by which the observed values are known to have been written. A write
+    that began no later than that time isn't lost, because an observed value may have replaced it.
     """
 
     nothing = -1
@@ -235,8 +236,11 @@ class _LastWriteWins:
 
 
 class _Siblings:
-    """Conflict resolution that keeps siblings. A horizon is a bit mask of writes, in order of start
-    time. It contains the observed writes and all writes that they replaced.
+    """Rules for detecting lost writes and stale reads in a store that keeps concurrent writes as
+    siblings.
+
+    Here, a horizon is a bit mask of writes, in order of start time. The mask contains the observed
+    writes and all writes that they replaced.
     """
 
     nothing = 0
@@ -292,8 +296,8 @@ class _Siblings:
 
 
 def counts_missing(operations: Iterable[ClientOperation], total: int) -> int:
-    """Return the amount by which the counter value `total` is below the minimum that its operations
-    allow.
+    """Return how far the counter value `total` is below the lowest value that the counter's
+    operations could have produced.
     """
     minimum = 0
     for op in operations:

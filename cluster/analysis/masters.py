@@ -58,11 +58,12 @@ MASTER_FACTS: Final = frozenset((NodeStarted, ProcessObserved, TermBegan, TermEn
 
 
 def with_fact(spans: Spans, fact: Fact, resumes_in: int | None) -> Spans:
-    """Return the spans after applying one fact. Facts must be applied in time order.
+    """Return the periods in which each node was master, updated with one fact. Facts must be
+    applied in time order.
 
     `resumes_in` is the term in which the fact's process will be master once it is running, or None
-    if it won't be master. The caller supplies it because only the caller knows whether the process
-    was paused or restarted.
+    if it won't be master. The caller supplies the term because only the caller knows whether the
+    process was paused or restarted.
     """
     match fact.payload:
         case TermBegan(term):
@@ -131,8 +132,10 @@ class MasterHistory:
 
 
 def spans_within(spans: Spans, since: int, until: int) -> Spans:
-    """Clip the spans to the interval from `since` to `until`, and shift them so that `since`
-    becomes time 1. Time 0 is avoided because it means that a span is still open.
+    """Clip the periods in which nodes were master to the interval from `since` to `until`.
+
+    Times are shifted so that `since` becomes 1. Time 0 is avoided because it marks a period that
+    hasn't ended.
     """
     clipped: list[MasterSpan] = []
     for span in spans:

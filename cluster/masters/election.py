@@ -33,14 +33,17 @@ class _Promise(msgspec.Struct, frozen=True, array_like=True):
     term: int = 0
     to: NodeId = NOBODY
     copied: bool = False
-    """Whether this disk is intact, which means that it founded the cluster or has copied a master.
+    """Whether this node's disk is intact, which means that the node founded the cluster or has
+    copied a master's data.
     """
     served: bool = False
     """Whether a master is known to have served, and so may have acknowledged writes."""
     lost: bool = False
-    """Whether this disk is corrupt and hasn't copied a master since."""
+    """Whether this node's disk is corrupt and the node hasn't copied a master's data since."""
     restored: bool = False
-    """Whether this disk was restored from a backup and hasn't copied a master since."""
+    """Whether this node's disk was restored from a backup and the node hasn't copied a master's
+    data since.
+    """
     origin: int = 0
     """Identifier of the cluster founding that this node's data comes from (see `Heartbeat.origin`).
     """
@@ -112,7 +115,7 @@ class Election:
 
     @property
     def to(self) -> NodeId:
-        """The candidate that this node voted for in the promised term."""
+        """The candidate that received this node's latest vote."""
         return self._promise.to
 
     @property
@@ -122,12 +125,16 @@ class Election:
 
     @property
     def origin(self) -> int:
-        """The origin of this node's data, as in `Heartbeat.origin`."""
+        """The identifier of the cluster founding from which this node's data comes (see
+        `Heartbeat.origin`).
+        """
         return self._promise.origin
 
     @property
     def enrolled(self) -> int:
-        """The founders that are known to have held a complete copy, as in `Heartbeat.enrolled`."""
+        """Bit mask of the voters that are known to have stored a complete copy of the data (see
+        `Heartbeat.enrolled`).
+        """
         return self._promise.enrolled
 
     def state(self) -> VotingState:
@@ -147,32 +154,44 @@ class Election:
         return "voter" if self._promise.copied else "empty"
 
     def voted_for(self, master: NodeId) -> bool:
-        """Return whether this process voted for the master in the promised term."""
+        """Return whether this node's latest vote was for `master` and was cast since the process
+        started.
+        """
         return self._voted_term == self._promise.term and self._promise.to == master
 
     def may_acknowledge(self, master: NodeId) -> bool:
-        """Return whether this node can rule out that it has forgotten a promise for a later term."""
+        """Return whether this node may acknowledge messages from `master`.
+
+        The node may do so only if it can't have forgotten a vote in a later term, as a node with a
+        wiped disk could.
+        """
         return self._promise.copied or self.voted_for(master)
 
     def has_other_origin(self, origin: int) -> bool:
-        """Return whether data of this origin is unrelated to the data that this node has served."""
+        """Return whether `origin` identifies a separately founded cluster, although this node
+        already has data from a cluster that served requests.
+        """
         return self._promise.served and 0 != self._promise.origin != origin != 0
 
     def replace_origin(self, origin: int) -> None:
-        """Adopt the current master's origin in place of one whose cluster never served requests."""
+        """Switch to the current master's cluster founding, `origin`, if this node's data comes from
+        another founding that never served requests.
+        """
         if 0 != self._promise.origin != origin != 0:
             self._save(replace(self._promise, origin=origin))
 
     def mark_damaged(self) -> None:
         """Record that the disk is corrupt, so that this node can't vote until it has copied a
-        master.
+        master's data.
         """
         self._candidacy, self.current = (0, False), False
         if not self._promise.lost:
             self._save(replace(self._promise, lost=True))
 
     def mark_intact(self, origin: int = 0) -> None:
-        """Record that this disk holds all data of a master whose data has this origin."""
+        """Record that this node has a complete copy of a master's data. `origin` identifies the
+        cluster founding from which that data comes.
+        """
         self.current = True
         origin = origin or self._promise.origin
         promise = replace(self._promise, copied=True, lost=False, restored=False, origin=origin)
@@ -180,19 +199,24 @@ class Election:
             self._save(promise)
 
     def mark_served(self, enrolled: int = 0) -> None:
-        """Record that a master has served, and add to the founders that are known to be enrolled."""
+        """Record that a master has served requests.
+
+        `enrolled` is a bit mask of voters that have stored a complete copy of the data. These
+        voters are added to the stored mask.
+        """
         promise = self._promise
         if not promise.served or enrolled & ~promise.enrolled:
             self._save(replace(promise, served=True, enrolled=promise.enrolled | enrolled))
 
     def mask_of(self, names: Iterable[NodeId]) -> int:
-        """Return a set of founders as an `enrolled` mask."""
+        """Encode a set of voter names as a bit mask, in the format of `Heartbeat.enrolled`."""
         return sum(self._bits.get(name, 0) for name in names)
 
     def unsaved_vote(self) -> tuple[PutMeta, ...]:
-        """Return the write of this node's vote if it isn't durable yet.
+        """Return the disk write that stores this node's vote, or an empty tuple if the vote is
+        already durable.
 
-        The vote must be on disk before the node sends any response in the promised term.
+        The vote must be on disk before the node sends any response in that term.
         """
         if self._durable_term >= self._promise.term:
             return ()
@@ -309,7 +333,9 @@ class Election:
         return None
 
     def _may_resume(self) -> bool:
-        """Return whether the copies of all founders together can be trusted to hold every write."""
+        """Return whether the disks of all voters, taken together, can be trusted to contain every
+        acknowledged write.
+        """
         enrolled = 0
         for vote in self._votes.values():
             enrolled |= vote.enrolled
@@ -324,7 +350,9 @@ class Election:
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether the quorum depends on a voter that could be an older copy without knowing it."""
+        """Whether the majority depends on a voter whose disk might have been restored from a backup
+        without that voter knowing.
+        """
         return (
             sum(vote.copied and vote.current for vote in self._granted_votes().values())
             < self.needed
@@ -370,12 +398,16 @@ class Election:
 
     @property
     def has_served(self) -> bool:
-        """Whether this node, a voter in its election or another peer knows that a master has served."""
+        """Whether a master has ever served requests, according to this node, a voter or another
+        peer.
+        """
         known = self._promise.served or self._founders.peer_established
         return known or any(vote.served for vote in self._votes.values())
 
     def choose_origin(self) -> int:
-        """Return the origin of the data that the winner of this election takes over."""
+        """Return the identifier of the cluster founding whose data the winner of this election
+        continues to use.
+        """
         known = [(vote.served, vote.origin) for vote in self._votes.values() if vote.origin]
         if known:
             return max(known)[1]

@@ -133,7 +133,9 @@ class ReadIndex:
         return 1 + sum(at >= since for at, _ in self._acknowledged.values())
 
     def confirmed_round(self, latest: int) -> int:
-        """Return the latest round that a majority has acknowledged. `latest` is the last one sent."""
+        """Return the number of the latest heartbeat that a majority has acknowledged. `latest` is
+        the number of the last heartbeat sent.
+        """
         if not self._needed:
             return latest
         return sorted(last for _, last in self._acknowledged.values())[-self._needed]
@@ -143,7 +145,9 @@ class ReadIndex:
         self._reads.append((number, op))
 
     def confirmed(self) -> list[Operation]:
-        """Remove and return the pending reads whose round a majority has acknowledged."""
+        """Remove and return the pending reads that can now be served, because a majority has
+        acknowledged the heartbeat that they waited for.
+        """
         rounds = sorted((last for _, last in self._acknowledged.values()), reverse=True)
         ready: list[Operation] = []
         while self._reads and (not self._needed or self._reads[0][0] <= rounds[self._needed - 1]):
@@ -401,16 +405,20 @@ class Majority:
         self._schedule_tick()
 
     def _note_complete_copy(self) -> None:
-        """Mark this disk as intact once it has all the data of a master that isn't stale."""
+        """Mark this node's disk as intact once it has a complete copy of the data from a master
+        that is known to be current.
+        """
         copy, election = self._copy, self._election
         if copy.durable and (self._master_confirmed or election.may_acknowledge(copy.master)):
             election.mark_intact(self._origin)
 
     def _is_cleared(self, peer: NodeId, *, to_vote: bool) -> bool:
-        """Return whether peers have had the chance to report that this disk is an older copy.
+        """Return whether peers have had a chance to detect that this node's disk was restored from
+        an old backup.
 
-        The peer that this node is about to answer must have compared commit counts. A vote also waits for
-        the other reachable voters, for a limited time after the start.
+        `peer`, to which this node is about to respond, must have checked the disk's commit count.
+        Before a vote, the node also waits for the other reachable voters, for a limited time after
+        startup.
         """
         disks = self._members.disks
         if self._election.current or not disks.may_be_older_copy:
@@ -580,7 +588,9 @@ class Majority:
         return False
 
     def _defer_missing_key(self, op: Operation) -> None:
-        """Postpone an operation on a missing key by one input, in case its record is corrupt."""
+        """Postpone an operation on a missing key until the next event, because the disk may yet
+        report that the key's record is corrupt.
+        """
         op.asked.add(self._out.name)
         self._absent.append(op)
         self._out.set_timer(("policy", "read"), self._out.now)

@@ -52,7 +52,7 @@ class WriteStamp(NamedTuple):
 
 
 NO_WRITE: Final = WriteStamp(0, 0, NOBODY)
-"""A stamp that sorts before the stamp of every write."""
+"""A write position that sorts before the position of every real write."""
 _ACTOR: Final = re.compile(r"([A-Za-z0-9_.-]{1,64})\.([0-9a-f]{1,14})\.0")
 
 
@@ -62,8 +62,9 @@ def actor_of(master: NodeId, term: int) -> str:
 
 
 def stamp_of(versions: Versions) -> WriteStamp:
-    """Return the stamp of a record, or `NO_WRITE` if the record is empty or wasn't written by a
-    master.
+    """Return the term, sequence number and master of the write that produced a record.
+
+    Return `NO_WRITE` if the record is empty or wasn't written by a master.
     """
     if not versions.siblings:
         return NO_WRITE
@@ -74,15 +75,17 @@ def stamp_of(versions: Versions) -> WriteStamp:
 
 @lru_cache(maxsize=256)
 def _parse_actor(actor: str) -> tuple[int, NodeId] | None:
-    """Return the term and the master in an actor ID. Cached, because each write needs it three
-    times.
+    """Return the term and the master in an actor ID. The result is cached, because each write
+    parses the ID three times.
     """
     match = _ACTOR.fullmatch(actor)
     return None if match is None else (int(match[2], 16), NodeId(match[1]))
 
 
 def is_stamped(versions: Versions) -> bool:
-    """Return whether a record has the form that a master writes: one sibling and no other context."""
+    """Return whether a record has the format that a master writes: a single value, with a causal
+    context that contains only that value's write.
+    """
     if len(versions.siblings) != 1 or stamp_of(versions) == NO_WRITE:
         return False
     sibling = versions.siblings[0]
@@ -92,14 +95,16 @@ def is_stamped(versions: Versions) -> bool:
 def make_stamped_record(
     stamp: WriteStamp, value: bytes | None, content_type: str, at: int
 ) -> Versions:
-    """Return a record that contains `value` as the write with this stamp."""
+    """Return a record that contains `value`, versioned with the term, sequence number and master in
+    `stamp`.
+    """
     actor = actor_of(stamp.master, stamp.term)
     sibling = Sibling(actor, stamp.seq, value, content_type, at)
     return Versions({actor: stamp.seq}, (sibling,))
 
 
 def restamp_record(stamp: WriteStamp, versions: Versions) -> Versions:
-    """Return a copy of a record with a new stamp."""
+    """Return a copy of a record, versioned with the term, sequence number and master in `stamp`."""
     old = versions.siblings[0]
     return make_stamped_record(stamp, old.value, old.content_type, old.written_at)
 

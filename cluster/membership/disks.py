@@ -43,7 +43,9 @@ class ReplacedDisks:
         return tuple(sorted(self._previous_disks))
 
     def on_claim_replaced(self, claim: Claim, old: Claim) -> None:
-        """Update the tracked members after `claim` has replaced the member's record `old`."""
+        """Update the set of members with new disks after the membership record `claim` has replaced
+        `old`.
+        """
         name = claim.name
         if claim.forgotten:
             self._previous_disks.pop(name, None)
@@ -68,8 +70,10 @@ class ReplacedDisks:
         return True
 
     def claim_to_persist(self, claim: Claim) -> Claim:
-        """Return the claim to persist, which refers to the member's old disk while that disk is
-        tracked.
+        """Return the membership record to store on disk.
+
+        While a member with a new disk is still tracked, the stored record refers to the member's
+        old disk.
         """
         previous_disk = self._previous_disks.get(claim.name)
         return claim if previous_disk is None else replace(claim, disk=previous_disk)
@@ -104,12 +108,14 @@ class DiskCommits:
         self._reported: dict[NodeId, _ReportedCommits] = {}
 
     def known(self, claim: Claim) -> int:
-        """Return the highest count that this member's disk has reported, or 0."""
+        """Return the highest commit count that this member's disk has reported, or 0."""
         reported = self._reported.get(claim.name)
         return reported.highest if reported is not None and reported.disk == claim.disk else 0
 
     def known_before(self, claim: Claim) -> int:
-        """Return the highest count that this member's disk reported before the claim's boot, or 0."""
+        """Return the highest commit count that the member reported for this disk before the boot in
+        `claim`, or 0.
+        """
         reported = self._reported.get(claim.name)
         if reported is None or reported.disk != claim.disk or reported.epoch > claim.epoch:
             return 0

@@ -61,7 +61,9 @@ class Founders:
         """The time at which each conflict expires."""
 
     def verify_disk(self, records: Records) -> bool:
-        """Return whether the disk was written under the same founders. Halt the node if it wasn't."""
+        """Return whether the list of voters on disk matches the configured list. Halt the node if
+        it doesn't.
+        """
         blob = records.meta(SAVED_FOUNDERS)
         self._saved = bool(blob)
         if not blob or blob == self._blob:
@@ -86,24 +88,26 @@ class Founders:
         self._out.persist((PutMeta(SAVED_FOUNDERS, self._blob),), on_stored)
 
     def differ(self, view: PushPull) -> bool:
-        """Return whether the sender of a view has other founders."""
+        """Return whether the sender of a push/pull message has a different list of voters."""
         return view.founders is not None and view.founders != self.names
 
     def accept_checksum(self, checksum: int, sender: NodeId) -> bool:
-        """Return whether a message with this checksum may be processed. Record the conflict if not."""
+        """Return whether a message's checksum of the voter list is compatible with this node's
+        list. Record a conflict if it isn't.
+        """
         if checksum in (0, self.checksum):
             return True
         self.record_conflict(sender)
         return False
 
     def accept_view(self, view: PushPull, sender: NodeId) -> None:
-        """Record that a peer's view has the same founders as this node."""
+        """Record that a peer's push/pull message lists the same voters as this node."""
         self._conflicts.pop(sender, None)
         if view.established and view.founders:
             self.peer_established = True
 
     def record_conflict(self, name: NodeId) -> None:
-        """Remember that a node has other founders."""
+        """Remember that a node has a different list of voters."""
         self._conflicts.pop(name, None)
         if len(self._conflicts) >= CONFLICTS_MAX:
             del self._conflicts[next(iter(self._conflicts))]
@@ -111,11 +115,11 @@ class Founders:
         self._conflicts[name] = self._out.now + lifetime_us
 
     def conflicts(self) -> tuple[NodeId, ...]:
-        """Return the nodes that recently reported other founders."""
+        """Return the nodes that recently reported a different list of voters."""
         return tuple(sorted(n for n, until in self._conflicts.items() if until > self._out.now))
 
     def halt_as_newcomer(self, theirs: tuple[NodeId, ...], sender: NodeId) -> None:
-        """Halt this node, because the cluster that it tries to join has other founders."""
+        """Halt this node, because the cluster that it tries to join has a different list of voters."""
         self._halt(f"the cluster of {sender}", theirs)
 
     def _halt(self, owner: str, other_founders: tuple[NodeId, ...]) -> None:

@@ -107,8 +107,8 @@ class ClusterIdentity:
             self._out.identity = NEWCOMER + self._out.identity[1:]
 
     def takes(self, packet: Packet) -> bool:
-        """Return whether to accept a packet with a different identity, and adopt that identity if
-        it is lower.
+        """Return whether to accept a packet that carries a different cluster ID. If the packet is
+        accepted and its ID is lower, adopt that ID.
         """
         if self._has_other_partition_count(packet):
             return False

@@ -140,8 +140,8 @@ class ViewExchange:
     def _retry_member(self, to: NodeId, address: Address) -> None:
         """Try to reconnect to an address with a push/pull and a datagram.
 
-        The datagram doesn't need a connection. It carries this node's record of the member, which
-        prompts a live member to refute it.
+        The datagram doesn't need a connection. It says that the member is considered dead, which
+        prompts a live member to refute that.
         """
         claim = self._members.claims.get(to)
         if claim is not None:
@@ -199,7 +199,9 @@ class ViewExchange:
             self.on_all_whole()
 
     def _shows_older_copy(self, answer: PushPull) -> bool:
-        """Return whether a peer has seen this node's disk in a later state."""
+        """Return whether a peer's response shows that this node's disk is an old copy, because the
+        peer has seen a higher commit count.
+        """
         disks = self._disks
         # Earlier releases send only `known_commits`, which includes the counts of the current boot.
         return (
@@ -208,7 +210,9 @@ class ViewExchange:
         )
 
     def reject_founders(self, packet: Packet, view: PushPull, source: Address) -> None:
-        """Handle a view with other founders. A newcomer halts, and an established node keeps running."""
+        """Handle a push/pull from a node with a different list of voters. This node halts if it is
+        still joining, and otherwise keeps running.
+        """
         founders, sender = self._members.founders, packet.sender
         if not (view.joins or packet.identity == self._out.identity):
             self.refuse(packet, source)  # An unrelated cluster has reached this address.
@@ -248,8 +252,8 @@ class ViewExchange:
             self.notify_superseded(known, source)
 
     def notify_suspected(self, sender: NodeId, epoch: int) -> None:
-        """Notify a sender that it is marked as suspect, dead or removed, so that it can refute
-        that.
+        """Notify a sender that it is marked as suspect, dead or removed, so that the sender can
+        announce that it is alive.
 
         This corresponds to `TurnUndead` in the foca library.
         """
@@ -270,8 +274,8 @@ class ViewExchange:
             self._out.send(peer, claim.gossip, "datagram", Gossip(), claims=(own,))
 
     def _pass_rate_limit(self, last_sent: dict[NodeId, int], name: NodeId) -> bool:
-        """Return whether `QUIET_US` has passed since the last message to a peer. If so, record the
-        time.
+        """Return whether `NOTICE_INTERVAL_US` has passed since the last message to a peer. If so,
+        record the time.
         """
         if self._out.now - last_sent.get(name, -NOTICE_INTERVAL_US) < NOTICE_INTERVAL_US:
             return False

@@ -110,7 +110,7 @@ class Claim(Struct, frozen=True, array_like=True):
 
     @property
     def order(self) -> tuple[int, int, int]:
-        """The sort key that determines which of two claims about a member is newer."""
+        """The sort key that determines which of two records of a member is newer."""
         return (self.epoch, self.incarnation, self.state + self.forgotten)
 
     @property
@@ -122,7 +122,7 @@ class Claim(Struct, frozen=True, array_like=True):
 
 
 def supersedes(new: Claim, old: Claim | None) -> bool:
-    """Return whether `new` is a newer claim than `old`, or `old` is None."""
+    """Return whether the membership record `new` is newer than `old`, or `old` is None."""
     return old is None or new.order > old.order
 
 
@@ -150,13 +150,13 @@ class _SortedNames:
 
 
 def _hash_claim(claim: Claim) -> int:
-    """Return a 64-bit hash of a claim's name, epoch, incarnation and state."""
+    """Return a 64-bit hash of the name, epoch, incarnation and state in a membership record."""
     row = " ".join(map(str, (claim.name, *claim.order))).encode()
     return int.from_bytes(hashlib.blake2b(row, digest_size=8).digest())
 
 
 class MemberTable:
-    """The newest claim about every member that a node knows, including the node itself.
+    """The newest membership record of every member that a node knows, including the node itself.
 
     The table updates its sorted lists, address index and digest incrementally, so that timers don't
     have to scan all members.
@@ -179,7 +179,7 @@ class MemberTable:
         self.put(own)
 
     def put(self, claim: Claim) -> None:
-        """Store a claim, replacing any earlier claim about the same member."""
+        """Store a membership record, replacing any earlier record of the same member."""
         name = claim.name
         old = self.claims.get(name)
         self.claims[name] = claim
@@ -198,7 +198,7 @@ class MemberTable:
         self._hashes[name] = claim_hash
 
     def drop(self, name: NodeId) -> None:
-        """Remove a member that has left from the table."""
+        """Delete the record of a member that has left the cluster."""
         claim = self.claims.pop(name)
         self.version += 1
         self._view = None
@@ -208,7 +208,7 @@ class MemberTable:
         self._digest_text = ""
 
     def _release_address(self, claim: Claim) -> None:
-        """Remove a claim's address from the index, unless another member now uses that address."""
+        """Remove a member's address from the index, unless another member now uses that address."""
         if self._name_by_address.get(claim.gossip) == claim.name:
             del self._name_by_address[claim.gossip]
 
@@ -245,13 +245,15 @@ class MemberTable:
         return self._name_by_address.get(address)
 
     def all_claims(self) -> tuple[Claim, ...]:
-        """Return all claims, sorted by member name."""
+        """Return all membership records, sorted by member name."""
         if self._view is None:
             self._view = tuple(claim for _, claim in sorted(self.claims.items()))
         return self._view
 
     def digest(self) -> str:
-        """Return a short hash of all claims. Nodes with the same view have the same digest."""
+        """Return a short hash of all membership records. Nodes with the same view have the same
+        digest.
+        """
         if not self._digest_text:
             self._digest_text = f"{self._digest:016x}"[:8]
         return self._digest_text

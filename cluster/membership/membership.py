@@ -70,7 +70,7 @@ class Membership:
         own = Claim(out.name, out.epoch, 0, MemberState.ALIVE, gossip, window)
         self.roster = MemberTable(own)
         self.claims = self.roster.claims
-        """The newest claim about each member. Callers must not modify it."""
+        """The newest membership record of each member. Callers must not modify the dictionary."""
         self.health = LocalHealth(out, config)
         self.suspicions = Suspicions(out, config, self.roster)
         self._flaps = FlapCounter(out, config)
@@ -85,8 +85,8 @@ class Membership:
         self._unconfirmed_epochs: dict[NodeId, int] = {}
         """For each member, a boot epoch far in the future that has been received only once."""
         self._last_removal = (0, 0, 0)
-        """Order key of the latest claim that removed this node. It prevents handling that claim
-        twice.
+        """Sort key of the latest membership update that removed this node from the ring. It
+        prevents handling that update twice.
         """
         self.on_ring_changed: Callable[[], None] = lambda: None
         """Callback for when the set of ring members may have changed."""
@@ -97,15 +97,15 @@ class Membership:
         self.on_forgotten: Callable[[], None] = lambda: None
         """Callback for when a member is declared permanently lost."""
         self.on_accused: Callable[[NodeId], None] = lambda _teller: None
-        """Callback that receives the name of a peer that sent an incorrect or outdated claim about
-        this node.
+        """Callback that receives the name of a peer that sent an incorrect or outdated membership
+        record for this node.
         """
 
     # --- queries ------------------------------------------------------------------------------
 
     @property
     def own(self) -> Claim:
-        """This node's claim about itself."""
+        """This node's own membership record."""
         return self.claims[self.me]
 
     @property
@@ -146,7 +146,9 @@ class Membership:
         return self.roster.name_at(address)
 
     def digest(self) -> str:
-        """Return a short hash of all claims. Nodes with the same view have the same digest."""
+        """Return a short hash of all membership records. Nodes with the same view have the same
+        digest.
+        """
         return self.roster.digest()
 
     def known_members(self) -> tuple[KnownMember, ...]:
@@ -171,7 +173,9 @@ class Membership:
     # --- incoming claims ----------------------------------------------------------------------
 
     def record_contact(self, name: NodeId, epoch: int) -> None:
-        """Record that a packet arrived directly from this boot of a member."""
+        """Record that a packet arrived directly from a member. `epoch` identifies the boot of the
+        sender's process.
+        """
         self._current_sender = name, epoch
         claim = self.claims.get(name)
         if claim is not None and claim.epoch == epoch:
@@ -186,7 +190,9 @@ class Membership:
             self.disks.record_commits(claim, commits)
 
     def learn(self, claim: Claim, via: Via, teller: NodeId) -> None:
-        """Apply a claim from a peer if it is newer than the stored claim and is plausible."""
+        """Apply a membership update from a peer if it is plausible and newer than the stored
+        record.
+        """
         old = self.claims.get(claim.name)
         if old is claim or (old == claim and claim.state is ALIVE):
             return  # Most claims in a push/pull are unchanged.
@@ -234,11 +240,12 @@ class Membership:
         return True
 
     def _is_epoch_plausible(self, claim: Claim) -> bool:
-        """Return whether a claim's boot epoch is plausible.
+        """Return whether the boot epoch (process start time) in a membership update is plausible.
 
         An epoch far in the future results from a corrupt packet or a wrong clock on either node.
         Corruption is unlikely to repeat, so such an epoch is accepted once it has been seen twice.
-        The envelope and the claim in one packet from the member count as two sightings.
+        If the member's own packet has the epoch in both its envelope and the update, that counts as
+        twice.
         """
         if claim.epoch <= self._out.now // MS + EPOCH_AHEAD_MS_MAX:
             return True
@@ -251,7 +258,7 @@ class Membership:
         return False
 
     def _may_replace(self, claim: Claim, old: Claim) -> bool:
-        """Return whether a newer claim may replace the stored claim.
+        """Return whether a newer membership record may replace the stored record.
 
         A member that is alive or suspect can't be declared permanently lost, because the operator
         may have acted on the minority side of a network partition. A member also can't return to an
@@ -304,8 +311,8 @@ class Membership:
         """Halt this node because the cluster no longer accepts its disk, which could restore
         deleted keys.
 
-        The claim is ignored if it refers to the current boot and this node sees a majority of the
-        ring. In that case, a minority wrongly declared the node lost.
+        The node keeps running if the membership update refers to its current boot and it sees a
+        majority of the ring. In that case, a minority wrongly declared the node lost.
         """
         if claim.epoch == self.own.epoch and self.sees_majority():
             return
@@ -437,7 +444,7 @@ class Membership:
         return 2 * sum(1 for member in ring if self.alive(member)) > len(ring)
 
     def find_forget_obstacle(self, name: NodeId) -> Literal["unknown", "self", "alive"] | None:
-        """Return the reason that a member cannot be forgotten, or None if it can be."""
+        """Return the reason that a member can't be declared permanently lost, or None if it can be."""
         claim = self.claims.get(name)
         if claim is None or claim.forgotten:
             return "unknown"
@@ -446,7 +453,9 @@ class Membership:
         return "alive" if claim.state <= MemberState.SUSPECT else None
 
     def describe_forget_obstacle(self, name: NodeId) -> str:
-        """Return the message for `find_forget_obstacle`, or an empty string if there is none."""
+        """Return a message that explains why a member can't be declared permanently lost, or an
+        empty string if it can be.
+        """
         match self.find_forget_obstacle(name):
             case "unknown":
                 return f"{name} is not a member known to {self.me}"
@@ -528,28 +537,30 @@ class Membership:
 
 
 CLAIM_BYTES_MIN: Final = 64
-"""Lower bound for the size of a claim, in bytes. A packet with less free space is full."""
+"""Minimum size of a membership update, in bytes. A packet with less free space is full."""
 SKIPPED_CLAIMS_MAX: Final = 8
-"""Number of consecutive claims that don't fit after which a packet is considered full."""
+"""Number of consecutive membership updates that may fail to fit before a packet is considered full.
+"""
 
 
 def claim_size(claim: Claim) -> int:
-    """Return an upper bound for the encoded size of a claim, in bytes."""
+    """Return an upper bound for the encoded size of a membership record, in bytes."""
     text_length = len(claim.name) + len(claim.gossip) + len(claim.window) + len(claim.accuser)
     return 4 * text_length // 3 + 53
 
 
 class Rumours:
-    """A queue of claims to piggyback on outgoing packets, like memberlist's transmit-limited queue.
+    """A queue of membership updates to piggyback on outgoing packets, like memberlist's
+    transmit-limited queue.
 
-    The claims that were sent least often go first. Each claim is sent `retransmit_mult` times the
-    logarithm of the cluster size. A newer claim about a member replaces the older one.
+    The updates that were sent least often go first. Each update is sent `retransmit_mult` times the
+    logarithm of the cluster size. A newer update about a member replaces the older one.
     """
 
     def __init__(self, retransmit_mult: int) -> None:
         self._retransmit_mult = retransmit_mult
         self._send_counts: dict[NodeId, int] = {}
-        """Number of times that each member's claim was sent, which is its index in
+        """Number of times that each member's update was sent, which is its index in
         `_by_send_count`.
         """
         self._by_send_count: list[dict[NodeId, Claim]] = [{}]
@@ -558,7 +569,7 @@ class Rumours:
         return len(self._send_counts)
 
     def add(self, claim: Claim) -> None:
-        """Queue a claim for gossip, replacing any queued claim about the same member."""
+        """Queue a membership update for gossip, replacing any queued update about the same member."""
         send_count = self._send_counts.get(claim.name)
         if send_count is not None:
             del self._by_send_count[send_count][claim.name]
@@ -566,8 +577,8 @@ class Rumours:
         self._by_send_count[0][claim.name] = claim
 
     def take(self, room: int, members: int) -> tuple[Claim, ...]:
-        """Return claims that fit in `room` bytes, and count them as sent. `members` is the cluster
-        size.
+        """Return queued membership updates that fit in `room` bytes, and count them as sent.
+        `members` is the cluster size.
         """
         if not self._send_counts:
             return ()

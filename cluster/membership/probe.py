@@ -27,8 +27,8 @@ from cluster.messages import Ack, Gossip, Nack, Ping, PingReq
 from cluster.outbox import Outbox
 
 PIGGYBACK_BYTES_MAX = 1_020
-"""Bytes available for piggybacked claims in a 1,400-byte packet, after the envelope and the largest
-probe.
+"""Bytes available for piggybacked membership updates in a 1,400-byte packet, after the envelope and
+the largest probe.
 """
 PROXY_PINGS_MAX = 256
 """Maximum number of pending pings on behalf of other nodes."""
@@ -131,8 +131,10 @@ class Prober:
         return self._health.probe_period_us
 
     def on_connection_refused(self, target: NodeId) -> None:
-        """Shorten a pending probe to the unscaled interval, because its target refused a
-        connection.
+        """Shorten a pending probe because its target refused a connection.
+
+        The probe then ends after the normal probe interval, even if this node's health score has
+        lengthened the interval.
         """
         probe = self._probes.get(self._running.get(target, 0))
         if probe is not None and self._health.score:

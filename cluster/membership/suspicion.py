@@ -175,7 +175,9 @@ class Suspicions:
         return at is not None and self._out.now - at <= REFUSAL_VALID_US
 
     def clear_refusal(self, name: NodeId) -> None:
-        """Clear a member's refused connection, because the member has sent a packet or restarted."""
+        """Forget that a member refused a connection, because the member has since sent a packet or
+        restarted.
+        """
         if self.refused_at:
             self.refused_at.pop(name, None)
 

@@ -47,8 +47,10 @@ reply is sent.
 
 
 class Token(Struct, frozen=True, array_like=True, order=True):
-    """A fencing token, which consists of a claim's sequence number and the claiming node. A higher
-    token invalidates all lower ones.
+    """A fencing token that identifies one owner of a room, by a sequence number and the owner's
+    node.
+
+    A higher token invalidates all lower tokens.
     """
 
     number: Count = 0
@@ -150,10 +152,11 @@ def fence_number(text: str) -> int:
 
 
 def read_fence(fence: int, text: str) -> int:
-    """Return the number of the token that fenced off a write, or 0 if the write was not fenced.
+    """Return the number of the fencing token that blocked a write, or 0 if no token blocked it.
 
-    `fence` and `text` are the field and the message of a `Refusal` or a `ReplicaWritten`. The message
-    is read only if the field is unset, which is the case if a node of release 0.1 sent or relayed it.
+    `fence` and `text` are the field and the message of a `Refusal` or a `ReplicaWritten`. The
+    message is read only if the field is unset, which is the case if a node of release 0.1 sent or
+    relayed it.
     """
     return fence or fence_number(text)
 

@@ -82,7 +82,7 @@ def _empty_queue() -> deque[QueuedMessage]:
 
 
 class RoomClaim(Struct):
-    """The state of one claim that is in progress."""
+    """The state of this node's attempt to become the owner of a room."""
 
     name: str
     why: StartReason
@@ -118,7 +118,9 @@ class RoomClaim(Struct):
 
 
 class ClaimedRoom(Struct, frozen=True):
-    """The data for the room process that will start once its claim has been written."""
+    """The data with which a room's process starts once this node has been recorded as the room's
+    owner.
+    """
 
     behaviour: Behaviour[Any]
     newest: Checkpoint
@@ -131,7 +133,9 @@ class ClaimedRoom(Struct, frozen=True):
 
 
 class RoomClaims:
-    """Runs the claims of one node, with at most `claims_parallel` active at a time."""
+    """Acquires ownership of rooms for one node, with at most `claims_parallel` attempts active at a
+    time.
+    """
 
     def __init__(self, out: Outbox, members: Membership, runner: RoomRunner) -> None:
         self._out = out
@@ -159,8 +163,8 @@ class RoomClaims:
         heir: Any = None,
         floor: int = 0,
     ) -> None:
-        """Start a claim of the room for this node. If a claim is already in progress, add the
-        arguments to it.
+        """Start acquiring ownership of a room for this node. If an attempt is already in progress,
+        add the arguments to that attempt.
         """
         claim = self.open.get(name)
         if claim is None:
@@ -196,11 +200,12 @@ class RoomClaims:
             self._read_record(claim)
 
     def _occupied_slots(self, claim: RoomClaim) -> int:
-        """Return the number of occupied slots that count against this claim.
+        """Return the number of active attempts to acquire rooms that count toward the concurrency
+        limit for `claim`.
 
-        A claim that has received a handoff ignores claims that are waiting for one. Otherwise, two
-        nodes could deadlock, because the sender might need this handoff to finish before it can
-        send the others.
+        If `claim` has received a room handoff, attempts that are still waiting for a handoff don't
+        count. Otherwise, two nodes could deadlock, because the sender might need this handoff to
+        finish before it can send the others.
         """
         if not claim.givers:
             return len(self._active)
@@ -227,9 +232,9 @@ class RoomClaims:
         self._start_waiting()
 
     def _start_waiting(self) -> None:
-        """Start waiting claims until all slots are in use.
+        """Start queued attempts to acquire rooms until the concurrency limit is reached.
 
-        The store can reject a request immediately, which frees the slot and calls this method
+        The store can reject a request immediately, which ends the attempt and calls this method
         again. A guard turns that recursion into a loop, because thousands of rooms on an isolated
         node would overflow the stack.
         """
@@ -246,7 +251,7 @@ class RoomClaims:
         self._starting = False
 
     def drop(self, claim: RoomClaim, refusal: Refusal) -> None:
-        """Abandon a claim, and reject its queued messages with `refusal`."""
+        """Stop trying to acquire a room, and reject the room's queued messages with `refusal`."""
         self.open.pop(claim.name, None)
         self._active.discard(claim.name)
         claim.number += 1
@@ -257,7 +262,9 @@ class RoomClaims:
     # --- reading the room's record --------------------------------------------------------------
 
     def _is_stale(self, claim: RoomClaim, number: int) -> bool:
-        """Return whether attempt `number` of the claim has been replaced or dropped."""
+        """Return whether the attempt with this `number` to acquire a room has been replaced or
+        abandoned.
+        """
         return claim.number != number or self.open.get(claim.name) is not claim
 
     def _on_record_read(self, claim: RoomClaim, number: int, response: ClientResponse) -> None:
@@ -285,8 +292,10 @@ class RoomClaims:
             self._merge_and_write(claim, response.versions)
 
     def _discard_closed_handoffs(self, claim: RoomClaim, deleted: Context) -> None:
-        """Discard each handoff whose versions are all covered by the delete's context, because that
-        room has been closed.
+        """Discard the received handoffs of a room that has since been closed.
+
+        `deleted` is the causal context of the delete that closed the room. A handoff is discarded
+        if that context covers all of its versions.
         """
         for received in list(claim.givers):
             handoff = received.give
@@ -296,11 +305,11 @@ class RoomClaims:
                 self._out.send(received.giver, self._members.address(received.giver), "stream", ack)
 
     def _is_absence_conclusive(self, claim: RoomClaim, response: ReadResponse) -> bool:
-        """Return whether a missing record can be trusted, because the read proves that the room
-        doesn't exist or a client is opening it.
+        """Return whether a room may be treated as nonexistent after a read found no record of it.
 
-        Fallback nodes don't have old records, so only responses from owners count. The remaining
-        owners must be too few to form a write quorum.
+        That is the case if a client is opening the room, or if the owners that didn't respond are
+        too few to form a write quorum. Only responses from owners count, because fallback nodes
+        don't have old records.
         """
         if any(message.request.act == "open" for message in claim.queue):
             return True
@@ -328,7 +337,9 @@ class RoomClaims:
         self._out.send(holder, self._members.address(holder), "stream", body)
 
     def on_room_gone(self, name: str, token: Token) -> None:
-        """Handle a response that the holder of `token` doesn't run the room."""
+        """Handle a response from a room's previous owner, identified by `token`, that it no longer
+        runs the room.
+        """
         claim = self.open.get(name)
         if claim is not None and claim.step == "bringing":
             claim.denied = token
@@ -347,8 +358,8 @@ class RoomClaims:
     # --- writing the claim ----------------------------------------------------------------------
 
     def _merge_and_write(self, claim: RoomClaim, versions: Versions) -> None:
-        """Merge all known states of the room, and write the claim with a token that is higher than
-        all of theirs.
+        """Merge all known states of the room, and record this node as its owner with a fencing
+        token above all earlier tokens.
         """
         records = [c for s in versions.siblings if (c := decode_checkpoint(s)) is not None]
         process = self._runner.running.get(claim.name)
@@ -468,7 +479,9 @@ class RoomClaims:
         claimed: ClaimedRoom,
         records: list[Checkpoint],
     ) -> None:
-        """Compute the first state of a user-defined room, and then write the claim."""
+        """Compute the first state of a user-defined room, and then record this node as the room's
+        owner.
+        """
         blobs = [c.state for c in records] + [g.give.state for g in claim.givers] + [claim.heir]
         states = tuple(dict.fromkeys(blob for blob in blobs if blob is not None))
         if len(states) == 1:
@@ -484,8 +497,8 @@ class RoomClaims:
         self._wait_for_job(claim)
 
     def _wait_for_job(self, claim: RoomClaim) -> None:
-        """Release the claim's slot while its job runs, so that a slow worker doesn't delay built-in
-        rooms.
+        """Exclude a room from the limit on concurrent starts while its user-defined code runs, so
+        that a slow worker doesn't delay built-in rooms.
         """
         claim.step = "writing"
         self._active.discard(claim.name)
@@ -513,7 +526,8 @@ class RoomClaims:
     def _merge_user_states(
         self, claim: RoomClaim, process: RoomProcess, records: list[Checkpoint], context: Context
     ) -> bool:
-        """Merge the states of other processes into a user-defined room that runs here.
+        """Merge the states from other instances of a user-defined room into the instance on this
+        node.
 
         Return False if a merge job must run first. `_merge_into_running` is then called again, and
         uses the job's result unless one of the states has changed in the meantime.
@@ -616,8 +630,8 @@ class RoomClaims:
     def _merge_into_running(
         self, claim: RoomClaim, process: RoomProcess, records: list[Checkpoint], context: Context
     ) -> None:
-        """Merge the states of other processes into a room that already runs here, and take a higher
-        token if necessary.
+        """Merge the states from other instances of a room into the instance on this node, and take
+        a higher fencing token if necessary.
         """
         if process.writing or process.status == "moving" or process.closer is not None:
             self._retry(claim)
@@ -660,8 +674,8 @@ class RoomClaims:
     # --- periodic work --------------------------------------------------------------------------
 
     def tick(self) -> bool:
-        """Expire queued messages and resume waiting claims. Return whether any claim is still in
-        progress.
+        """Expire queued messages, and resume the attempts to acquire rooms that are due. Return
+        whether any attempt is still in progress.
         """
         now = self._out.now
         # Reject messages before their senders time out, so that the outcome is known.

@@ -28,7 +28,7 @@ from cluster.rooms.runner import RoomProcess, RoomRunner
 
 
 class Handoffs:
-    """Sends the rooms of one node to their home nodes."""
+    """Moves running rooms from this node to the nodes that the ring assigns them to."""
 
     def __init__(self, out: Outbox, members: Membership, runner: RoomRunner) -> None:
         self._out = out
@@ -52,7 +52,9 @@ class Handoffs:
             self._queued.setdefault(process.name)
 
     def review(self) -> None:
-        """Recompute which rooms must be handed off, after their home nodes may have changed."""
+        """Recompute which rooms must move to another node, after the assignment of rooms to nodes
+        may have changed.
+        """
         homes, own_name = self._runner.homes, self._out.name
         self._queued.clear()
         for process in self._runner.running.values():
@@ -65,8 +67,8 @@ class Handoffs:
         self.start_queued()
 
     def _redirect(self, process: RoomProcess, home: NodeId | None) -> None:
-        """Redirect a handoff whose receiver is no longer the room's home, or cancel it if there is
-        no other home.
+        """Send a moving room to its newly assigned node `home`, or cancel the move if no other node
+        is assigned.
         """
         if home is None or home == self._out.name:
             del self._moving[process.name]

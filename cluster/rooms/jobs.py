@@ -59,7 +59,9 @@ class RoomJob(Struct, frozen=True, array_like=True, gc=False):
 
 
 class JobResult(Struct, frozen=True, array_like=True, gc=False):
-    """The effects of a callback. A callback that failed has none."""
+    """The outcome of a room callback: the new state and other effects, or a failure. A failed
+    callback has no effects.
+    """
 
     failure: JobFailure | None = None
     detail: Annotated[str, Meta(max_length=DETAIL_CHARS_MAX)] = ""

@@ -141,8 +141,8 @@ class JsonRoom:
 
 
 def join(a: Any, b: Any) -> Any:
-    """Return the least upper bound of two JSON values. Objects are merged by key, and otherwise the
-    greater value wins.
+    """Merge two JSON values into their least upper bound. Objects are merged by key, and otherwise
+    the greater value wins.
     """
     root: State = {"": a}
     pending: list[tuple[State, State]] = [(root, {"": b})]

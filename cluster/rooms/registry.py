@@ -34,7 +34,7 @@ from cluster.store.versions import Record
 
 
 class RoomHomes:
-    """Computes and caches the home node of each room from the ring and the membership."""
+    """Computes and caches which node should run each room, based on the ring and the membership."""
 
     def __init__(self, config: Config, members: Membership, placement: Placement) -> None:
         self._partitions = config.ring.partitions
@@ -45,8 +45,8 @@ class RoomHomes:
 
     @property
     def view(self) -> tuple[str, int]:
-        """The ring digest and the membership version, which change whenever a room's home might
-        have changed.
+        """The ring digest and the membership version. One of them changes whenever a room might be
+        assigned to another node.
         """
         return (self._placement.ring.digest, self._members.version)
 
@@ -58,7 +58,7 @@ class RoomHomes:
         return len(self._placement.ring.owners[self.partition(room)])
 
     def home(self, room: str) -> NodeId | None:
-        """Return the room's home node, or None if no node is usable."""
+        """Return the node that should run the room, or None if no node is available."""
         return self.of(self.partition(room))
 
     def of(self, partition: int) -> NodeId | None:
@@ -88,8 +88,8 @@ class RoomHomes:
         return state is not None and state <= SUSPECT
 
     def might_be_running(self, token: Token) -> bool:
-        """Return whether the process that claimed `token` might still be running, because its node
-        is reachable and hasn't restarted.
+        """Return whether the room process that holds the fencing token `token` might still be
+        running, because its node is reachable and hasn't restarted.
         """
         claim = self._members.claims.get(NodeId(token.node))
         return claim is not None and self.reachable(claim.name) and claim.epoch == token.epoch

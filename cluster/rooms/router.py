@@ -326,8 +326,8 @@ SCAN = ("rooms", "scan")
 
 
 class RoomService:
-    """The room subsystem of one node, which connects the router, claims, runner, handoffs and
-    supervisor.
+    """The room subsystem of one node. It connects the components that route calls to rooms and that
+    start, run, move and supervise rooms.
     """
 
     def __init__(
@@ -431,7 +431,7 @@ class RoomService:
         self._schedule_tick()
 
     def _send_watches(self) -> None:
-        """Notify the home node of each room that has subscribers on this node."""
+        """Tell the node that runs each room that the room has subscribers on this node."""
         now = self._out.now
         if self._watch_due > now:
             return
@@ -527,8 +527,8 @@ class RoomService:
         return isinstance(BEHAVIOURS.get(kind), WorkerBehaviour)
 
     def _deliver_locally(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
-        """Deliver a message to a room that runs on this node, or claim the room if it isn't running
-        yet.
+        """Deliver a message to a room that runs on this node, or start the room here if it isn't
+        running yet.
         """
         if self._jobs.worker_error and self._needs_worker(request):
             detail = (
@@ -621,8 +621,8 @@ class RoomService:
     # --- conflicts and crashes ------------------------------------------------------------------
 
     def _resolve_conflict(self, process: RoomProcess) -> None:
-        """Resolve a conflict with another process that has claimed the room's name or written to
-        its record.
+        """Resolve a conflict with another process that has taken ownership of the room or written
+        to its record.
         """
         if process.floor >= process.token.number:
             self.runner.fence(process, Token(process.floor))
@@ -637,7 +637,7 @@ class RoomService:
         self._resolve_conflict(process)
 
     def stalled(self) -> None:
-        """Recheck the claims of the checkpointed rooms after this node has stalled, because other
+        """Verify that this node still owns its checkpointed rooms after a stall, because other
         nodes might have taken them over.
         """
         for process in list(self.running.values()):
@@ -725,8 +725,8 @@ class RoomService:
     # --- reporting ------------------------------------------------------------------------------
 
     def rows(self) -> list[RoomRow]:
-        """Return a row for each room that is running or starting on this node, or that is stopped
-        and has its home here.
+        """Return the status of each room that is running or starting on this node, and of each
+        stopped room that is assigned to this node.
         """
         rows = [process.row() for process in self.running.values()] + self.claims.rows()
         if len(self._members.others(MemberState.SUSPECT)) + 1 < self._write_quorum:
@@ -744,7 +744,9 @@ class RoomService:
         return [row for row in rows if row.room not in names] + stopped
 
     def _stopped_rows(self) -> list[RoomRow]:
-        """Return the rooms whose home is this node, but that are quarantined or of an unknown kind."""
+        """Return the status of the rooms that are assigned to this node but are quarantined or of
+        an unknown kind.
+        """
         own_name = self._out.name
         rows: list[RoomRow] = []
         for name, known in self.registry:
@@ -761,7 +763,9 @@ class RoomService:
         return rows
 
     def code(self) -> RoomCode:
-        """Return the room code that this node has, and the rooms that it cannot run."""
+        """Return a summary of the room code that this node has loaded, including the rooms that the
+        node cannot run.
+        """
         digests = (b.digest for b in BEHAVIOURS.values() if isinstance(b, WorkerBehaviour))
         stopped = self._stopped_rows()
         quarantined = sorted(row.room for row in stopped if row.state == "failed")

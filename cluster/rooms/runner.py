@@ -84,21 +84,23 @@ class Restart(Struct, frozen=True):
 
 
 class Escalate(Struct, frozen=True):
-    """A supervisor's decision to restart all rooms on this node, because level 1 has exceeded its
-    restart limit.
+    """A supervisor's decision to restart all rooms on this node, because individual rooms were
+    restarted too often.
     """
 
     restarts: int
-    """Number of restarts that level 1 was asked to perform within the time window."""
+    """Number of restarts of individual rooms that were requested within the time window."""
 
 
 class GiveUp(Struct, frozen=True):
-    """A supervisor's decision to leave the crashed room stopped, because level 2 has exceeded its
-    restart limit. Other rooms keep running.
+    """A supervisor's decision to leave the crashed room stopped, because all rooms were restarted
+    together too often.
+
+    Other rooms keep running.
     """
 
     restarts: int
-    """Number of times within the time window that level 2 was asked to restart all rooms."""
+    """Number of times within the time window that a restart of all rooms was requested."""
 
 
 SupervisorDecision = Restart | Escalate | GiveUp
@@ -113,9 +115,9 @@ class Supervisor:
         self._restarts_max = config.restarts_max
         self._window_us = config.restarts_window_us
         self._room_restarts: deque[int] = deque()
-        """Times at which level 1 restarted a room."""
+        """Times at which a single room was restarted (level 1 of the supervisor)."""
         self._escalations: deque[int] = deque()
-        """Times at which level 2 restarted level 1."""
+        """Times at which all rooms were restarted together (level 2 of the supervisor)."""
         self._crashes: deque[tuple[int, str]] = deque(maxlen=(self._restarts_max + 1) ** 2)
         """Recent crashes as (time, room), up to the combined limit of both levels. They identify
         the room that is at fault.
@@ -576,7 +578,9 @@ class RoomRunner:
         self.acknowledge(process, message, result.reply)
 
     def acknowledge(self, process: RoomProcess, message: QueuedMessage, reply: bytes) -> None:
-        """Respond to a cast immediately, and to any other request once the state is safe."""
+        """Respond to a cast (a one-way message) immediately, and to any other request once the
+        room's state is as durable as its settings require.
+        """
         if message.request.act == "cast":
             self.answer(message.caller, RoomResponse(b"", self._out.name, process.token))
             return
@@ -601,8 +605,8 @@ class RoomRunner:
             del process.events[: -self.config.mailbox_max]
 
     def publish(self, process: RoomProcess, events: list[bytes]) -> None:
-        """Publish a room's events to its subscribers. The state that produced them must already be
-        safe.
+        """Publish a room's events to its subscribers. The state that produced the events must
+        already be as durable as the room's settings require.
         """
         for payload in events:
             self.on_publish(process.name, payload)
@@ -663,8 +667,8 @@ class RoomRunner:
         self.store(put, on_response)
 
     def _roll_back_oversized(self, process: RoomProcess, size: int) -> None:
-        """Roll back an oversized state to the last safe state, and reject the pending calls. None
-        of the discarded changes has been acknowledged.
+        """Roll back an oversized state to the last persisted state, and reject the pending calls.
+        None of the discarded changes has been acknowledged.
         """
         detail = (
             f"not applied: the room's state would be {size} bytes, and the limit is "
@@ -753,8 +757,8 @@ class RoomRunner:
             process.reread = True
 
     def fence(self, process: RoomProcess, by: Token) -> None:
-        """Stop serving a room whose process was fenced off by the token `by`, until the conflict is
-        resolved.
+        """Stop serving a room because another process holds the higher fencing token `by`. The room
+        stays paused until the conflict is resolved.
         """
         if process.status == "serving":
             process.status, process.since = "starting", self._out.now
@@ -817,7 +821,7 @@ class RoomRunner:
             self.answer(waiter.caller, UNKNOWN_OUTCOME)
 
     def store_failed(self, room: str, record: Checkpoint, context: Context) -> None:
-        """Store a record whose `failed` is set, so that no node starts the room."""
+        """Store a record that marks a room as failed, so that no node starts the room."""
         put = PutRequest(room_key(room), encode_checkpoint(record), CONTENT_TYPE, context)
         self.store(put, lambda _response: None)
 

@@ -84,7 +84,7 @@ class UserRooms:
         self.jobs.submit(PendingJob(behaviour, lambda: job, finish))
 
     def quarantine(self, room: str, record: Checkpoint, context: Context) -> None:
-        """Store and report the quarantine that `record` describes."""
+        """Store the record that quarantines a room, and report the quarantine."""
         self._out.emit(RoomExited(room, record.token, "failed", record.reason))
         self.jobs.warn(quarantine_message(room, record.reason))
         self._runner.store_failed(room, record, context)
@@ -99,7 +99,9 @@ class UserRooms:
         return process.status == "serving" and self._runner.running.get(process.name) is process
 
     def _has_callback(self, process: RoomProcess, pending: PendingCallbacks) -> bool:
-        """Handle the leading requests that need no callback, and return whether a job is due."""
+        """Return whether the room has a callback to run, after handling any `open` and `close`
+        requests at the front of its mailbox.
+        """
         queue = process.queue
         while self._is_serving(process) and queue and queue[0].request.act in ("open", "close"):
             self._runner.run(process, queue.popleft())
@@ -117,7 +119,9 @@ class UserRooms:
             )
 
     def _build_job(self, process: RoomProcess, pending: PendingCallbacks) -> RoomJob | None:
-        """Return the job for `awake`, or else for the oldest reminder or message."""
+        """Return the room's next job, or None if there is none. The `awake` callback runs first,
+        and then the oldest reminder or message.
+        """
         if not self._has_callback(process, pending):
             pending.scheduled = False
             return None
@@ -182,7 +186,9 @@ class UserRooms:
 
 
 def refusal_for(result: JobResult, outcome: str) -> Refusal:
-    """Return the error for the caller of a failed job. `outcome` starts its message."""
+    """Return the error response for the caller of a failed job. The error message begins with
+    `outcome`.
+    """
     detail = f"{outcome}: {result.detail}"
     if result.failure == "rejected":
         return Refusal(400, "not understood", detail)

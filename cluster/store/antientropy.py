@@ -140,8 +140,10 @@ class MisplacedCopies:
         self.refresh()
 
     def unconfirmed_partitions(self, owner: NodeId) -> list[int]:
-        """Return the misplaced partitions that `owner` owns but hasn't confirmed, in round-robin
-        order.
+        """Return the partitions that this node stores without owning them, and whose data `owner`
+        has yet to confirm that it has.
+
+        Only partitions of `owner` are included, in round-robin order.
         """
         owners = self._placement.ring.owners
         partitions = [
@@ -160,7 +162,9 @@ class MisplacedCopies:
         return sum(self._is_confirmed(partition, owner) for owner in owners)
 
     def owners(self) -> list[NodeId]:
-        """Return the sorted names of the nodes that own the misplaced partitions."""
+        """Return the sorted names of the owners of the partitions that this node stores without
+        owning them.
+        """
         return sorted({o for p in self.partitions for o in self._placement.ring.owners[p]})
 
     def mark_compared(self, owner: NodeId, partition: int) -> None:
@@ -194,7 +198,9 @@ class MisplacedCopies:
                 self._out.set_timer(("misplaced",), self._out.now)
 
     def tick(self) -> None:
-        """Delete the next page of a misplaced partition that every owner has confirmed."""
+        """Delete the next page of a partition that this node doesn't own, if every owner has
+        confirmed that it has the data.
+        """
         if not self._dropping:
             return
         partition = min(self._dropping)
@@ -260,7 +266,8 @@ class AntiEntropy:
     def _shared_partitions(self) -> dict[NodeId, tuple[int, ...]]:
         """Return the partitions that this node shares with each peer.
 
-        The owner of a misplaced copy is included even if it shares no partition with this node.
+        A peer that shares no partition is still included if this node stores a leftover copy of one
+        of its partitions.
         """
         ring = self._placement.ring
         cache_key = (ring.digest, self._misplaced.partitions)
@@ -409,10 +416,11 @@ class AntiEntropy:
         self._schedule_tick()
 
     def verify_misplaced_copies(self) -> None:
-        """Compare misplaced copies with their owners immediately, even under heavy client load.
+        """Compare the partitions that this node stores but doesn't own with their owners
+        immediately, even under heavy client load.
 
-        A draining node calls this method, because it can't leave until the owners confirm its
-        copies.
+        A draining node calls this method, because it can't leave until the owners confirm that they
+        have its data.
         """
         pending_owners = [
             o for o in self._misplaced.owners() if self._misplaced.unconfirmed_partitions(o)
@@ -424,8 +432,8 @@ class AntiEntropy:
             self._schedule_tick()
 
     def ring_changed(self) -> None:
-        """Reset all comparisons after a ring change, and schedule early rounds for the misplaced
-        copies.
+        """Reset all comparisons after a ring change, and schedule early comparisons for the
+        partitions that this node stores but doesn't own.
         """
         self._round = None
         self._comparisons.clear()
@@ -529,9 +537,11 @@ class AntiEntropy:
     def _queue_misplaced_leaves(
         self, round_: ComparisonRound, partition: int, remote_leaves: tuple[int, ...]
     ) -> None:
-        """Queue the differing leaves of a misplaced copy.
+        """Queue the differing hash tree leaves of a partition that this node stores but doesn't
+        own.
 
-        If any of these leaves can't be compared now, the copy can't be confirmed in this round.
+        If any of these leaves can't be compared now, this round can't confirm that the owner has
+        all of the data.
         """
         local_leaves = self._trees.leaves(partition)
         differing_leaves = [

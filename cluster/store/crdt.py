@@ -57,10 +57,10 @@ F = TypeVar("F")
 
 
 class SeenDots(Struct, frozen=True, array_like=True):
-    """A set of dots, stored as a version vector and the dots that lie beyond a gap.
+    """A set of update IDs (dots), stored as a version vector plus the IDs that come after a gap.
 
-    `upto` has the highest contiguous counter of each actor, and `cloud` has the remaining dots. A
-    delta needs the cloud, because it has seen only a few dots.
+    A dot is an (actor, counter) pair. `upto` has the highest contiguous counter of each actor, and
+    `cloud` has the remaining dots. A delta needs `cloud`, because it has seen only a few dots.
     """
 
     upto: Context = {}
@@ -74,7 +74,9 @@ NO_DOTS = SeenDots()
 
 
 def _compact(upto: Context, dots: Iterable[Dot]) -> SeenDots:
-    """Build a dot set by moving every contiguous dot into `upto`, which is modified in place."""
+    """Build a compact set of update IDs (dots) by folding consecutive counters into the version
+    vector `upto`, which is modified in place.
+    """
     cloud: list[Dot] = []
     for actor, counter in sorted(set(dots)):
         highest = upto.get(actor, 0)
@@ -96,8 +98,10 @@ def join_seen(a: SeenDots, b: SeenDots) -> SeenDots:
 def join_entries(
     a: dict[Dot, V], seen_a: SeenDots, b: dict[Dot, V], seen_b: SeenDots
 ) -> dict[Dot, V]:
-    """Join two stores that map dots to values (DotFun). A shared dot has the same value in both
-    stores.
+    """Merge two replicas' maps from update IDs (dots) to values. This is the DotFun join of Almeida
+    et al.
+
+    An ID that is in both maps has the same value in both.
     """
     kept = {dot: value for dot, value in a.items() if dot in b or not seen_b.covers(dot)}
     kept |= {dot: value for dot, value in b.items() if dot not in a and not seen_a.covers(dot)}
@@ -107,7 +111,7 @@ def join_entries(
 def join_dots(
     a: tuple[Dot, ...], seen_a: SeenDots, b: tuple[Dot, ...], seen_b: SeenDots
 ) -> tuple[Dot, ...]:
-    """Join two sets of dots (DotSet)."""
+    """Merge two replicas' sets of update IDs (dots). This is the DotSet join of Almeida et al."""
     kept = [dot for dot in a if dot in b or not seen_b.covers(dot)]
     kept += [dot for dot in b if dot not in a and not seen_a.covers(dot)]
     return tuple(sorted(kept))
@@ -250,8 +254,8 @@ class Counter(Struct, frozen=True, array_like=True):
 def _add_to_entry(
     entries: CounterEntries, amount: int, dot: Dot
 ) -> tuple[CounterEntries, list[Dot]]:
-    """Return the actor's new counter entry after adding `amount`, and the dots that the entry
-    replaces.
+    """Return the actor's new counter entry after adding `amount`, and the update IDs (dots) of the
+    entries that it replaces.
     """
     actor_dots = [entry_dot for entry_dot in entries if entry_dot[0] == dot[0]]
     return {dot: sum(entries[entry_dot] for entry_dot in actor_dots) + amount}, actor_dots
@@ -299,10 +303,12 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
 def _changed_members(
     members: Members, update: SetAdd | SetRemove, dot: Dot
 ) -> tuple[Members, list[Dot]]:
-    """Return the members of an update's delta, and the dots that the update replaces.
+    """Return the set elements to put in an update's delta, and the IDs (dots) of the earlier
+    additions that the update replaces.
 
-    One addition can store several elements under the same dot. If an update affects only some of
-    those elements, the delta repeats the rest. Otherwise, the join would treat them as removed too.
+    One addition can store several elements under the same ID. If an update affects only some of
+    those elements, the delta repeats the rest. Otherwise, the merge would treat them as removed
+    too.
     """
     replaced = [d for element in update.elements for d in members.get(element, ())]
     touched = set(update.elements)
@@ -319,7 +325,7 @@ def _changed_members(
 
 
 def join_members(a: Members, seen_a: SeenDots, b: Members, seen_b: SeenDots) -> Members:
-    """Join the members of two replicas of a set, or of a set field in a map."""
+    """Merge the elements of two replicas of a set, or of a set field in a map."""
     joined: Members = {}
     for element in sort_values([*a, *(e for e in b if e not in a)]):
         dots = join_dots(a.get(element, ()), seen_a, b.get(element, ()), seen_b)
@@ -657,7 +663,8 @@ def decode(sibling: Sibling) -> State | None:
 
 
 def state_of(versions: Versions) -> State | None:
-    """Return the join of a key's live siblings, or None unless they all have the same CRDT type.
+    """Merge a key's concurrent values into one CRDT state. Return None unless they all have the
+    same CRDT type.
 
     Tombstones are ignored, because an update takes precedence over a concurrent delete.
     """
@@ -699,7 +706,8 @@ def join(a: State, b: State) -> State:
 
 
 def apply(state: State, update: Update, dot: Dot, at: int = 0) -> State:
-    """Return the state after applying an update with the given dot at time `at` (microseconds).
+    """Return the state after applying an update, which has the unique ID `dot` and the time `at` in
+    microseconds.
 
     The update must match the type of the state.
     """

@@ -89,7 +89,9 @@ FINGERPRINTS_MAX: Final = 16_384
 
 
 class _Build(Struct):
-    """A tree build that is in progress. `leaves` covers the keys up to position `at`."""
+    """A hash tree that is being built from disk. So far, `leaves` covers the keys up to the
+    position `at`.
+    """
 
     partition: int
     leaves: array[int]

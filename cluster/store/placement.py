@@ -124,8 +124,8 @@ class Placement:
         self._readers.clear()
 
     def targets(self, partition: int) -> tuple[Target, ...]:
-        """Return the destinations of a write: each usable owner, and a fallback node for each other
-        owner.
+        """Return the nodes that a write is sent to: each available owner, plus one fallback node
+        for each unavailable owner.
         """
         if self._members.roster.version != self._cache_version:
             self._reset_caches()

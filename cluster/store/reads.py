@@ -188,10 +188,10 @@ class Reads:
     def _is_conclusive(self, op: Operation) -> bool:
         """Return whether the versions found so far can be returned without querying all nodes.
 
-        Internal reads always qualify, because rooms do their own check. Reads in architectures with
-        a master also qualify, because the master is authoritative. A typed value that comes only
-        from fallback nodes doesn't qualify, because it contains only the updates since its owners
-        became unavailable.
+        This is always true for internal reads, because rooms do their own check, and in
+        architectures with a master, because the master is authoritative. It is false for a CRDT
+        value that comes only from fallback nodes, because that value contains only the updates
+        since its owners became unavailable.
         """
         siblings = op.versions.siblings
         if len(siblings) == 1 and siblings[0].value is not None and op.primaries:

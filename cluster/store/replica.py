@@ -143,10 +143,11 @@ class Replica:
         return self._placement.owns(partition)
 
     def retire_actors(self) -> None:
-        """Retire all existing actors after a failed disk write.
+        """Stop using this node's existing writer IDs (actors in version vectors) after a failed
+        disk write.
 
         The failed write is rolled back locally, but peers might have received it. An actor that
-        continued from the older record would assign the same dot to two writes, and one of them
+        continued from the older record would assign the same version to two writes, and one of them
         would be lost.
         """
         self._retired_serial = self._serial
@@ -159,7 +160,7 @@ class Replica:
         then: OnDisk,
         observed: Versions = EMPTY,
     ) -> Versions | Refusal:
-        """Assign a dot to a client's write, store it, and return the key's new versions.
+        """Assign a version to a client's write, store the write, and return the key's new versions.
 
         If the method returns a `Refusal`, nothing was stored. Hint capacity is checked first,
         because a write that this node rejects must not be sent to other replicas. `observed` is the
@@ -230,7 +231,9 @@ class Replica:
         return fencing_token(record.versions, versions)
 
     def fence_message(self, partition: int, key: bytes, versions: Versions) -> str:
-        """Return the message for `find_fence`, or an empty string if the write is allowed."""
+        """Return the error message for a write that a higher fencing token blocks, or an empty
+        string if the write is allowed.
+        """
         higher_token = self.find_fence(partition, key, versions)
         return fence_text(higher_token, self._out.name) if higher_token.number else ""
 
@@ -267,8 +270,8 @@ class Replica:
         self._store(partition, key, Record(after, record.mine), hint_for, then)
 
     def _hint_targets(self, partition: int, hint_for: NodeId) -> tuple[NodeId, ...]:
-        """Return the nodes that need a hint for a write, which is none if this node owns the
-        partition.
+        """Return the nodes for which a write must be stored as a hint. The result is empty if this
+        node owns the partition.
         """
         if self._placement.owns(partition):
             return ()

@@ -51,7 +51,9 @@ REAPED_KEYS_BLOB: Final = "sealed"
 
 
 class _ReapedKey(Struct, frozen=True, array_like=True):
-    """The causal context of one reaped key. The entry expires at `until`, by this node's clock."""
+    """The causal context of a key whose tombstone was removed. The entry expires at `until`, by
+    this node's clock.
+    """
 
     partition: int
     key: bytes
@@ -117,15 +119,17 @@ class ReapedKeys:
             del self._entries[location]
 
     def context(self, partition: int, key: bytes) -> Context:
-        """Return the causal context of a reaped key's delete, or an empty context if the key wasn't
-        reaped.
+        """Return the causal context of the delete whose tombstone was removed for this key, or an
+        empty context if there is none.
         """
         entry = self._entries.get((partition, key)) if self._entries else None
         return entry.context if entry is not None else {}
 
     def filter_write(self, partition: int, key: bytes, versions: Versions) -> Versions:
-        """Remove the siblings that a reaped delete covers from an incoming write. The result might
-        have no siblings.
+        """Remove from an incoming write the versions that were already deleted, even though their
+        tombstone is gone.
+
+        The result might contain no versions.
         """
         context = self.context(partition, key)
         return merge(versions, Versions(context, ())) if context else versions
@@ -148,7 +152,9 @@ class _Round(Struct):
 
 
 class Reaper:
-    """Finds old tombstones, proposes to reap them, and responds to the proposals of other members."""
+    """Finds old tombstones, proposes their removal to the other members, and responds to the
+    proposals of those members.
+    """
 
     def __init__(
         self,
@@ -218,8 +224,8 @@ class Reaper:
         self._propose(partition, rows)
 
     def _scan_for_tombstones(self) -> tuple[int, RecordPage]:
-        """Scan a limited number of bytes, and return a partition and its next tombstones that are
-        due.
+        """Scan a limited number of bytes, and return a partition with its next tombstones that are
+        old enough to be removed.
         """
         partitions = self._placement.ring.partitions
         byte_budget = self._config.scan_bytes
@@ -255,7 +261,7 @@ class Reaper:
 
     def _is_due(self, partition: int, versions: Versions) -> bool:
         """Return whether the versions are all tombstones, and old enough for this node to propose
-        them.
+        their removal.
         """
         if any(sibling.value is not None for sibling in versions.siblings):
             return False
@@ -372,8 +378,10 @@ class Reaper:
             self.delete_records(commit)
 
     def delete_records(self, commit: ReapCommit) -> None:
-        """Delete the committed records that are unchanged since their confirmation and are still in
-        `ReapedKeys`.
+        """Delete the tombstones that all members agreed to remove.
+
+        A tombstone is kept if its record has changed since this node agreed, or if its key is no
+        longer in `ReapedKeys`.
         """
         writes: list[DiskWrite] = []
         for key, versions in commit.rows:

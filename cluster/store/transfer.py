@@ -248,7 +248,10 @@ class SourceChoice:
         return owners <= fetched_from and live_members <= fetched_from
 
     def new_disks(self, partition: int) -> int:
-        """Return the number of owners whose disks are about as new as this node's disk, or newer."""
+        """Count the owners of a partition that may have lost their disks together with this node.
+
+        These are the owners whose disks are about as new as this node's disk, or newer.
+        """
         claims, owners = self._members.claims, self._placement.ring.owners[partition]
         cutoff = self._members.own.disk - DISK_REPLACEMENT_WINDOW_MS
         return sum(name in claims and claims[name].disk > cutoff for name in owners)
@@ -283,8 +286,8 @@ class SourceChoice:
         return min(names, key=lambda n: n in transfer.silent, default=None)
 
     def is_recheck(self, transfer: PartitionTransfer) -> bool:
-        """Return whether the current source has already sent its data, and should send again only
-        if it is now complete.
+        """Return whether the current source has already sent an incomplete replica, so that it
+        should send data again only if its replica is now complete.
         """
         return transfer.source in transfer.given and transfer.source not in self.undrained(transfer)
 
@@ -358,7 +361,9 @@ class TransferSource:
                 self._successors[partition] &= set(owners)
 
     def dropping(self, partition: int) -> None:
-        """Stop offering a former partition as complete, because its local copy is being deleted."""
+        """Stop offering a formerly owned partition as a complete source for transfers, because the
+        local copy is being deleted.
+        """
         self._successors.pop(partition, None)
 
     def is_complete_for(self, partition: int, asker: NodeId) -> bool:
@@ -838,8 +843,8 @@ class Transfers:
         self._out.set_timer(("remember",), self._out.now + self._config.transfer_retry_us)
 
     def _update_unproven(self, transfer: PartitionTransfer) -> None:
-        """Update `unproven` according to whether the merged sources guarantee that no write is
-        missing.
+        """Record whether a transferred partition might be missing writes, because too many of its
+        owners have new disks.
         """
         if len(transfer.merged) >= self._choice.needed():
             self.unproven.discard(transfer.partition)

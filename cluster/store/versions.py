@@ -183,12 +183,12 @@ class Record(Struct, frozen=True, array_like=True, gc=False):
 def minting_actor(
     held: Record | None, node: str, epoch: int, serial: int, distrusted: int = 0
 ) -> str:
-    """Return the actor ID for a new write. The record's actor is reused only if this run of the
-    node created it.
+    """Return the writer ID (the actor in the version vector) for a new write to a record.
 
-    `serial` must be unique within this run. Actors with a serial up to `distrusted` aren't reused,
-    because a failed disk write might have rolled the record back to before a dot that other
-    replicas already have.
+    The record's existing ID is reused only if the node created it since its last start. `serial`
+    must be unique since that start. IDs with a serial up to `distrusted` aren't reused, because a
+    failed disk write might have rolled the record back to before a version that other replicas
+    already have.
     """
     prefix = f"{node}.{epoch:x}."
     own_actor = held.mine if held is not None else ""
@@ -225,8 +225,8 @@ def position(key: bytes) -> bytes:
 
 
 def leaf_of(place: bytes, leaves: int) -> int:
-    """Return the leaf that contains a position, in a tree whose number of `leaves` is a power of
-    two.
+    """Return the index of the hash tree leaf that contains a key's position. `leaves` is the number
+    of leaves, which is a power of two.
     """
     return int.from_bytes(place[:2], "big") * leaves >> 16
 

@@ -122,7 +122,9 @@ class Writes:
     # --- handling responses -------------------------------------------------------------------
 
     def on_replica_response(self, number: int, node: NodeId, refused: str, fence: int = 0) -> None:
-        """Handle a replica's response. `fence` is the token number that fenced the write, or 0."""
+        """Handle a replica's response to a write. `fence` is the number of the fencing token that
+        blocked the write, or 0.
+        """
         op = self._operations.open.get(number)
         if op is None or node not in op.pending:
             return

@@ -698,7 +698,9 @@ class Pipelines:
         self._send_demand(stage)
 
     def _live_claim(self, name: NodeId) -> Claim | None:
-        """Return the claim of a member that is alive or suspect, and None for any other member."""
+        """Return the membership record of a member that is alive or suspect, and None for any other
+        member.
+        """
         claim = self._members.claims.get(name)
         return claim if claim is not None and claim.state <= MemberState.SUSPECT else None
 

@@ -100,7 +100,9 @@ class BroadcastTracing:
             )
 
     def report_scatter(self, topic: str, size: int, apart: Mapping[NodeId, int]) -> None:
-        """Report a scattered message if the budget allows. `apart` is each node's subscriber count."""
+        """Report a message that was sent separately to each subscriber, if the tracing rate limit
+        allows. `apart` is each node's subscriber count.
+        """
         out = self._out
         if self.mark(client=True):
             others = {node: count for node, count in sorted(apart.items()) if node != out.name}
@@ -231,7 +233,9 @@ CENSUS = ("spread", "census")
 
 
 class _PendingCensus(Struct):
-    """A scatter request that is waiting for subscriber counts."""
+    """A request to send a message separately to each subscriber, which is waiting for the nodes'
+    subscriber counts.
+    """
 
     asker: RequestId
     command: ScatterCommand
@@ -241,11 +245,12 @@ class _PendingCensus(Struct):
 
 
 class SubscriberCensus:
-    """A query of every member's subscriber count, which precedes each scattered message.
+    """A query of every member's subscriber count, made before a message is sent separately to each
+    subscriber.
 
-    The counts aren't gossiped, because only scattering needs them. They aren't cached, because
-    subscribers change without notice. A member that doesn't respond within `census_timeout_us` is
-    skipped and listed in the reply.
+    The counts aren't gossiped, because only this way of sending needs them. They aren't cached,
+    because subscribers change without notice. A member that doesn't respond within
+    `census_timeout_us` is skipped and listed in the reply.
     """
 
     def __init__(

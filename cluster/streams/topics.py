@@ -83,7 +83,7 @@ class KeptMessage(Struct, frozen=True):
 
 
 class OriginStream(Struct):
-    """The messages that this node has received from one boot of one origin.
+    """The messages that this node has received from one run of one publishing node (the origin).
 
     The origin numbers its messages consecutively from 1 across all topics. Topics use different
     trees, so messages can arrive out of order. A digest describes the stream with one number and
@@ -200,7 +200,7 @@ class MessageLog:
     # --- digest comparison ----------------------------------------------------------------------
 
     def heads(self) -> tuple[StreamPosition, ...]:
-        """Return the position of every stream, for use in a digest."""
+        """Return a summary of the messages received from each publishing node, for use in a digest."""
         return tuple(
             StreamPosition(origin, epoch, stream.floor, tuple(sorted(stream.above)))
             for (origin, epoch), stream in self._streams.items()
@@ -222,8 +222,8 @@ class MessageLog:
         return False
 
     def missing(self, heads: tuple[StreamPosition, ...], before: int) -> Iterator[BroadcastItem]:
-        """Yield the retained messages that a peer's digest lacks and that arrived by the time
-        `before`.
+        """Yield the retained messages that a peer hasn't received, according to its digest. Skip
+        messages that arrived after the time `before`.
         """
         peer_heads = {(h.origin, h.epoch): h for h in heads}
         for key, stream in self._streams.items():
@@ -239,8 +239,8 @@ class MessageLog:
                 yield kept.item
 
     def evicted_positions(self, heads: tuple[StreamPosition, ...]) -> tuple[StreamPosition, ...]:
-        """Return the streams in which a peer's digest lacks messages that this node no longer
-        retains.
+        """Return the position of each stream in which a peer is missing messages that this node no
+        longer retains.
         """
         peer_heads = {(h.origin, h.epoch): h for h in heads}
         positions: list[StreamPosition] = []
@@ -507,8 +507,8 @@ class Topics:
         self._send(to, BroadcastDigest(self.ledger.heads(), answer))
 
     def on_digest(self, body: BroadcastDigest, sender: NodeId) -> None:
-        """Send a peer the messages that its digest lacks, and send a digest back if this node lacks
-        any.
+        """Send a peer the messages that it is missing according to its digest. If this node is
+        missing messages too, send a digest back.
 
         Recent messages are skipped, because they may still be in flight along the tree.
         """
