@@ -152,7 +152,9 @@ async def check(
 
 
 def _add_unplayed_claims(slide: Slide, judgements: tuple[Judgement, ...]) -> tuple[Judgement, ...]:
-    """Return the results, plus an "unknown" result for each claim whose experiment never ran."""
+    """Return a slide's claim results, with an "unknown" result added for each claim whose
+    experiment never ran.
+    """
     seen = {j.claim.pair for j in judgements}
     missing = [c for c in slide.claims if c.pair and c.pair not in seen]
     return (*judgements, *(_unknown_result(claim) for claim in missing))

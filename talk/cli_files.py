@@ -150,8 +150,8 @@ def lint_warnings(deck: Deck) -> list[Complaint]:
 
 
 def lint(path: Path) -> int:
-    """Print a deck's errors or, if it has none, its lint warnings. The exit status is nonzero for
-    either.
+    """Print a deck's errors or, if there are none, its lint warnings. Return a nonzero exit status
+    if there was an error or a warning.
     """
     from cluster.experiments.pair_record import PAIRS
     from talk.deck.lint import speaking_time_summary
@@ -203,8 +203,8 @@ def open_recorded_backend(deck: Deck, path: Path, *, real: bool) -> RecordedBack
 
 
 def attach_fallback(deck: Deck, performance: Performance) -> None:
-    """Attach the deck's fallback recording to the performance, if it exists. Show any error as a
-    notice.
+    """Load the recording that the presenter can switch to if the live demo fails, if the deck has
+    one. Display a loading error as a notice.
     """
     from talk.stage.backend import TalkBackendError
     from talk.stage.recorded import open_recording

@@ -61,7 +61,9 @@ class Shot(Struct, frozen=True):
 
 
 class ShotCollector:
-    """A callback for `talk.check.check` that records the scene at each step."""
+    """Collects the state of each slide step while `talk.check.check` runs, and renders those states
+    as screenshots.
+    """
 
     def __init__(
         self, width: int, height: int, palette: Palette = "dark", *, zone_us: int = 0, seed: int = 1

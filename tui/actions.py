@@ -143,7 +143,9 @@ class FaultQueue:
             )
 
     def _begin(self, notice: str, action: Callable[[], Awaitable[str]]) -> None:
-        """Start a fault at once in the demo, or after a confirmation in an inspected cluster."""
+        """Start injecting a fault. If the dashboard didn't start the cluster, ask the user for
+        confirmation first.
+        """
         if self._needs_confirmation:
             self._unconfirmed = (notice, action)
             # The keys come first, because a narrow terminal cuts off the end.
@@ -231,7 +233,9 @@ CutOrders = Mapping[NodeId, tuple[NodeId, ...]]
 
 
 class LinkFaults:
-    """The `FaultInjector` of `inspect --faults`. `view` returns the current view of the cluster."""
+    """Cuts and heals network links in a running cluster, for `inspect --faults`. `view` returns the
+    current view of the cluster.
+    """
 
     def __init__(
         self, view: Callable[[], ClusterView], *, undo_hint: str = "press u to undo"
@@ -349,7 +353,9 @@ class LinkFaults:
         return f"Undone: cut {description}"
 
     async def _send_orders(self, kind: str, orders: CutOrders, *, quietly: bool = False) -> None:
-        """Send the orders to all nodes concurrently. Raises LabError for the first that fails."""
+        """Send each node its request to cut or heal links, concurrently. Raises LabError for the
+        first request that fails.
+        """
         nodes = self._view().nodes
         results = await asyncio.gather(
             *(

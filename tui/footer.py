@@ -54,7 +54,9 @@ _TRAILING: Final[dict[Action, int]] = {"explain": 1, "command": OPTIONAL, "help"
 
 
 def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
-    """Return the actions that do something now, in display order."""
+    """Return the keyboard actions that are currently available, in the order in which the footer
+    shows them.
+    """
 
     def available(ranks: dict[Action, int], *, trailing: bool = False) -> list[FooterAction]:
         found: list[FooterAction] = []
@@ -95,7 +97,9 @@ def _arrows(scene: Scene, screen: ScreenName) -> list[FooterAction]:
 
 
 def _useful(scene: Scene, screen: ScreenName) -> dict[Action, int]:
-    """Return the rank of each action that a screen might offer, in display order."""
+    """Return the actions that a screen's footer can offer, in display order, each with its
+    priority. A narrow footer keeps the lowest numbers.
+    """
     time: dict[Action, int] = {"previous_mark": 3, "slower": 5, "step_back": 6}
     if screen == "flow":
         scaled: dict[Action, int] = {"turn": 3, "gossip": 3} if scene.look.true_scale else {}
@@ -131,7 +135,8 @@ def fit_actions(
 ) -> list[tuple[FooterAction, str]]:
     """Return the actions that fit in `width` columns, each with its longest label that fits.
 
-    `gap` is the space between two actions, and `spell` writes a cap in the current glyph set.
+    `gap` is the number of columns between two actions. `spell` converts a key's name, such as "↑↓",
+    to the current glyph set.
     """
     room = width + gap
     labels: dict[int, str] = {}

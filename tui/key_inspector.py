@@ -46,7 +46,9 @@ _replica_decoder = msgspec.json.Decoder(CopyShown)
 
 
 class KeyInspector:
-    """The state of the Keys tab and of the prompt that finds a key. `changed` requests a repaint."""
+    """Manages the Keys tab, which shows the replicas of one key, and its search prompt. The
+    `changed` callback requests a repaint.
+    """
 
     def __init__(
         self, changed: Callable[[], None], read_replicas: ReadReplicas | None = None
@@ -76,7 +78,7 @@ class KeyInspector:
         return TypedLine("/", text, len(text), prompt="Find key: ", hint=hint)
 
     def open_prompt(self) -> None:
-        """Open the prompt."""
+        """Open the prompt for finding a key, and list the recently used keys as suggestions."""
         self.seen = replace(self.seen, typing="", offered=self._recent_keys())
         self._changed()
 
@@ -94,7 +96,9 @@ class KeyInspector:
         return self._adjacent_key(self.seen.key, step)
 
     def handle_key(self, key: str, character: str | None) -> bool:
-        """Handle a key press in the prompt. Return False if it was cancelled and no key is shown."""
+        """Handle a key press in the search prompt. Return False if the user cancelled the prompt
+        while no stored key is displayed.
+        """
         before = self.seen.typing or ""
         if key in ("up", "down"):
             text = self._adjacent_key(before, 1 if key == "down" else -1) or before
@@ -132,7 +136,9 @@ class KeyInspector:
         return after.text if after is not None else None if key == "escape" else ""
 
     def follow(self, scene: Scene, *, looking: bool) -> None:
-        """Start or stop polling. Call this before each frame; `looking` is whether the tab is open."""
+        """Start or stop polling the replicas of the displayed key. Call this before each frame,
+        with `looking` set if the Keys tab is open.
+        """
         self._view, self._quorum_reads = scene.view, scene.writable
         if looking and (not self._tab_open or not self.seen.offered):
             self._open_tab(scene)
@@ -149,7 +155,9 @@ class KeyInspector:
             self._task = asyncio.create_task(self._poll_repeatedly(self.seen.key), name="inspect")
 
     def _open_tab(self, scene: Scene) -> None:
-        """Show the followed key, and fill the list once so that it doesn't move under the cursor."""
+        """Initialize the Keys tab when it opens. Choose a key to display if the user hasn't chosen
+        one, and fill the key list only once, so that its entries don't shift during selection.
+        """
         if not self._followed:
             key = self._default_key(scene) or next(iter(used_keys(scene.view.trace, 1)), "")
             self.seen = Inspection(key, self.seen.typing, self.seen.why_not)

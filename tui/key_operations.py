@@ -28,9 +28,11 @@ WORKLOAD_PREFIX: Final = "quiz/"
 
 
 def choose_node(view: ClusterView, now: int, key: str, selected: NodeId | None) -> NodeId | None:
-    """Return the node that receives a request: the selected node, unless its process is gone.
+    """Choose the node to send a read or write to. Use the selected node, unless its process has
+    exited.
 
-    Otherwise prefer a healthy replica of the key, because it doesn't have to forward a write.
+    Otherwise, prefer a healthy replica of the key, because a replica doesn't have to forward a
+    write.
     """
     running = {
         name: node
@@ -63,7 +65,9 @@ def validate(operation: KeyOperation) -> str:
 
 
 class KeyOperations:
-    """The operations of one dashboard. `on_change` is called when one starts and when it ends."""
+    """Runs a dashboard's reads and writes one at a time. `on_change` is called when an operation
+    starts and when it ends.
+    """
 
     def __init__(self, store: KeyStore | None, on_change: Callable[[KeyOperation], None]) -> None:
         self.store = store
@@ -89,7 +93,9 @@ class KeyOperations:
         task.add_done_callback(self._tasks.discard)
 
     async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
-        """Check an operation, wait for earlier ones, and return it with its result."""
+        """Validate a read or write, run it after all earlier operations have finished, and return
+        the operation with its result filled in.
+        """
         if self.store is None:
             return replace(operation, outcome="failed", detail="this dashboard is read-only")
         if problem := validate(operation):

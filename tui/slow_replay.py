@@ -39,14 +39,19 @@ class SlowReplay:
         )
 
     def leave(self, playback: TimelineView) -> bool:
-        """Return to the position in a recording before the replay. Return False if there is none."""
+        """End the slow-motion replay by restoring the previous playback position in the recording.
+        Return False if no position was saved.
+        """
         origin, self._origin = self._origin, None
         if origin is not None:
             playback.restore_player(origin)
         return origin is not None
 
     def _find_failure(self, playback: TimelineView, live_view: ClusterView, now: int) -> int | None:
-        """In a recording, use the last failure before the current position, or else the next one."""
+        """Return the time of the failure to replay, or None. For a live cluster, this is the latest
+        failure. For a recording, it is the last failure before the playback position, or else the
+        next one.
+        """
         timeline = playback.timeline
         marks = [mark.t for mark in timeline.marks if mark.kind in FAILURE_MARKS]
         if timeline.growing:

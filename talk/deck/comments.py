@@ -211,11 +211,13 @@ def _key_line_offset(text: str, key: str) -> int:
 
 
 class _RejectedYamlError(Exception):
-    """The YAML is valid, but a deck can't contain it."""
+    """Raised for valid YAML that decks don't allow, such as very deep nesting."""
 
 
 class _BoundedLoader(yaml.BaseLoader):
-    """Rejects deep nesting, aliases that multiply the content, and escaped control characters."""
+    """A YAML loader that rejects deep nesting, aliases that multiply the content, and escaped
+    control characters.
+    """
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -236,7 +238,9 @@ class _BoundedLoader(yaml.BaseLoader):
             raise _RejectedYamlError(f"is nested more than {DEPTH_MAX} levels deep")
 
     def _check_expanded(self, node: yaml.Node, depth: int) -> None:
-        """Visit each node as often as aliases repeat it."""
+        """Reject a YAML node that would be too large or too deeply nested after its aliases are
+        expanded.
+        """
         self._check_depth(depth)
         self._size_left -= 1 + (len(node.value) if isinstance(node, yaml.ScalarNode) else 0)
         if self._size_left < 0:

@@ -476,8 +476,8 @@ def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) ->
 
 
 def _is_need(words: list[DeckWord]) -> bool:
-    """Return whether a line is a cluster requirement (`start` or `start nodes=5`) and not a step
-    (`start n4`).
+    """Return whether a line of a `cue` block describes the required cluster (`start` or `start
+    nodes=5`). In contrast, `start n4` is an action that starts one node.
     """
     rest = [word.text for word in words[1:]]
     return words[0] == DeckWord("start") and all("=" in word or word == "fresh" for word in rest)

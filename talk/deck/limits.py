@@ -44,7 +44,9 @@ class DeckBudget:
         self._used = dict.fromkeys(DECK_LIMITS, 0)
 
     def spend(self, resource: Resource, amount: int, line: int = 1) -> None:
-        """Add to the use of a resource. Raises `DeckLimitError`."""
+        """Count `amount` against the deck's limit for a resource. Raises `DeckLimitError` if the
+        limit is exceeded.
+        """
         self._used[resource] += amount
         maximum, unit = DECK_LIMITS[resource]
         if self._used[resource] > maximum:

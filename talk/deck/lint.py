@@ -255,8 +255,8 @@ def _check_claims(slide: Slide) -> Iterator[Complaint]:
 
 
 def _is_trivial_agreement(slide: Slide, claim: DeckClaim) -> bool:
-    """Return whether a claim asserts agreement right after a fault, before any node can have
-    detected it.
+    """Return whether a claim would pass trivially, because it checks that the nodes agree right
+    after a fault, before any node can have detected the fault.
     """
     condition = claim.predicate
     if (

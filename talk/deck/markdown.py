@@ -182,7 +182,9 @@ def _quote_node(node: SyntaxTreeNode) -> str:
 
 
 class _CountedTokens(list[Token]):
-    """Stops the block parser when the budget is used up. A short table can have very many cells."""
+    """A token list that stops the Markdown parser when the deck exceeds its size limit. The limit
+    is needed because a short table can have very many cells.
+    """
 
     def __init__(self, budget: DeckBudget) -> None:
         super().__init__()

@@ -91,7 +91,8 @@ When = Literal["always", "within", "at"]
 
 
 class DeckClaim(Struct, frozen=True):
-    """A statement that the audience reads, and the condition that verifies it.
+    """An assertion about the cluster that a slide displays, together with the condition that
+    verifies it.
 
     A claim is timed from the first action of the cue named by `alias`, or from the start of that
     cue if it has no actions. Without an alias, it is timed from when the slide was entered. `when`
@@ -195,7 +196,9 @@ Step = Act | Wait | Hold | Say | Show | Freeze | Sleep
 
 
 class Cue(Struct, frozen=True):
-    """A trigger and the sequence of steps that it starts."""
+    """A scripted sequence of steps on a slide, such as killing a node, and the trigger that starts
+    the sequence.
+    """
 
     trigger: Trigger = Trigger()
     steps: tuple[Step, ...] = ()

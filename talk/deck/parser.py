@@ -404,7 +404,9 @@ class _Reader:
 
 
 def _layout_cost(slide: Slide) -> int:
-    """Estimate the cost of checking a slide's layout, which renders each diagram with each caption."""
+    """Estimate the work needed to check that a slide fits the screen. That check renders the slide
+    once for each combination of diagram and caption.
+    """
     captions = sum(isinstance(step, Say) for cue in slide.cues for step in cue.steps)
     size = sum(
         sum(len(text) + 1 for runs in block.lines for text, _ in runs)

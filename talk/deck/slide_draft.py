@@ -106,7 +106,9 @@ class SlideDraft:
             self.begun, self.line, self.path = True, line, self._source.path
 
     def _mark_content(self, line: int) -> None:
-        """Set the slide's source location to its first text or block."""
+        """Record the file and line of the slide's first visible content as the slide's source
+        location. Later calls have no effect.
+        """
         if not self.said:
             self.said, self.line, self.path = True, line, self._source.path
 

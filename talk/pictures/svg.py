@@ -14,7 +14,7 @@ from tui.draw.themes import Palette
 
 
 class Painted(Protocol):
-    """The parts of the stage that web pages display."""
+    """The interface through which the web pages read what the talk currently displays."""
 
     @property
     def frame(self) -> Frame: ...

@@ -168,8 +168,8 @@ class NotesSite(Site):
         await super().attend(page, request)
 
     async def receive(self, page: OpenPage) -> None:
-        """Forward a view's key presses to the stage. Disconnect the view if it sends invalid or too
-        many messages.
+        """Forward key presses from a presenter view to the talk. Disconnect the view if it sends an
+        invalid message or sends messages too quickly.
         """
         press_times: deque[float] = deque(maxlen=KEYS_PER_SECOND_MAX)
         async for message in page.line:

@@ -67,10 +67,11 @@ class TalkBackend(Protocol):
 
     @property
     def stands(self) -> str | None:
-        """The action, in deck syntax, before which a recording is paused until a cue requests it.
+        """The next action of a paused recording, such as "kill n4". Playback resumes when a cue
+        requests that action.
 
-        An empty string means that playback reached the end of the slide. None means that the clock
-        is running.
+        The value is an empty string if playback has reached the end of the slide, and None if the
+        clock is running.
         """
         ...
 

@@ -58,10 +58,11 @@ class StageMoment(Struct, frozen=True):
     """
 
     def is_paused_for(self, run: CueRun) -> bool:
-        """Return whether the recording is paused until this cue continues.
+        """Return whether playback of the recording is paused and waiting for this cue's next
+        action.
 
-        During playback, a `sleep` can start slightly later than in the rehearsal. It must then end
-        when the recording reaches the cue's next action.
+        During playback, a `sleep` step can start slightly later than it did in the rehearsal. The
+        sleep must then end when the recording reaches the cue's next action.
         """
         if not self.stands:
             return self.stands is not None
@@ -93,15 +94,15 @@ class Perform(Struct, frozen=True, tag="perform"):
 
 
 class Enter(Struct, frozen=True, tag="enter"):
-    """A notification that a slide has started, so its claims count from now."""
+    """A notification that a slide has started. The slide's claims are measured from this moment."""
 
     slide: int
     """Index of the slide in the deck."""
 
 
 class Finish(Struct, frozen=True, tag="finish"):
-    """A notification that a cue's first action has finished, so claims that name the cue count from
-    now.
+    """A notification that a cue's first action has finished. Claims that refer to the cue are
+    measured from this moment.
     """
 
     slide: int
@@ -151,8 +152,8 @@ class CueRun(Struct, frozen=True):
 
     @property
     def only_shows(self) -> bool:
-        """Whether the cue is on hold with only display steps left, so that `at end` claims can be
-        evaluated.
+        """Whether the cue is waiting for a key press and its remaining steps only change the
+        display. The slide's `at end` claims can then be evaluated already.
         """
         left = self.cue.steps[self.at :]
         return self.state == "holding" and not any(isinstance(s, Act | Wait | Sleep) for s in left)
@@ -298,8 +299,8 @@ class Director:
         )
 
     def forward(self, moment: StageMoment) -> list[Order]:
-        """Advance the talk: release a hold, reveal the next step, start a cue or open the next
-        slide, in that order of priority.
+        """Advance the talk by doing the first of these that is possible: resume a cue that waits
+        for a key press, reveal more text, start a cue, or open the next slide.
         """
         return self._collect_orders(lambda: self._forward(moment))
 
@@ -398,7 +399,9 @@ class Director:
         return next((act.args[0] for act in acts if act.args and node_number(act.args[0])), "")
 
     def retarget(self, node: str) -> None:
-        """Swap `node` and the current target node in all pending cues of the slide."""
+        """Redirect the slide's pending cues to `node`, by swapping its name with that of the node
+        that they currently target.
+        """
         swap = {self.target_node: node, node: self.target_node}
         self.runs = [
             replace(

@@ -307,8 +307,8 @@ def filling(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def unequal(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """Measure the replica pairs whose Merkle trees differ or haven't been compared since the start
-    time.
+    """Count the pairs of replicas whose Merkle trees differ, or haven't been compared since the
+    measurement began.
     """
     observers = live_observers(evidence.view.nodes, evidence.now)
     rows = [
@@ -438,7 +438,9 @@ def incarnations(evidence: Evidence, args: Args) -> MeasuredValue:
 
 
 def _latest_incident(evidence: Evidence, args: Args) -> Incident | None:
-    """Return a node's latest incident, unless it began more than two seconds before the start time."""
+    """Return a node's latest incident. Ignore incidents that began more than two seconds before the
+    measurement did.
+    """
     began = evidence.since.at - 2_000_000
     candidates = [
         i for i in evidence.view.incidents if i.subject == args[0] and i.began >= began
@@ -524,7 +526,9 @@ def masters(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def two_masters(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """Measure the seconds since the start time during which more than one node acted as master."""
+    """Measure the seconds during which more than one node acted as master, since the measurement
+    began.
+    """
     terms = [
         (max(term.began, evidence.since.at), term.ended or evidence.now)
         for term in evidence.view.court.reigns

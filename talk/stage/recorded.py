@@ -123,8 +123,8 @@ class _MarkReader:
 
 
 def read_visits(notes: Iterable[RecordedMark]) -> list[SlideVisit]:
-    """Return the slide visits in a recording's marks, in order. If the recording is truncated, the
-    last visit has no end time.
+    """Extract each visit to a slide from a recording's timeline marks, in order. If the recording
+    is truncated, the last visit has no end time.
     """
     reader = _MarkReader()
     for note in notes:
@@ -148,8 +148,8 @@ PAIRS_BYTES_MAX: Final = 16 * 1_048_576
 
 
 class RecordedBackend:
-    """A talk backend that replays a recording, at wall-clock speed if `real` is set, and otherwise
-    only in `pass_time`.
+    """A talk backend that replays a recording. If `real` is set, playback follows wall-clock time.
+    Otherwise, playback advances only when `pass_time` is called.
     """
 
     makes = False

@@ -35,7 +35,9 @@ RunUntil = Callable[[Callable[[], bool], float], bool]
 
 
 class SimulatedTransport(Transport):
-    """A transport whose clock and nodes are those of a simulation. Node NAME has the address NAME:1."""
+    """A client transport that sends requests to simulated nodes and uses the simulation's clock. A
+    node named n1 has the address n1:1.
+    """
 
     def __init__(self, world: World, run_until: RunUntil, timeout_s: float) -> None:
         super().__init__(timeout_s)
@@ -79,7 +81,9 @@ class SimulatedTransport(Transport):
 
 
 class _SimulatedNode:
-    """The part of `ServedNode` that the handlers in `ROUTES` use."""
+    """A stand-in for `ServedNode` that lets the HTTP handlers in `ROUTES` run against a simulated
+    node.
+    """
 
     def __init__(self, world: World, name: str, run_until: RunUntil, timeout_s: float) -> None:
         self.name = name

@@ -190,7 +190,9 @@ class Simulation:
         return behaviours
 
     def _run_callback(self, callback: Callable[[], T]) -> T:
-        """Run a room's code. The node treats Ctrl-C as a crash, so `_run_until` raises it again."""
+        """Run a room's callback, and remember any `KeyboardInterrupt`. The node would treat the
+        interrupt as a room crash, so `_run_until` raises it again afterwards.
+        """
         try:
             return callback()
         except KeyboardInterrupt as interrupt:

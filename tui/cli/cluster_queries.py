@@ -113,8 +113,9 @@ def _fetch_snapshots(
 
 
 def _probe_failure(ask: Ask, address: str) -> str:
-    """Return how requests to an HTTP address fail. The result is empty if the node responds, or if
-    there is no route to it from this machine.
+    """Send a health check to an HTTP address, and return the type of failure, such as a refused
+    connection. Return an empty string if the node responds, or if this machine has no route to the
+    node.
     """
     try:
         ask(address, "GET", "/healthz", b"", {})
@@ -234,7 +235,7 @@ def _fetch_concurrently(
     addresses: Sequence[Address],
     no_response: type[Exception],
 ) -> list[Answer | None]:
-    """Call `one` for each address concurrently. The result is None for an address that doesn't
+    """Call `fetch` for each address concurrently. The result is None for an address that doesn't
     respond.
     """
 

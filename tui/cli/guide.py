@@ -86,7 +86,9 @@ def add(words: Commands) -> None:
 
 
 def show_help(args: argparse.Namespace) -> int:
-    """Show a topic. A page's full name or alias wins over a command, then a term, then a page's stem."""
+    """Show the help for a topic. If the name is ambiguous, prefer a manual page's full name or
+    alias, then a command, then a glossary term, and then the last part of a page's name.
+    """
     from tui.terms import TERM_NAMES, look_up
 
     commands: Commands = args.commands

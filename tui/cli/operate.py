@@ -230,7 +230,9 @@ def add_partitions(words: Commands) -> None:
 
 
 def transfers(args: argparse.Namespace) -> int:
-    """Show all transfers, or cancel or resume one of this node's."""
+    """List the partition transfers of the cluster, or cancel or resume one transfer on the
+    specified node.
+    """
     from tui.cli.partitions_text import transfers as pending
     from tui.cli.partitions_text import transfers_text
     from tui.cli.status_text import to_json

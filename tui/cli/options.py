@@ -112,10 +112,11 @@ def add_appearance(word: Parser) -> None:
 
 
 def appearance_of(args: argparse.Namespace, *, here: bool = True) -> AppearanceOptions:
-    """Return the appearance from the options and the settings.
+    """Return the dashboard's appearance, as set by the command-line options and the user's
+    settings.
 
-    If `here` is true, the defaults are detected from this terminal, and the dashboard is imported
-    while the terminal responds.
+    If `here` is true, the defaults are detected by querying this terminal. The dashboard's modules
+    are imported during the wait for the terminal's response.
     """
     from tui.cli.settings import settings
     from tui.terminal import has_unicode, is_light

@@ -98,8 +98,8 @@ def _marked(words: list[str]) -> list[str]:
 
 
 class Commands:
-    """The registry of subcommands. `called` holds the command-line arguments, so that slow imports
-    can be skipped.
+    """The registry of subcommands. `called` holds the command-line arguments, so that a command
+    module can skip slow imports if its command wasn't invoked.
     """
 
     def __init__(self, top: Parser, called: Sequence[str]) -> None:

@@ -69,7 +69,9 @@ def queue_heal(self: FaultQueue) -> None:
 
 
 def queue_do(current: Callable[..., None]) -> Callable[..., None]:
-    """Accept `action` and `selected`, which is None if no node is selected."""
+    """Wrap `FaultQueue.do` so that it accepts the old arguments `action` and `selected`. `selected`
+    is None if no node is selected.
+    """
 
     def wrapper(self: FaultQueue, *args: Any, **kwargs: Any) -> None:
         names = ("action", "order", "view", "selected")

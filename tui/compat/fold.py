@@ -54,7 +54,9 @@ def of_witness(fact: Fact, payload: Any, book: Any, unreadable: int, audited: in
 
 
 def spoken(fact: Fact, old: Any, book: Any, audit: tuple[int, int]) -> Any:
-    """Describe a fact, given the previous belief, the incidents and the previous audit."""
+    """Return the event log entry for a fact, given the previous membership state, the incidents and
+    the previous audit result.
+    """
     payload, kind = fact.payload, KINDS[type(fact.payload)]
     if kind.line is None or kind.gathered:
         return None

@@ -41,7 +41,9 @@ def scene(current: type) -> Any:
 
 
 def key(current: Any) -> Any:
-    """Accept `fault`, which now follows from the action, and `only`, which is now `screens`."""
+    """Wrap the `Key` constructor so that it accepts two old arguments: `fault`, which is now
+    derived from the action, and `only`, which was renamed to `screens`.
+    """
 
     def create(*args: Any, **kwargs: Any) -> Key:
         if len(args) > 5 and isinstance(args[5], bool):

@@ -50,7 +50,9 @@ def _values(versions: Versions) -> tuple[str, ...]:
 def as_copies(
     nodes: tuple[NodeId, ...], stored: dict[NodeId, Versions], now: int
 ) -> tuple[KeyCopy, ...]:
-    """Return one row per node. The Keys tab takes ownership from the ring, not from these rows."""
+    """Convert each simulated node's stored versions of a key to a row for the Keys tab. The rows
+    don't say which nodes own the key, because the tab reads that from the ring.
+    """
     return tuple(
         KeyCopy(name, now, describe_copy(name, False, stored[name]))
         if name in stored

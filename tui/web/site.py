@@ -58,8 +58,8 @@ class Picture(Protocol):
     """Current version number, or 0 if there is no content yet."""
 
     def since(self, version: int) -> str:
-        """Return the update for a viewer that has `version`. Version 0 means that it has nothing
-        yet.
+        """Return the update that brings a viewer from `version` to the current content. Version 0
+        means that the viewer has no content yet.
         """
         ...
 
