@@ -333,7 +333,7 @@ def _validate_options(args: argparse.Namespace) -> None:
         raise CommandError("--serve and --notes must use different ports", EXIT_USAGE)
     if args.recorded is not None and args.shipped:
         raise CommandError("--from and --recorded cannot be used together", EXIT_USAGE)
-    if (args.recorded is not None or args.shipped) and args.start_pre_vote is not None:
+    if (args.recorded is not None or args.shipped) and args.rehearse is not None:
         raise CommandError("--rehearse cannot be used with --from or --recorded", EXIT_USAGE)
     if not (args.check or args.export) and (args.json or args.junit):
         raise CommandError("--json and --junit require --check", EXIT_USAGE)
@@ -371,12 +371,7 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
 
     start = _first_slide_index(deck, args)
     has_terminal = can_draw()
-    if (
-        not has_terminal
-        and args.serve is None
-        and args.notes is None
-        and args.start_pre_vote is None
-    ):
+    if not has_terminal and args.serve is None and args.notes is None and args.rehearse is None:
         return cli_files.print_slides(deck, start)
     if not has_terminal and (args.serve is None or args.notes is None):
         raise CommandError(NO_TERMINAL_MESSAGE, EXIT_USAGE)
@@ -402,9 +397,9 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
             if notes is not None or hall_page is not None:
                 await wait_for_enter()
             configure_collector()
-            if args.start_pre_vote is not None:
+            if args.rehearse is not None:
                 rehearsal = cleanup.enter_context(
-                    cli_files.record_rehearsal(deck, args.start_pre_vote, args.prog, paced=True)
+                    cli_files.record_rehearsal(deck, args.rehearse, args.prog, paced=True)
                 )
                 rehearsal.complain = performance.show_notice
                 performance.listeners.append(rehearsal)
@@ -454,10 +449,8 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
     with ExitStack() as cleanup:
         listeners: list[PerformanceListener] = []
         rehearsal = None
-        if args.start_pre_vote is not None:
-            recording = cli_files.record_rehearsal(
-                deck, args.start_pre_vote, args.prog, paced=False
-            )
+        if args.rehearse is not None:
+            recording = cli_files.record_rehearsal(deck, args.rehearse, args.prog, paced=False)
             rehearsal = cleanup.enter_context(recording)
             listeners.append(rehearsal)
         export = PageExport(deck, args)

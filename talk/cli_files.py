@@ -37,7 +37,7 @@ def check_output_paths(args: argparse.Namespace, deck: Deck) -> None:
         "--json": args.json,
         "--junit": args.junit,
         "--export": args.export,
-        "--rehearse": args.start_pre_vote,
+        "--rehearse": args.rehearse,
     }
     taken = {os.path.realpath(file): f"the deck file {file}" for file in _source_files(deck)}
     if args.recorded is not None:

@@ -102,7 +102,7 @@ class World:
     def change_disk(self, name: str, *writes: DiskWrite) -> None:
         """Change what is on a disk behind its node's back."""
         disk = self.hosts[NodeId(name)].disk
-        for tables in {id(t): t for t in (disk.durable, disk._seen)}.values():
+        for tables in {id(t): t for t in (disk.durable, disk._visible)}.values():
             tables.apply(writes)
 
     def cut(self, sender: str, receiver: str) -> None:

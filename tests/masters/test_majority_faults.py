@@ -91,7 +91,7 @@ def seen_within(limit: int, first: int = 1) -> int:
 
 def test_checker_detects_a_master_that_commits_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     def alone(self: MasterWrites, number: int, holder: NodeId) -> None:
-        self._enough = bool
+        self._is_committed = bool
         stored(self, number, holder)
 
     stored = MasterWrites.on_persisted
@@ -119,7 +119,7 @@ def test_checker_detects_a_voter_that_forgets_its_promise_on_restart(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def forgets(self: Election) -> None:
-        self._keep(self._promise)
+        self._save(self._promise)
 
     monkeypatch.setattr(Election, "boot", forgets)
     assert seen_within(60)

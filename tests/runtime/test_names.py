@@ -42,7 +42,7 @@ class NameService:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, **hosts: tuple[str, ...]) -> None:
         self.hosts = hosts
-        for constant in ("LOOK_UP_S", "RETRY_S"):
+        for constant in ("RESOLVE_INTERVAL_S", "RETRY_S"):
             monkeypatch.setattr(names, constant, 0.01)
         monkeypatch.setattr("cluster.runtime.addresses.resolve_all", self.resolve)
         monkeypatch.setattr(names, "resolve_all", self.resolve)

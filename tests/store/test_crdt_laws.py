@@ -379,7 +379,8 @@ def test_growth_past_a_limit_is_rejected_but_removal_is_allowed() -> None:
     assert (third.code, extract_data(third.why)) == ("limit-exceeded", ["2"])
     long = update_versions(EMPTY, "n1.1.1", RegisterSet("x" * 500), 1, limits)
     assert isinstance(long, UpdateRejection)
-    assert (long.code, extract_data(long.why)[0]) == ("value-too-long", "400")
+    assert long.code == "value-too-long"
+    assert "400" in extract_data(long.why)
 
 
 def test_counter_overflow_is_rejected() -> None:

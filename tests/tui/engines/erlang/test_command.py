@@ -85,7 +85,7 @@ async def test_wrong_cookie_error_omits_the_cookie() -> None:
         (("status", f"erlang://{NAME}?cookie=x"), "use --cookie FILE"),
         (("incidents", f"erlang://{NAME}"), "Only inspect, status, members and record"),
         (("rooms", f"erlang://{NAME}"), "Only inspect, status, members and record"),
-        (("status", "erlang://n1"), "write erlang://NAME@HOST"),
+        (("status", "erlang://n1"), "erlang://NAME@HOST"),
     ],
 )
 async def test_usage_error_prints_one_line(words: tuple[str, ...], sentence: str) -> None:

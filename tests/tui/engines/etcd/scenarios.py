@@ -85,7 +85,7 @@ async def leader_dies(session: Session) -> None:
 
 @scenario()
 async def leader_hangs(session: Session) -> None:
-    shorten(session.patch, 0.2, "WITHIN_S")
+    shorten(session.patch, 0.2, "REQUEST_TIMEOUT_S")
     cluster = play(session, "quiet")
     await cluster.look(1)
     cluster.paused = {AT_N2}
@@ -98,7 +98,7 @@ async def leader_hangs(session: Session) -> None:
 
 @scenario()
 async def all_hang_from_the_start(session: Session) -> None:
-    shorten(session.patch, 0.2, "WITHIN_S", "FIRST_S")
+    shorten(session.patch, 0.2, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
     cluster = play(session, "quiet")
     cluster.paused = {*cluster.answers}
     await cluster.look()
@@ -106,7 +106,7 @@ async def all_hang_from_the_start(session: Session) -> None:
 
 @scenario()
 async def all_fail(session: Session) -> None:
-    shorten(session.patch, 0.2, "WITHIN_S", "FIRST_S")
+    shorten(session.patch, 0.2, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
     cluster = play(session, "quiet")
     await cluster.look(1)
     del cluster.answers[AT_N2], cluster.answers[AT_N3]
@@ -117,7 +117,7 @@ async def all_fail(session: Session) -> None:
 
 @scenario()
 async def follower_hangs(session: Session) -> None:
-    shorten(session.patch, 0.2, "WITHIN_S", "FIRST_S")
+    shorten(session.patch, 0.2, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
     cluster = play(session, "quiet")
     gone = f'Remote="{id_of(cluster, AT_N3):x}"'
     for answer in cluster.answers.values():
@@ -185,7 +185,7 @@ async def missing_link(session: Session) -> None:
 
 @scenario()
 async def member_waits_for_majority(session: Session) -> None:
-    shorten(session.patch, 0.2, "WITHIN_S", "FIRST_S")
+    shorten(session.patch, 0.2, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
     cluster = play(session, "waits_for_majority")
     cluster.paused = {"27902"}
     await cluster.look(1)
@@ -311,7 +311,7 @@ async def user_required(session: Session) -> None:
 
 @scenario()
 async def metrics_hang(session: Session) -> None:
-    shorten(session.patch, 0.3, "WITHIN_S")
+    shorten(session.patch, 0.3, "REQUEST_TIMEOUT_S")
     cluster = play(session, "quiet")
     cluster.slow = {etcd_member.METRICS: 60}
     await cluster.look(0.5)

@@ -289,7 +289,7 @@ def test_invalid_address_is_rejected_without_revealing_the_password(address: str
 async def test_adapter_waits_for_a_slow_first_response(
     play: Play, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    shorten(monkeypatch, 0.05, "WITHIN_S")
+    shorten(monkeypatch, 0.05, "REQUEST_TIMEOUT_S")
     cluster = play("quiet")
     cluster.slow = {etcd_member.STATUS: 0.3}
     await cluster.look()
