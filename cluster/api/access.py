@@ -80,7 +80,9 @@ class Tokens:
         self._authorize(request, right)
 
     def guard(self, feed: Feed, request: HttpRequest, right: Right) -> Feed:
-        """Wrap a feed so that it ends as soon as the request's token no longer has this scope."""
+        """Wrap a WebSocket feed so that the feed ends as soon as the request's token loses the
+        scope `right`.
+        """
 
         async def guarded(send: Send) -> None:
             if not self._allows(request, right):
@@ -111,7 +113,9 @@ class Tokens:
         self._reload()
 
     def _reload(self) -> None:
-        """Read the file if it has changed, and end the feeds that it no longer authorizes."""
+        """Reload the token file if it has changed, and close the streams whose tokens are no longer
+        valid.
+        """
         changed = self._file.changed()
         if not changed and not self._unreadable:
             return

@@ -172,8 +172,8 @@ class PeerClient:
         timeout_s: float = TIMEOUT_S,
         ring: Keyring | None = None,
     ) -> None:
-        """Create a client. `ring` is the keyring with the cluster's secrets, if the cluster has
-        any.
+        """Create a client. `ring` is the keyring with the cluster's secrets, or None if the cluster
+        has no secret.
         """
         self.address = address
         self._keyring = ring

@@ -85,7 +85,7 @@ class HttpRequest(Struct, frozen=True):
         return dict(pairs)
 
     def conditions(self) -> Conditions | None:
-        """Return the conditions of the request, or None if it has no conditional header."""
+        """Parse the conditional headers, such as `If-Match`. Return None if the request has none."""
         if CONDITION_HEADERS.isdisjoint(self.headers):
             return None
         try:
@@ -132,8 +132,8 @@ class Upgrade(Exception):  # noqa: N818 - used for control flow, not as an error
 
 
 def percent_decode(text: str, what: str) -> bytes:
-    """Percent-decode a part of a path. `what` names that part in the error code if the encoding is
-    invalid.
+    """Percent-decode a part of a URL path. If the encoding is invalid, raise HttpError with the
+    code "bad {what}".
     """
     if _BAD_ESCAPE.search(text):
         code = f"bad {what}"  # verbatim
@@ -171,7 +171,7 @@ Direction = Literal["both", "in", "out"]
 
 
 class FactReader(Protocol):
-    """One observer's cursor in the stream of a node's facts."""
+    """One observer's position in the stream of events (facts) that a node reports."""
 
     async def read(self, facts_max: int) -> list[Fact]:
         """Wait for facts and return up to `facts_max` of them. Return an empty list if the node has
@@ -184,8 +184,8 @@ class TopicReader(Protocol):
     """A subscription to a topic."""
 
     async def read(self) -> tuple[int, list[BroadcastItem]]:
-        """Wait for messages, and return the number that were dropped since the last read and the
-        new messages. The list is empty if the node has stopped.
+        """Wait for new messages. Return the number of messages dropped since the last read, and the
+        list of new messages. The list is empty if the node has stopped.
         """
         ...
 
@@ -277,7 +277,7 @@ Handler = Callable[[ApiContext, Any, HttpRequest], Awaitable[HttpResponse]]
 
 
 def not_modified(response: HttpResponse) -> HttpResponse:
-    """Return the 304 response that replaces a 200 response."""
+    """Return a 304 Not Modified response with the headers of the given response."""
     return HttpResponse(304, b"", response.content_type, response.headers)
 
 
@@ -290,7 +290,9 @@ def reject_partial_content(request: HttpRequest) -> None:
 
 
 def check_content(request: HttpRequest) -> None:
-    """Reject a body that is partial or compressed, on a route that interprets the body."""
+    """Raise HttpError if the request body is partial or compressed. Routes that parse the body call
+    this function.
+    """
     reject_partial_content(request)
     if request.headers.get("content-encoding", "").lower() not in ("", "identity"):
         detail = "Content-Encoding is not supported. Send the body without a content coding."
@@ -300,7 +302,9 @@ def check_content(request: HttpRequest) -> None:
 async def serve_untagged(
     handler: Handler, api: ApiContext, argument: Any, request: HttpRequest
 ) -> HttpResponse:
-    """Call the handler of a resource that has no ETag, if the conditions of the request allow it."""
+    """Evaluate the request's conditional headers for a resource that has no ETag, and call the
+    handler if they are satisfied.
+    """
     if request.method in ("POST", "PUT"):
         check_content(request)
     conditions = request.conditions()

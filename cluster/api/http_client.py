@@ -1,12 +1,13 @@
-"""The operator's requests to one node, and the credentials that commands take from the environment.
+"""Clients for administrative requests to one node, and the credentials that commands read from the
+environment.
 
 `HttpApiClient` is for dashboards, tools and tests, and uses the asynchronous transport of
 `cluster.client`. `LocalApiClient` is for the lab, and uses the synchronous transport in a thread,
-because importing aiohttp would delay the start of the nodes. One-shot commands import this module, so
-it imports nothing heavy at the top.
+because importing aiohttp would delay the start of the nodes. One-shot commands import this module,
+so it defers slow imports.
 
-A command reads its token from the environment or from a file, because every user of a machine can read
-its arguments. The clients of the public API don't read the environment.
+A command reads its token from the environment or from a file, because every user of a machine can
+read command-line arguments. The clients of the public API don't read the environment.
 """
 
 from __future__ import annotations

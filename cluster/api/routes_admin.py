@@ -87,13 +87,15 @@ _faults = msgspec.json.Decoder(_Fault)
 
 
 async def snapshot(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """Return the node's complete state as one snapshot fact."""
+    """Return a snapshot of the node's complete state."""
     request.parameters()
     return _facts_response(request, await request_node(api.node, SnapshotQuery(), Fact))
 
 
 async def record(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """Return the facts that the node has retained for the incident record, oldest first."""
+    """Return the recent events (facts) that the node keeps for investigating incidents, oldest
+    first.
+    """
     request.parameters()
     return _facts_response(request, api.node.record())
 

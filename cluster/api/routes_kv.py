@@ -123,7 +123,7 @@ async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpR
 
 
 def describe_copy(node: NodeId, owner: bool, versions: Versions) -> CopyShown:
-    """Return the record that a node stores in the form that `?here=1` serves."""
+    """Convert a node's stored versions of a key to the response format of `?here=1`."""
     return CopyShown(
         node, owner, versions.context, tuple(map(_describe_sibling, versions.siblings))
     )
@@ -166,7 +166,9 @@ _LOOSE_PARAMETERS: Final = r';[ \w.+=";-]*'
 _MEDIA_TYPE: Final = re.compile(
     rf"{_TOKEN}/{_TOKEN}(?:{_PARAMETERS}|{_LOOSE_PARAMETERS})\Z", re.ASCII
 )
-"""A media type of RFC 9110, section 8.3.1. Malformed parameters of harmless characters also pass."""
+"""Pattern for a media type (RFC 9110, section 8.3.1). It also accepts malformed parameters if they
+contain only harmless characters.
+"""
 _MEDIA_TYPE_CHARS_MAX: Final = 200
 _CODING_PARAMETER: Final = re.compile(r"; content-coding=([a-z0-9-]+(?:\+[a-z0-9-]+)*)\Z")
 """Pattern for the suffix of a stored media type that records the value's `Content-Encoding`."""
@@ -258,7 +260,9 @@ async def update(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespo
 
 
 def _write_condition(node: ServedNode, request: HttpRequest) -> Precondition | None:
-    """Return the precondition of a write. Reject the write if the cluster can't guarantee it."""
+    """Return the precondition of a write, or None if there is none. Raise HttpError if the
+    cluster's architecture doesn't support conditional writes.
+    """
     conditions = request.conditions()
     if conditions is None or conditions == Conditions():
         return None
@@ -271,7 +275,9 @@ def _write_condition(node: ServedNode, request: HttpRequest) -> Precondition | N
 
 
 def _precondition(conditions: Conditions) -> Precondition:
-    """Translate ETags to contexts. `If-Match` compares strongly, and `If-None-Match` weakly."""
+    """Convert conditional headers to a precondition on the key's causal context. `If-Match` uses
+    strong ETag comparison, and `If-None-Match` uses weak comparison.
+    """
     match, none_match = conditions.if_match, conditions.if_none_match
     return Precondition(
         present=match is not None and match.wildcard,
@@ -282,8 +288,8 @@ def _precondition(conditions: Conditions) -> Precondition:
 
 
 def _decode_etags(tags: tuple[str, ...]) -> tuple[Context, ...]:
-    """Decode ETags to contexts. A tag that no node can have issued matches nothing, so it is
-    omitted.
+    """Decode ETags to causal contexts. Invalid tags are omitted, because they can't match any
+    version.
     """
     contexts: list[Context] = []
     for tag in tags:
@@ -353,7 +359,9 @@ def parse_context_header(header: str) -> Context:
 
 
 def context_header(context: Context) -> str:
-    """Encode a context. Actors are sorted, so that every node returns the same ETag."""
+    """Encode a causal context as a header value. The entries are sorted, so that every node returns
+    the same ETag.
+    """
     return b64encode(_encode_sorted(context)).decode()
 
 
@@ -475,7 +483,8 @@ def _encode_proof(
 
 def _safe_type(content_type: str) -> str:
     """Return a stored content type if it is safe to use in a header, and otherwise the generic
-    binary type. Any client can have stored it, including through the gossip port.
+    binary type. The stored value is untrusted, because clients can also write through the gossip
+    port.
     """
     is_safe = len(content_type) <= _MEDIA_TYPE_CHARS_MAX and _MEDIA_TYPE.match(content_type)
     return content_type if is_safe else RAW

@@ -60,10 +60,11 @@ async def health(api: ApiContext, _rest: str, request: HttpRequest) -> HttpRespo
 
 
 def not_ready_reason(state: SnapshotTaken) -> str:
-    """Return the reason to send clients to other nodes, or an empty string if the node is ready.
+    """Return the reason why the node isn't ready to serve clients, or an empty string if it is
+    ready.
 
-    A `masterless` node that knows no other member is ready, so that nodes can start one after another.
-    Problems with room code don't count, because the node still serves keys.
+    A `masterless` node that knows no other member is ready, so that nodes can start one after
+    another. Problems with room code are ignored, because the node still serves keys.
     """
     own_claim = next(member.claim for member in state.members if member.claim.name == state.name)
     if own_claim.state is MemberState.LEFT:
@@ -91,7 +92,9 @@ def _reachable(state: SnapshotTaken) -> set[NodeId]:
 
 
 def _quorum_problem(state: SnapshotTaken) -> str:
-    """Return why the node can serve neither reads nor writes, or an empty string."""
+    """Return an error message if the node can reach neither a read quorum nor a write quorum, and
+    otherwise an empty string.
+    """
     members = sum(member.claim.state is not MemberState.LEFT for member in state.members)
     reachable, quorum = len(_reachable(state)), min(state.read_quorum, state.write_quorum)
     if reachable >= min(quorum, members):
@@ -102,7 +105,7 @@ def _quorum_problem(state: SnapshotTaken) -> str:
 
 
 def _master_problem(state: SnapshotTaken) -> str:
-    """Return why no master serves the node's requests, or an empty string."""
+    """Return an error message if the node has no usable master, and otherwise an empty string."""
     master, reachable = state.rule.master, _reachable(state)
     if not master or (master == state.name and not state.rule.leads):
         return "it has no master"
@@ -116,8 +119,9 @@ def _master_problem(state: SnapshotTaken) -> str:
 
 
 def _is_on_ring(state: SnapshotTaken) -> bool:
-    """Return whether the node's ring contains the node itself and, unless it is alone, another
-    member. This is false just after a start, before any partition transfer has begun.
+    """Return whether the node's hash ring contains the node itself and, if the node has peers, at
+    least one other member. This is false just after startup, before any partition transfer has
+    begun.
     """
     departed = (MemberState.LEFT, MemberState.REMOVED)
     claims = [member.claim for member in state.members]

@@ -128,8 +128,8 @@ class TopicFeeds:
         framed: Frame,
         already_sent: set[_Identity],
     ) -> None:
-        """Forward new messages until the node stops. Skip those in `already_sent`, which the
-        subscription might deliver again at its start.
+        """Forward new messages to a subscriber until the node stops. Skip the messages in
+        `already_sent`, because a new subscription might deliver them again.
         """
         while True:
             missed, items = await listener.read()
@@ -194,8 +194,8 @@ def _parse_topic(_node: ServedNode, escaped: str) -> str:
 
 
 async def publish(api: ApiContext, topic: str, request: HttpRequest) -> HttpResponse:
-    """Publish the request body to a topic. `?apart=1` selects the naive method, which sends one
-    network message per subscriber.
+    """Publish the request body to a topic. With `?apart=1`, the node sends one network message per
+    subscriber instead of one per node.
     """
     room = topic.removeprefix(ROOM_TOPICS)
     if room != topic and re.match(ROOM_NAME_PATTERN, room):

@@ -284,7 +284,9 @@ async def _serve_websocket(request: web.BaseRequest, feed: Feed) -> web.StreamRe
 
 
 def _log_failure(task: asyncio.Task[None]) -> None:
-    """Retrieve the exception of a WebSocket's task. An exception that is never retrieved stops the node."""
+    """Log the exception of a WebSocket's task, if it failed. An exception that is never retrieved
+    would stop the node.
+    """
     if not task.cancelled() and (error := task.exception()) is not None:
         LOG.error("internal error while serving a WebSocket:", exc_info=error)
 

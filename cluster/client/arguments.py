@@ -44,7 +44,9 @@ def check_seconds(
 
 
 def check_header(name: str, value: str) -> None:
-    """Check text that is sent in an HTTP header. The error omits the text, which can be a secret."""
+    """Check that a value is valid in an HTTP header. The error message omits the value, because it
+    might be a secret.
+    """
     check_type(name, value, str, "str")
     if not (value.isascii() and value.isprintable()):
         raise ValueError(f"{name} must be printable ASCII, without line breaks")

@@ -212,7 +212,9 @@ class AsyncClient:
 
 
 class AsyncSubscription:
-    """An asynchronous iterator over the messages of a topic. `async with` connects it."""
+    """An asynchronous iterator over the messages of a topic. Entering an `async with` block opens
+    the connection.
+    """
 
     def __init__(
         self,

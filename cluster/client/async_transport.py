@@ -131,7 +131,9 @@ class AsyncTransport:
             await self._stream_session.close()
 
     def _get_stream_session(self) -> aiohttp.ClientSession:
-        """Return a session without a connection limit, because streams would exhaust the pool."""
+        """Return the HTTP session for streaming responses. This session has no connection limit,
+        because long-lived streams would exhaust the pool.
+        """
         if self.session.closed:
             raise RuntimeError("the client is closed")
         if self._stream_session is None:
@@ -155,7 +157,9 @@ async def _read_body(response: aiohttp.ClientResponse) -> bytes:
 
 
 class _NoRetryError(Exception):
-    """Carries an error past the retry logic of aiohttp, which assumes that PUT is idempotent."""
+    """A wrapper that hides an error from aiohttp's retry logic, which would otherwise repeat a PUT
+    request.
+    """
 
     def __init__(self, error: Exception) -> None:
         super().__init__(error)

@@ -1,4 +1,4 @@
-"""Recognizes a node's gossip port behind a failed TLS handshake.
+"""Detects whether a TLS handshake failed because the address is a node's gossip port.
 
 A gossip port responds to HTTP with the error `gossip port`, but it can't complete a TLS handshake.
 """
@@ -25,7 +25,9 @@ def is_plaintext_response(error: BaseException | None) -> bool:
 
 
 def is_gossip_port(address: str) -> bool:
-    """Send one unencrypted request, without credentials, and check the error code of the response."""
+    """Return whether the address is a node's gossip port, by sending one unencrypted request
+    without credentials and checking the error code of the response.
+    """
     host, _, port = address.rpartition(":")
     try:
         with socket.create_connection((host.strip("[]"), int(port)), PROBE_TIMEOUT_S) as sock:

@@ -25,7 +25,9 @@ class KeyResult:
         self.response = response
         """The node's HTTP response."""
         self.context = response.header(CONTEXT_HEADER)
-        """An opaque version. A write with this context replaces exactly the values that it covers."""
+        """An opaque version identifier. A write that passes this context replaces exactly the
+        values of this result.
+        """
 
     @property
     def replicas(self) -> tuple[str, ...]:
@@ -71,7 +73,7 @@ class ReadResult(KeyResult):
 
     @property
     def text(self) -> str | None:
-        """`value`, decoded as UTF-8."""
+        """The value of the key, decoded as UTF-8, or None if the key is absent."""
         value = self.value
         return None if value is None else value.decode()
 
@@ -92,7 +94,9 @@ class WriteResult(KeyResult):
 
     @property
     def siblings(self) -> int:
-        """The number of values that the coordinating replica now has, including this one."""
+        """The number of concurrent values that the coordinating replica now stores for the key,
+        including the value just written.
+        """
         return int(parse_json(self.response.body)["siblings"])
 
     def __repr__(self) -> str:
@@ -135,7 +139,7 @@ class Message(NamedTuple):
 
     @property
     def text(self) -> str:
-        """`payload`, decoded as UTF-8."""
+        """The payload, decoded as UTF-8."""
         return self.payload.decode()
 
     def json(self) -> Any:

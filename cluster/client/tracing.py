@@ -1,4 +1,6 @@
-"""A client whose operations the nodes trace, so that the dashboard can draw their messages."""
+"""A client that enables tracing of its operations, so that the dashboard can draw the resulting
+messages.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ T = TypeVar("T")
 
 
 class TracingClient(AsyncClient):
-    """An `AsyncClient` that requests a trace of each request whose HTTP method is `traced_method`."""
+    """An `AsyncClient` that enables tracing for requests with the HTTP method `traced_method`."""
 
     traced_method = "PUT"
     """Only one HTTP method is traced, so that the read before a write doesn't appear as an operation."""

@@ -24,8 +24,8 @@ SLOWEST_BYTES_PER_S: Final = 10_000
 """Minimum transfer rate in bytes per second. A slower response times out."""
 ANSWER_WITHIN_S: Final = 30.0
 ANSWER_BYTES_MAX: Final = 64 * 1_048_576
-"""Maximum size of a response in bytes. A server that sends more, or sends for longer than
-`ANSWER_WITHIN_S`, is not a node.
+"""Maximum size of a response in bytes. No valid response from a node is larger, or takes longer
+than `ANSWER_WITHIN_S`.
 """
 IDLE_CONNECTIONS_MAX: Final = 8
 """Maximum number of idle connections per node that stay open for reuse."""
@@ -122,7 +122,9 @@ class LineStream:
 
 
 def _read_body(response: HTTPResponse) -> bytes:
-    """Read a whole body. `http.client` would allocate whatever length the server announces."""
+    """Read the whole response body. Check its size first, because `http.client` would allocate any
+    length that the server announces.
+    """
     if (response.length or 0) > ANSWER_BYTES_MAX:
         raise ResponseTooLongError("the response exceeds the size limit")
     return response.read(ANSWER_BYTES_MAX) if response.chunked else response.read()
@@ -243,9 +245,10 @@ class Transport:
         return connection
 
     def _take_idle(self, address: str) -> HTTPConnection | None:
-        """Return an idle connection that the node has not closed.
+        """Return an idle connection that is still open, or None if there is none.
 
-        A request on a closed connection would have an unknown outcome although no node received it.
+        Closed connections are skipped, because a request sent on one would be reported as having an
+        unknown outcome even though the node never received it.
         """
         while True:
             try:

@@ -25,7 +25,7 @@ def deprecated(message: str, depth: int = 1) -> None:
 
 
 class Alias:
-    """An old attribute that reads and writes its successor."""
+    """A descriptor that forwards reads and writes of a deprecated attribute to its new name."""
 
     def __init__(self, class_name: str, old: str, new: str) -> None:
         self._new = new
@@ -45,7 +45,7 @@ class Alias:
 def rename_keywords(
     kwargs: dict[str, Any], renames: Renames, callee: str, depth: int = 2
 ) -> dict[str, Any]:
-    """Replace the old keywords in `kwargs`, and return it."""
+    """Rename the deprecated keyword arguments in `kwargs` in place, and return `kwargs`."""
     for old in renames.keys() & kwargs.keys():
         new, value = renames[old], kwargs.pop(old)
         if new == "-":
@@ -57,7 +57,9 @@ def rename_keywords(
 
 
 def with_old_keywords(function: FunctionType, renames: Renames) -> Callable[..., Any]:
-    """Return `function`, or a wrapper if any of its parameters had another name."""
+    """Wrap `function` so that it accepts the old names of its parameters. Return it unchanged if no
+    parameter was renamed.
+    """
     code = function.__code__
     names = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
     renames = {
@@ -79,7 +81,7 @@ def with_old_keywords(function: FunctionType, renames: Renames) -> Callable[...,
 
 
 def add_old_attributes(names: dict[str, Any], table: dict[str, Renames]) -> None:
-    """Give the classes of a module their old attributes and constructor keywords."""
+    """Add the deprecated attribute names and constructor keywords to the classes of a module."""
     for name, renames in table.items():
         cls = names.get(name)
         if not isinstance(cls, type):

@@ -11,7 +11,7 @@ class RemovedError(Exception):
 
 
 class RemovedNameError(RemovedError, ImportError):
-    """A name of a module has been removed."""
+    """A program used a module-level name that has been removed."""
 
 
 class RemovedAttributeError(RemovedError, AttributeError):

@@ -60,7 +60,9 @@ _MISSING = object()
 
 
 class _RestoredMember:
-    """A member that a class has lost. Its adapter is imported on first use."""
+    """A descriptor for a class member that was removed. Its compatibility adapter is imported on
+    first use.
+    """
 
     def __init__(self, row: Row) -> None:
         self._row = row
@@ -86,7 +88,9 @@ class _RestoredMember:
 
 @cache
 def _add_missing_members() -> None:
-    """Add lost members to the classes that are loaded, and arrange the same for later imports."""
+    """Restore removed members on the classes that are already imported, and register hooks that
+    restore them on classes imported later.
+    """
     classes: dict[str, list[tuple[str, dict[str, Row]]]] = {}
     for place, members in _MEMBERS.items():
         module, name = MOVED.locate(*place.split(":"))
@@ -126,7 +130,7 @@ def _wrap_methods(cls: type, members: dict[str, Row], renames: Renames) -> None:
 
 
 def with_renames(value: Any, words: Renames, members: dict[str, Row] | None = None) -> Any:
-    """Return a function or a class in a form that accepts the old keywords in `words`."""
+    """Wrap a function or a class so that it accepts the old keyword names in `words`."""
     renames = arguments(words)
     if not isinstance(value, type):
         return with_old_keywords(value, renames) if renames else value
@@ -137,7 +141,9 @@ def with_renames(value: Any, words: Renames, members: dict[str, Row] | None = No
 
 @cache
 def _adapt(place: str, current: Any) -> Any:
-    """Return a current class or function in a form that accepts the calls of its old path."""
+    """Wrap a class or function so that it accepts the arguments that it took at the old import path
+    `place`.
+    """
     row = ROWS.get(place)
     module_renames = RENAMED.get(getattr(current, "__module__", ""), {})
     words = module_renames.get(getattr(current, "__qualname__", ""), {})
@@ -157,12 +163,16 @@ def _adapt(place: str, current: Any) -> Any:
 
 @cache
 def _with_old_fields(record: Any, renames: tuple[tuple[str, str], ...]) -> Any:
-    """Return the same stand-in for all the old paths of a Struct or a NamedTuple."""
+    """Return a substitute class that accepts the old field names of a Struct or a NamedTuple. The
+    result is cached, so that all old import paths share one class.
+    """
     return signatures.record_with_old_keywords(record, dict(renames))
 
 
 def _current(module: str, name: str) -> Any:
-    """Return the object that `old_imports.tsv` gives for an old name, or `_MISSING`."""
+    """Return the object that an old name now refers to according to `old_imports.tsv`, or
+    `_MISSING` if there is none.
+    """
     new_module, new_name = MOVED.locate(module, name)
     if new_module == "-" or (new_module, new_name) == (module, name):
         return _MISSING
@@ -182,7 +192,7 @@ def _adapt_if_callable(place: str, value: Any) -> Any:
 
 
 def look_up(module: str, name: str) -> Any:
-    """Return the value of a name that `module` no longer defines."""
+    """Return the value of a deprecated name that `module` no longer defines."""
     place = f"{module}:{name}"
     row = ROWS.get(place)
     if row is not None and row.kind in ("value", "object"):
@@ -200,7 +210,9 @@ def look_up(module: str, name: str) -> Any:
 
 
 def look_up_shared(module: ModuleType, name: str) -> Any:
-    """Return a name of `shared_names.tsv` for a program that may be written for any release."""
+    """Return the object for a name in `shared_names.tsv`, adapted to accept both old and current
+    calls.
+    """
     value = _current(module.__name__, name)
     _add_missing_members()
     place = f"{module.__name__}:{name}"

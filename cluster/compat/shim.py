@@ -28,7 +28,9 @@ _WORKER_COMMAND = "from cluster.sim.workers import serve;"  # verbatim
 
 
 def old_name(module: str, name: str, caller: FrameType) -> object:
-    """Return the value that `module.name` had. This is the `__getattr__` of a module."""
+    """Return the value of the deprecated name `module.name`. This function implements the module's
+    `__getattr__`.
+    """
     # `from module import *` is only valid at module level. Other callers don't see the list.
     star_import = name == "__all__" and caller.f_code.co_name == "<module>"
     if name.startswith("__") and not star_import:
@@ -80,11 +82,12 @@ def _call_function(name: str) -> Callable[..., object]:
 
 
 def _share(module: ModuleType, names: Sequence[str]) -> None:
-    """Serve names that mean one thing to current code and another to old programs.
+    """Make a module support names whose meaning has changed since an earlier release.
 
-    The module's globals don't change, and current code imports the real object. Any other program
-    gets an object that accepts both the current and the old calls. The name `function()` makes the
-    module callable, for a function whose old path is now the path of the module.
+    The module's globals don't change, and this project's code imports the real object. Any other
+    program gets an object that accepts both the current and the old calls. A name of the form
+    `function()` makes the module callable, which is needed when the module now has the old import
+    path of that function.
     """
     members: dict[str, object] = {}
     for name in names:
@@ -96,7 +99,9 @@ def _share(module: ModuleType, names: Sequence[str]) -> None:
 
 
 class _MovedModuleLoader(Loader):
-    """Creates a module that no longer exists. Each of its names is looked up on demand."""
+    """An import loader that creates a placeholder for a module that no longer exists. The module's
+    names are looked up on demand.
+    """
 
     def create_module(self, spec: ModuleSpec) -> None:  # noqa: ARG002
         return None
@@ -114,7 +119,9 @@ class _MovedModuleLoader(Loader):
 
 
 class _CurrentModuleLoader(Loader):
-    """Runs a module that still exists, and then adds the names that it and its classes had."""
+    """An import loader that executes an existing module, and then adds the deprecated names of the
+    module and its classes.
+    """
 
     def __init__(self, loader: Loader) -> None:
         self._loader = loader
@@ -139,7 +146,9 @@ class _CurrentModuleLoader(Loader):
 
 
 class _Finder:
-    """Runs before all other finders, and handles only the modules that the tables list."""
+    """An import finder that runs before all other finders, and handles only the modules in the
+    compatibility tables.
+    """
 
     def find_spec(
         self,

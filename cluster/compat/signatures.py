@@ -15,18 +15,19 @@ Function = Callable[..., Any]
 
 
 class OldSignature:
-    """The parameters of an old call, parsed from a list of words.
+    """The signature that a function had in an earlier release, parsed from a list of parameter
+    specifications.
 
-    A word is `name`, `name?` if the argument is optional, or `name=LITERAL` if the current default
-    is missing or different. `name>new` renames a parameter, and `name>-` ignores it. `+name=LITERAL`
-    supplies an argument that didn't exist. Parameters after `*` are keyword-only.
+    A specification is `name`, `name?` if the argument is optional, or `name=LITERAL` if the current
+    default is missing or different. `name>new` renames a parameter, and `name>-` ignores it.
+    `+name=LITERAL` supplies an argument that didn't exist. Parameters after `*` are keyword-only.
     """
 
     def __init__(self, words: str, renames: Renames) -> None:
         self.targets: Renames = {}
         """The current name of each old parameter."""
         self.defaults: dict[str, str] = {}
-        """Literals, by current name."""
+        """Default values as Python literals, by current parameter name."""
         parameters: list[Parameter] = []
         kind: Any = Parameter.POSITIONAL_OR_KEYWORD
         for word in words.split():
@@ -45,7 +46,9 @@ class OldSignature:
         self.signature = Signature(parameters)
 
     def convert(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-        """Return the arguments of an old call, by current name."""
+        """Convert the arguments of an old-style call to a dictionary that uses the current
+        parameter names.
+        """
         values = {name: literal_eval(literal) for name, literal in self.defaults.items()}
         for name, value in self.signature.bind(*args, **kwargs).arguments.items():
             values[self.targets[name]] = value
@@ -83,7 +86,7 @@ def overloaded(current: Function, old: Function) -> Function:
 
 
 def with_old_signature(current: Function, old: OldSignature) -> Function:
-    """Return a function that also accepts the calls that `old` describes."""
+    """Wrap `current` so that it also accepts calls with the old signature `old`."""
 
     def call(*args: Any, **kwargs: Any) -> Any:
         bound = BoundArguments(signature(current), old.convert(args, kwargs))
@@ -100,10 +103,11 @@ def stand_in(
     match_args: tuple[str, ...] | None = None,
     described_by: Any = None,
 ) -> Any:
-    """Return a class that stands in for `cls`, but that calls `create` to make an instance.
+    """Return a substitute for the class `cls` that constructs its instances by calling `create`.
 
-    `isinstance` accepts each instance of `cls` that satisfies `matches`. A subclass of the stand-in
-    is an ordinary subclass of `cls`. The stand-in has the signature of `described_by` or `create`.
+    `isinstance` accepts each instance of `cls` that satisfies `matches`. A subclass of the
+    substitute is an ordinary subclass of `cls`. The substitute has the signature of `described_by`
+    or `create`.
     """
     metaclass: Any = type(cls)
 
@@ -128,7 +132,7 @@ def stand_in(
 
 
 def record_with_old_keywords(record: Any, renames: Renames) -> Any:
-    """Return a stand-in for a Struct or a NamedTuple that accepts the old names of its fields."""
+    """Return a substitute class that accepts the old field names of a Struct or a NamedTuple."""
 
     def create(*args: Any, **kwargs: Any) -> Any:
         return record(*args, **rename_keywords(kwargs, renames, record.__name__, 3))
@@ -137,9 +141,11 @@ def record_with_old_keywords(record: Any, renames: Renames) -> Any:
 
 
 def record_with_old_signature(record: Any, old: OldSignature) -> Any:
-    """Return a stand-in for a Struct or a NamedTuple that has its old fields in their old order.
+    """Return a substitute for a Struct or a NamedTuple class that accepts the old fields in their
+    old order.
 
-    If the current class has lost fields, the instances belong to a subclass that stores them.
+    If fields have been removed from the class, the instances belong to a subclass that stores those
+    fields.
     """
     from msgspec import defstruct
 
@@ -165,9 +171,11 @@ def record_with_old_signature(record: Any, old: OldSignature) -> Any:
 def record_with_inserted_fields(
     record: Any, inserted: set[str], is_old: Callable[[Any], bool], renames: Renames
 ) -> Any:
-    """Return a stand-in for a Struct that gained fields in the middle, and accepts both orders.
+    """Return a substitute for a Struct class into which new fields were inserted. The substitute
+    accepts positional arguments in the old or the new order.
 
-    `is_old` receives the first positional argument whose meaning depends on the order.
+    `is_old` determines the order from the first positional argument whose meaning differs between
+    the two.
     """
     fields: tuple[str, ...] = record.__struct_fields__
     first = min(map(fields.index, inserted))

@@ -7,7 +7,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 MovedModule = tuple[str, dict[str, tuple[str, str]]]
-"""The module that has an old module's contents, and the module and name of each exception."""
+"""The successor of an old module, and the new module and name of each member that moved elsewhere
+or was renamed.
+"""
 Renames = dict[str, str]
 """New names of parameters, fields or methods, by old name."""
 RenamesByModule = dict[str, dict[str, Renames]]
@@ -28,7 +30,7 @@ class MovedNames:
     def __init__(self) -> None:
         self._rows = dict(line.split("\t", 1) for line in read_lines("old_imports.tsv"))
         self.folders = {name.rpartition(".")[0] for name in self._rows}
-        """The old paths that had submodules."""
+        """The old package paths that contained submodules."""
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._rows)
@@ -60,7 +62,7 @@ class MovedNames:
 
 
 def read_arguments(moved: MovedNames) -> RenamesByModule:
-    """Return the contents of `old_arguments.tsv`, by current location."""
+    """Parse `old_arguments.tsv`, and return the renames by current module and name."""
     table: RenamesByModule = {}
     for line in read_lines("old_arguments.tsv"):
         place, *pairs = line.split("\t")
@@ -73,7 +75,7 @@ def read_arguments(moved: MovedNames) -> RenamesByModule:
 
 
 def arguments(words: Renames) -> Renames:
-    """Return the renames of a row as they apply to parameters."""
+    """Return a table row's renames as a mapping of parameter names, without the `()` suffix."""
     return {old.removesuffix("()"): new for old, new in words.items()}
 
 

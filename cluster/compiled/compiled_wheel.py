@@ -172,7 +172,8 @@ SUBCLASSED = "@mypyc_attr(allow_interpreted_subclasses=True)"
 
 
 def split(source: str, kept: str) -> tuple[str, str]:
-    """Move a module's msgspec classes to the module named `kept`, and return both sources.
+    """Split a module's source so that its msgspec classes move to the module named `kept`. Return
+    the source code of both modules.
 
     Definitions that those classes depend on move with them. Other classes without a base class are
     marked so that interpreted code can subclass them. Line numbers are preserved.

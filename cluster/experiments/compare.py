@@ -71,15 +71,17 @@ that moves. A sample of keys would give only an estimate.
 
 
 def master_history(architecture: ArchitectureConfig) -> MasterHistory:
-    """Return an empty master history, which starts with the architecture's fixed master if it has
-    one.
+    """Create a record of which nodes act as master. If the architecture has a fixed master, the
+    record starts with that node.
     """
     fixed = architecture.kind in ("single", "primary")
     return MasterHistory(fixed_master(architecture) if fixed else NOBODY)
 
 
 def discards_since(masters: MasterHistory, since: int) -> tuple[DiscardedWrites, ...]:
-    """Return the writes that masters discarded, with times shifted so that `since` becomes 1."""
+    """Return the writes that masters discarded, with timestamps relative to `since` and starting at
+    1.
+    """
     return tuple(replace(discard, at=discard.at - since + 1) for discard in masters.discards)
 
 
@@ -102,8 +104,8 @@ class OwnerMoves:
                 pass
 
     def total(self) -> KeyMoves:
-        """Return the sum of the moves over all ring changes, with the replica count of the last
-        ring.
+        """Return the total number of replicas moved by all ring changes, together with the number
+        of replicas in the latest ring.
         """
         current = count_moves(self.last, self.last)
         return KeyMoves(
@@ -362,7 +364,9 @@ def masters_of_terms(commits: Iterable[Commit]) -> dict[int, set[str]]:
 
 
 def check_hot_keys(evidence: RunHistory) -> RegisterVerdict:
-    """Check the operations on the hot keys for linearizability, including the final reads."""
+    """Check that the operations on the heavily contended (hot) keys are linearizable, including the
+    final reads.
+    """
     hot = [op for op in evidence.operations if op.key.startswith("h")]
     final = {key: values for key, values in evidence.final.items() if key.startswith("h")}
     after = max((max(op.ended, op.invoked) for op in evidence.operations), default=0) + 1
@@ -457,7 +461,9 @@ def _describe_availability(row: ArchitectureResult, plan: SchedulePlan) -> str:
 
 
 def writes_on_both_sides(asked: tuple[NodeAnswers, ...], plan: SchedulePlan) -> bool:
-    """Whether nodes of either side of a split acknowledged writes while it lasted."""
+    """Return whether nodes on both sides of the network partition acknowledged writes during the
+    partition.
+    """
     split = next(episode for episode in plan.episodes if episode.kind == "partition")
     minority = {split.subject, *split.peers}
     written = {counts.node for counts in asked if counts.written}
@@ -549,8 +555,8 @@ def build_comparison(
     rows: Sequence[ArchitectureResult],
     load: Load = DEFAULT_LOAD,
 ) -> Comparison:
-    """Combine the results for one schedule and seed into a `Comparison` that also describes the
-    schedule.
+    """Combine the architectures' results for one fault schedule and seed into a `Comparison`, with
+    a description of the schedule.
     """
     schedule_plan = plan(schedule, seed, lasting_us)
     requests = planned_requests(
@@ -570,11 +576,12 @@ def build_comparison(
 
 
 class Expectation(Struct, frozen=True):
-    """A result that an architecture must show under a schedule, for a minimum fraction of seeds.
+    """A result that an architecture is expected to produce under a fault schedule, for at least a
+    given fraction of random seeds.
 
     Expected data loss is checked as strictly as expected safety, so that an architecture isn't
-    presented as unsafe because of one unlucky seed. The seed varies everything that a schedule
-    leaves open, including latencies, fault times and client requests.
+    presented as unsafe because of one unlucky seed. The seed determines everything that a schedule
+    doesn't specify, including latencies, fault times and client requests.
     """
 
     schedule: ScheduleName

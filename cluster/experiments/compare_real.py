@@ -80,7 +80,8 @@ dropped.
 
 
 class FactSubscriptions:
-    """Subscriptions to all nodes that collect the facts which a comparison needs.
+    """Subscriptions to the event (fact) streams of all nodes, which collect the events that a
+    comparison needs.
 
     A lost connection is retried, and resumes after the last received fact. Facts that a node hadn't
     sent before it was killed are lost, but the local cluster reports the process's exit.
@@ -93,8 +94,8 @@ class FactSubscriptions:
         """Total number of messages that the nodes have reported sending."""
 
     def hear(self, fact: Fact) -> None:
-        """Process a fact from a node or from the local cluster, and keep it if the comparison needs
-        it.
+        """Store an event (fact) from a node or from the local cluster, if the comparison needs that
+        type of event.
         """
         if isinstance(fact.payload, PulseReported):
             self.messages += sum(fact.payload.sent.values())
@@ -195,7 +196,9 @@ class ProcessNodes:
 
 
 class RealNodes(ProcessNodes):
-    """Client access to the nodes of a local cluster, using the same clock as the cluster's facts."""
+    """An adapter through which clients send requests to a local cluster. It uses the same clock as
+    the cluster's event timestamps.
+    """
 
     def __init__(self, lab: Lab, witness: LabFacts) -> None:
         super().__init__(lab.cluster)

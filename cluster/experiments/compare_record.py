@@ -33,7 +33,9 @@ run.
 
 
 class ScheduleMark(Struct, frozen=True):
-    """A labelled event in a schedule, which happens at the same time for every architecture."""
+    """A labelled event in a fault schedule. The event happens at the same time for every
+    architecture.
+    """
 
     at_us: int
     text: str
@@ -43,7 +45,7 @@ class ScheduleMark(Struct, frozen=True):
 
 
 class RegisterVerdict(Struct, frozen=True):
-    """The result of the linearizability check on the hot keys.
+    """The result of the linearizability check on the heavily contended (hot) keys.
 
     A key is linearizable if a single order of its operations explains what every client observed.
     """

@@ -100,7 +100,9 @@ def plan(name: ScheduleName, seed: int, lasting_us: int = 0) -> SchedulePlan:
 
 
 def with_master(plan: SchedulePlan, master: NodeId) -> SchedulePlan:
-    """Return a plan in which `master` and n1 swap roles. If `master` is empty or n1, return `plan`."""
+    """Return a copy of the fault plan in which the node `master` and n1 are swapped. If `master` is
+    empty or n1, return `plan` itself.
+    """
     if not master or master == MASTER:
         return plan
     swapped = {MASTER: str(master), str(master): MASTER}
@@ -137,7 +139,7 @@ def _episodes(name: ScheduleName, rng: Random, begins: int, ends: int) -> tuple[
 
 
 def _churn_episodes(rng: Random, begins: int, ends: int) -> tuple[Episode, ...]:
-    """Return six non-overlapping episodes in random order, two of which target the master.
+    """Return six non-overlapping faults in random order, two of which target the master.
 
     n5 never has a fault, so that it can observe the ring changes.
     """
@@ -178,7 +180,7 @@ def _marks(episodes: tuple[Episode, ...], lasting_us: int) -> tuple[ScheduleMark
 
 
 def _episode_labels(episode: Episode) -> tuple[str, str]:
-    """Return the labels for the start and the end of an episode."""
+    """Return the display labels for the start and the end of a fault."""
     name = episode.subject
     match episode.kind:
         case "kill":
@@ -231,8 +233,8 @@ class PlannedRequest(Struct, frozen=True):
 
 
 class Commit(Struct, frozen=True):
-    """The dot that a master assigned to an acknowledged write. `actor` identifies the master and
-    its term.
+    """The version that a master assigned to an acknowledged write. `actor` identifies the master
+    and its term.
     """
 
     actor: str
@@ -274,7 +276,7 @@ class ScheduledClients(KeyClients):
         self._avoid_until: dict[str, int] = {}
         self._began = 0
         self.commits: list[Commit] = []
-        """The dot that the master assigned to each acknowledged write."""
+        """The version that the master assigned to each acknowledged write."""
 
     def start(self) -> None:
         self._began = self.nodes.now
@@ -344,7 +346,7 @@ class ScheduledClients(KeyClients):
         self.log.end(operation, "maybe" if unsure else "failed", self.now)
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
-        """Ignore a read response, because it doesn't identify a master."""
+        """Do nothing, because a read response doesn't identify a master."""
 
     def wrote(self, op: KeyOperation, response: WriteResponse) -> None:
         if len(response.context) == 1:

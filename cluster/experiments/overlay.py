@@ -57,7 +57,9 @@ class JoinOverlay(Struct, frozen=True, array_like=True, tag=1):
 
 
 class ForwardJoin(Struct, frozen=True, array_like=True, tag=2):
-    """Announcement of a new peer that follows a random walk. The last peer on the walk links to it."""
+    """A message that announces a new peer and is forwarded along a random walk. The last peer on
+    the walk connects to the new peer.
+    """
 
     newcomer: PeerId
     hops: int
@@ -90,7 +92,9 @@ class RefuseLink(Struct, frozen=True, array_like=True, tag=5):
 
 
 class DropLink(Struct, frozen=True, array_like=True, tag=6):
-    """Notification that the sender has closed the link. The recipient moves it to the passive view."""
+    """Notification that the sender has closed the link. The recipient moves the sender to its
+    passive view.
+    """
 
 
 class Shuffle(Struct, frozen=True, array_like=True, tag=7):
@@ -121,8 +125,8 @@ class EagerPush(Struct, frozen=True, array_like=True, tag=9):
 
 
 class IHave(Struct, frozen=True, array_like=True, tag=10):
-    """Announcement of broadcasts that the sender has. A peer replies with `Graft` if one doesn't
-    arrive in time.
+    """Announcement of the broadcasts that the sender has received. The recipient replies with
+    `Graft` if an announced broadcast doesn't arrive in time.
     """
 
     dots: tuple[Dot, ...]
@@ -422,8 +426,8 @@ class PartialView:
             self._promote()
 
     def _promote(self) -> None:
-        """Request a link to a random passive peer. Only an isolated peer forces the link (section
-        4.3).
+        """Request a link to a random peer from the passive view. The request is high-priority only
+        if this peer has no neighbours (section 4.3 of the HyParView paper).
         """
         if len(self.active) + len(self._pending_requests) >= self._config.active_max:
             return
@@ -455,7 +459,9 @@ class PartialView:
         return 1 + self._config.shuffle_active + self._config.shuffle_passive
 
     def _shuffle(self) -> None:
-        """Send a sample of the active and passive views on a random walk (section 4.4)."""
+        """Send a sample of the known peers on a random walk, to refresh passive views (section 4.4
+        of the HyParView paper).
+        """
         if not self.active:
             return
         target = self._rng.choice(list(self.active))
@@ -536,7 +542,9 @@ class Plumtree:
     # --- neighbours ---------------------------------------------------------------------------
 
     def linked(self, peer: PeerId, now: int) -> list[TreeEffect]:
-        """Add a new neighbour as an eager link, and announce the recent broadcasts to it."""
+        """Add a new neighbour to the broadcast tree, and announce the recent broadcasts to that
+        neighbour.
+        """
         self._now = now
         self.lazy.pop(peer, None)
         self.eager[peer] = None
@@ -610,8 +618,8 @@ class Plumtree:
         self._accept_broadcast(message, sender)
 
     def _accept_broadcast(self, message: EagerPush, sender: PeerId) -> None:
-        """Handle a new broadcast: push it to eager neighbours, queue its announcement and deliver
-        it.
+        """Deliver a new broadcast, forward it to the neighbours in the tree, and queue an
+        announcement for the other neighbours.
         """
         dot, config = message.broadcast.dot, self._config
         self._missing.pop(dot, None)
@@ -663,8 +671,8 @@ class Plumtree:
             announcers.append(sender)
 
     def _request_missing(self, dot: Dot) -> None:
-        """Request a missing broadcast from its first announcer, and set a timer to try the next
-        one.
+        """Request a missing broadcast from the first peer that announced it, and set a timer to try
+        the next such peer.
         """
         announcers = self._missing.get(dot)
         if announcers is None:
@@ -739,8 +747,8 @@ too many dependencies ("long"), or there are too many authors ("stranger").
 
 
 class CausalOrder:
-    """A buffer that delivers each broadcast only after everything that its author had read or
-    written.
+    """A buffer that delivers broadcasts in causal order: each broadcast waits for all those that
+    its author had already received or sent.
 
     Each broadcast lists only its direct dependencies, which are the broadcasts that its author had
     seen and that no other such broadcast depends on. See Peterson, Buchholz and Schlichting,
@@ -907,7 +915,9 @@ class OverlayPeer:
         return list[OverlayEffect](self.tree.wake(timer, now))
 
     def _apply_view_effects(self, effects: list[ViewEffect], now: int) -> list[OverlayEffect]:
-        """Apply the view's link changes to the tree in order, and return the effects of both."""
+        """Update the broadcast tree for each link that was added or removed, and return the
+        membership effects together with the tree's effects.
+        """
         combined: list[OverlayEffect] = []
         for effect in effects:
             combined.append(effect)

@@ -192,8 +192,8 @@ class OverlayWorld:
         return sorted(pairs)
 
     def count_one_sided_links(self) -> int:
-        """Return the number of active view entries whose peer is dead or doesn't have the reverse
-        link.
+        """Count the links that only one end knows about, because the other end is dead or has no
+        reverse link.
         """
         return sum(
             other not in self.peers or name not in self.peers[other].view.active
@@ -576,7 +576,9 @@ class OverlayRun(Struct, frozen=True):
 
 
 def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
-    """Measure a full mesh, flooding, tree broadcast, recovery from failures and causal ordering."""
+    """Run the overlay experiment, which measures a full mesh, flooding, tree broadcast, recovery
+    from failures and causal ordering.
+    """
     note = run.note
     mesh = _measure_full_mesh(peers)
     note("wrong", 0, f"{peers:,} peers linked with all others: {mesh.links:,} links")
@@ -656,8 +658,8 @@ def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
 
 
 def broadcast_traces(seed: int, peers: int = PEERS) -> tuple[BroadcastTrace, ...]:
-    """Return the traces of four broadcasts: flooding, a normal tree, mass failure and the repaired
-    tree.
+    """Return the traces of four broadcasts: by flooding, along a healthy tree, during a mass
+    failure, and along the repaired tree.
     """
     result = run_overlay(PairRun(seed), peers)
     return result.flood, result.calm, result.disaster, result.after

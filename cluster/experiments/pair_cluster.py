@@ -38,7 +38,9 @@ PROGRESS_EVERY: Final = 500
 
 
 class PairCluster(SimulatedCluster):
-    """A simulated cluster of nodes n1, n2 and so on, on which one variant of a pair runs."""
+    """A simulated cluster of nodes n1, n2 and so on, which runs either the wrong or the right
+    design of an experiment.
+    """
 
     def __init__(
         self,
@@ -118,7 +120,7 @@ class PairCluster(SimulatedCluster):
 
 
 class ObservedBeliefs:
-    """A collector of the suspicions and failure declarations that a simulation's nodes report.
+    """A collector that records when simulated nodes suspect a member or mark it as dead.
 
     Each reporting node counts separately, so five nodes that suspect one member count as five.
     """
@@ -218,8 +220,8 @@ class QuizRooms:
         ]
 
     def has_single_instance(self, room: str) -> bool:
-        """Return whether exactly one instance of a room is serving, on the node that all nodes
-        expect.
+        """Return whether a room has exactly one running instance, and all nodes agree on where that
+        instance runs.
         """
         instances = self.processes(room)
         if len(instances) != 1 or instances[0][1].status != "serving":

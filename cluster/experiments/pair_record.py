@@ -42,9 +42,7 @@ BOUNDS: Final[dict[Relation, str]] = {
 
 
 class PairStep(Struct, frozen=True):
-    """One step of an experiment, with its time in microseconds since that variant's simulation
-    started.
-    """
+    """One step of an experiment. Its time is in microseconds since the start of the simulation."""
 
     way: Way
     at_us: int
@@ -52,7 +50,9 @@ class PairStep(Struct, frozen=True):
 
 
 class Figure(Struct, frozen=True):
-    """One measured value. The two variants of a pair use the same code for the same metric."""
+    """One measured value. The wrong and the right design of an experiment use the same `code` for
+    the same metric.
+    """
 
     name: str
     value: float
@@ -63,7 +63,9 @@ class Figure(Struct, frozen=True):
 
 
 class Quoted(Struct, frozen=True):
-    """A value from an external source that is shown for comparison. No claim depends on it."""
+    """A value from an external source that is shown for comparison only. No check depends on this
+    value.
+    """
 
     name: str
     value: str
@@ -72,7 +74,9 @@ class Quoted(Struct, frozen=True):
 
 
 class PairClaim(Struct, frozen=True):
-    """The result of checking one claim: the measured value, its required bound and the sample size."""
+    """The result of checking one assertion about an experiment: the measured value, its required
+    bound and the sample size.
+    """
 
     text: str
     held: bool
@@ -86,7 +90,9 @@ class PairClaim(Struct, frozen=True):
 
 
 class PairRecord(Struct, frozen=True):
-    """The complete result of running a pair. The same seed always produces the same record."""
+    """The complete result of an experiment that compares a wrong and a right design. The same seed
+    always produces the same result.
+    """
 
     name: str
     number: int
@@ -102,7 +108,7 @@ class PairRecord(Struct, frozen=True):
 
     @property
     def passed(self) -> bool:
-        """Whether the record has at least one claim and all of its claims hold."""
+        """Whether the experiment checked at least one assertion, and all assertions held."""
         return bool(self.claims) and all(claim.held for claim in self.claims)
 
 
@@ -112,7 +118,9 @@ _WAY_PREFIXES: Final[dict[Way, str]] = {"wrong": "wrong way: ", "right": "right 
 
 
 def split_progress(line: str) -> tuple[Way | None, str]:
-    """Split a progress line into the variant that it refers to, if any, and its text."""
+    """Split a progress line into the design that it refers to ("wrong", "right" or None) and the
+    remaining text.
+    """
     for way, prefix in _WAY_PREFIXES.items():
         if line.startswith(prefix):
             return way, line.removeprefix(prefix)
@@ -120,7 +128,7 @@ def split_progress(line: str) -> tuple[Way | None, str]:
 
 
 class PairRun:
-    """The context of one run of a pair: its seed, and the steps that both variants have taken."""
+    """The state of one run of an experiment: the random seed, and the steps recorded so far."""
 
     def __init__(self, seed: int, progress: Progress | None = None) -> None:
         self.seed = seed
@@ -128,8 +136,8 @@ class PairRun:
         self._progress = progress
 
     def note(self, way: Way, at_us: int, text: str) -> None:
-        """Record a step at `at_us` microseconds into the variant's simulation, and report it as
-        progress.
+        """Record a step that occurred `at_us` microseconds into the simulation, and report the step
+        as progress.
         """
         self.steps.append(PairStep(way, at_us, text))
         self.tell(way, text)
@@ -141,7 +149,7 @@ class PairRun:
 
 
 class PairOutcome(Struct, frozen=True):
-    """The measurements and checked claims that a pair's experiment returns."""
+    """The measurements and the checked assertions that an experiment returns."""
 
     wrong: tuple[Figure, ...]
     right: tuple[Figure, ...]
@@ -150,9 +158,7 @@ class PairOutcome(Struct, frozen=True):
 
 
 class Pair(Struct, frozen=True):
-    """The definition of a do/don't pair: two pieces of advice, and the experiment that demonstrates
-    them.
-    """
+    """A do/don't pair: a wrong design, a right design, and the experiment that compares them."""
 
     name: str
     """Name of the pair, which is the name of its constant in lower case with hyphens."""
@@ -186,7 +192,9 @@ class Pair(Struct, frozen=True):
 
 
 class _Pairs(Mapping[str, Pair]):
-    """A mapping that imports each pair's module on first access, to avoid an import cycle."""
+    """A mapping of experiments by name. Each experiment's module is imported on first access, to
+    avoid an import cycle.
+    """
 
     def __getitem__(self, name: str) -> Pair:
         module = import_module(f"cluster.experiments.{PAIR_MODULES[name]}")
@@ -205,17 +213,18 @@ PAIRS: Final[Mapping[str, Pair]] = _Pairs()
 
 
 def play(name: str, seed: int, progress: Progress | None = None) -> PairRecord:
-    """Run the named pair and return its record. Raises KeyError if the name is unknown."""
+    """Run the named experiment and return its result. Raises KeyError if the name is unknown."""
     return PAIRS[name].play(seed, progress)
 
 
 def check(
     text: str, measured: tuple[float, Relation, float, str], of: tuple[int, str]
 ) -> PairClaim:
-    """Check a claim against a measurement.
+    """Check whether a measured value satisfies a bound, and return the result with the description
+    `text`.
 
     `measured` is (value, relation, bound, unit), such as `(lost, "==", 0, "keys lost")`. `of` is
-    the sample size and its unit, such as `(written, "keys")`. The claim fails if the sample is
+    the sample size and its unit, such as `(written, "keys")`. The check fails if the sample is
     empty.
     """
     value, relation, bound, unit = measured

@@ -61,7 +61,9 @@ another node.
 
 
 class DiskLossResult(Struct):
-    """Counts of the writes that were sent to the partitioned node, and of those lost with its disk."""
+    """Counts of the writes that were sent to a partitioned node, and of the writes that were lost
+    when its disk was destroyed.
+    """
 
     acknowledged: int
     doubted: int
@@ -74,7 +76,7 @@ class DiskLossResult(Struct):
 
 
 def run_write_one(run: PairRun, keys: int = KEYS) -> PairOutcome:
-    """Compare the writes that are lost with a disk when W=1 and when W=2."""
+    """Compare how many writes a disk failure loses with write quorums of 1 and 2."""
     w1 = _lose_disk(run, "wrong", 1, keys)
     w2 = _lose_disk(run, "right", 2, keys)
     return PairOutcome(
@@ -391,7 +393,7 @@ class RepairResult(Struct):
 
 
 def run_hints_alone(run: PairRun) -> PairOutcome:
-    """Compare the repair of ten stale replicas with hints only and with anti-entropy."""
+    """Compare how hinted handoff alone and anti-entropy repair ten stale replicas."""
     hints = _OldBackupRun(run, "wrong", NO_TREES).result
     trees = _OldBackupRun(run, "right", QUIET.repair).result
     return PairOutcome(
@@ -532,7 +534,9 @@ class _OldBackupRun:
         return record
 
     def _count_stale(self) -> int:
-        """Return the number of changed keys whose replica doesn't consist of just the latest value."""
+        """Count the updated keys for which the restored node stores anything other than the latest
+        value.
+        """
         copies = (self._stored_record(key).versions.siblings for key in self._changed)
         return sum([sibling.value for sibling in siblings] != [b"new"] for siblings in copies)
 
@@ -597,7 +601,9 @@ class AdditionsResult(Struct):
 
 
 def run_wall_clock(run: PairRun) -> PairOutcome:
-    """Compare last-write-wins, with and without clock skew, with an add-wins set."""
+    """Compare a last-write-wins value against an add-wins set. Last-write-wins is run both with and
+    without clock skew.
+    """
     clock = _add_all(run, "wrong", ahead_us=AHEAD_US)
     agreeing = _add_all(run, "wrong", ahead_us=0)
     dots = _add_all(run, "right", ahead_us=AHEAD_US)
@@ -687,7 +693,9 @@ class _Client:
 
 
 def _elements(response: Response) -> list[str]:
-    """Return the set's elements from a read response, for either representation of the set."""
+    """Return the elements of the set in a read response. The set can be stored as a CRDT or as a
+    plain value.
+    """
     if not isinstance(response, ReadResponse):
         raise NotReachedError(f"the set could not be read: {response}")
     typed_value = typed(response.versions)

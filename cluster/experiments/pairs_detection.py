@@ -237,8 +237,8 @@ class BrokenLinkResult(Struct):
 
 
 def run_own_link(run: PairRun) -> PairOutcome:
-    """Compare direct probes, with and without a suspicion period, with indirect probes on a broken
-    link.
+    """Compare direct and indirect probing when one link is broken. Direct probing is run both with
+    and without a suspicion period.
     """
     direct = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=AT_ONCE)))
     with_suspicion = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=ALONE)))
@@ -421,7 +421,9 @@ class DetectionTime(Struct):
 
 
 def run_death_alike(run: PairRun) -> PairOutcome:
-    """Compare one timeout for all failures with faster crash detection, for four kinds of failure."""
+    """Measure how quickly four kinds of failure are detected, first with one timeout for all
+    failures and then with faster detection of crashes.
+    """
     uniform = _detect_all(run, "wrong", UNIFORM_TIMEOUT)
     adaptive = _detect_all(run, "right", QUIET)
     silent = [time for kind, time in adaptive.items() if kind != KILL]

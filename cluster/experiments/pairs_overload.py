@@ -281,7 +281,7 @@ STAGES: Final = 3
 
 
 class FloodSample(Struct, frozen=True):
-    """One sample of a pipeline's queues, at a time since the overload started."""
+    """The state of a pipeline's queues at one moment during an overload."""
 
     at_us: int
     source: int

@@ -265,8 +265,8 @@ def run_one_token(run: PairRun, keys: int = KEYS) -> PairOutcome:
 
 
 def _token_imbalance(hashes: list[int], tokens: int, rng: Random) -> float:
-    """Assign random tokens, and return the busiest node's load relative to the mean. `hashes` must
-    be sorted.
+    """Place nodes on a hash ring with random tokens, and return the busiest node's load divided by
+    the mean load. `hashes` must be sorted.
     """
     circle = sorted((rng.randrange(CIRCLE), node) for node in range(NODES) for _ in range(tokens))
     key_counts = [0] * NODES
@@ -282,7 +282,7 @@ def _token_imbalance(hashes: list[int], tokens: int, rng: Random) -> float:
 
 
 def _ring_imbalance(hashes: list[int], ring: Ring) -> float:
-    """Return the busiest node's load relative to the mean under a ring's table, counting every
+    """Return the busiest node's load divided by the mean load for the given ring, counting every
     replica.
     """
     key_counts = dict.fromkeys(ring.members, 0)

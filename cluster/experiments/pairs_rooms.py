@@ -53,7 +53,9 @@ class CoinBehaviour(QuizBehaviour):
     name: str = COIN
 
     def merge(self, a: Quiz, b: Quiz) -> Quiz:
-        """Return the state that includes the other one. If neither does, choose one by checksum."""
+        """Return whichever state already contains all changes of the other. If the states conflict,
+        choose one by checksum.
+        """
         merged = merge_quizzes(a, b)
         if merged in (a, b):
             return merged
@@ -61,7 +63,7 @@ class CoinBehaviour(QuizBehaviour):
 
 
 class MergeResult(Struct):
-    """The points and the process counts of a room after a network partition has healed."""
+    """A room's score and number of instances after a network partition has healed."""
 
     acknowledged: int
     """Total points that were acknowledged to clients on both sides."""
@@ -190,8 +192,8 @@ def _run_partition(run: PairRun, way: Way, behaviour: str) -> MergeResult:
 
 
 def _choose_minority(cluster: PairCluster, rng: Random) -> tuple[str, ...]:
-    """Choose two nodes that include an owner of the room's record, so that both sides know the
-    room.
+    """Choose the two nodes for the minority side of the partition. At least one stores the room's
+    record, so that both sides know about the room.
     """
     node = cluster.node("n1")
     owners = set(node.placement.ring.owners[node.rooms.homes.partition(ROOM)])

@@ -334,7 +334,9 @@ class ChannelRoom(PlainScoresRoom):
 
     @property
     def held(self) -> int:
-        """Number of messages in the channels that have no blocked sender."""
+        """Number of messages that are buffered in the channels, excluding those whose sender is
+        still blocked.
+        """
         return max(0, len(self.given.offers) + len(self.asked.offers) - self.blocked)
 
     @property
@@ -473,7 +475,9 @@ class RoomHistory(Struct, frozen=True):
 
     @property
     def lost(self) -> int:
-        """Number of points missing from the total or from the teams' scores, whichever is larger."""
+        """Number of points that were lost. This is the shortfall of the total or of the sum of the
+        teams' scores, whichever is larger.
+        """
         board = self.last.board
         return max(self.given - board.total, self.given - sum(board.scores))
 

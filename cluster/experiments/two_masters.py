@@ -55,7 +55,7 @@ EVERY_US: Final = 20 * MS
 
 
 class SideWrites(Struct):
-    """Counts of the writes that one side attempted and acknowledged during the partition."""
+    """Counts of the attempted and the acknowledged writes on one side of a network partition."""
 
     tried: int = 0
     acknowledged: int = 0

@@ -22,7 +22,7 @@ REGISTERED_MAX = 1_024
 
 
 class Cleanup:
-    """The processes and files that must not outlive the lab."""
+    """The processes and files to clean up when the local cluster's parent process exits."""
 
     def __init__(self) -> None:
         self.held: dict[int, int] = {}

@@ -149,7 +149,8 @@ async def is_serving(
 
 
 async def master_term(window: Address) -> int:
-    """Return the term in which a node is master, or 0 if it is not the master or doesn't respond.
+    """Return the election term of a node that is master, or 0 if the node is not the master or
+    doesn't respond.
 
     In an architecture without terms, the master's term is 1.
     """
@@ -158,7 +159,7 @@ async def master_term(window: Address) -> int:
 
 
 async def has_no_hints(window: Address) -> bool:
-    """Return whether a node responds and has delivered all its hints."""
+    """Return whether a node responds and has no writes left to deliver by hinted handoff."""
     snapshot = await _snapshot(window)
     return snapshot is not None and not any(depth.count for depth in snapshot.hints)
 

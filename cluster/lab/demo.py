@@ -209,8 +209,8 @@ class Demo:
         return self._schedule_audit(await self.lab.undo())
 
     async def audit(self, sample: int = 0) -> Audit:
-        """Read back `sample` acknowledged answers, or all if it is 0, and report the unreadable
-        ones.
+        """Read back `sample` acknowledged quiz answers, or all answers if `sample` is 0, and report
+        those that can't be read.
         """
         return await self.workload.audit(sample)
 
@@ -226,7 +226,9 @@ class Demo:
         return f"{room} has acknowledged {acknowledged} answers (kept: {keep})."
 
     async def count(self, room: str) -> str:
-        """Report how many acknowledged answers a room that `quiz` opened still has."""
+        """Report how many of the acknowledged answers a room still contains. The room must have
+        been opened with `quiz`.
+        """
         if room not in self._quizzes:
             raise LabError(
                 f"Room {room} has no recorded answers. Open the room first with `fill {room} heir`.",
@@ -238,8 +240,8 @@ class Demo:
         return f"{room} has {remaining} of the {acknowledged} answers it acknowledged."
 
     def _schedule_audit(self, message: str) -> str:
-        """Schedule an audit for lost writes after a fault was healed, and return the message
-        unchanged.
+        """Schedule a check for lost writes, which runs once the cluster has recovered from a fault.
+        Return `message` unchanged.
         """
         if self._audit_task is not None:
             self._audit_task.cancel()
@@ -288,8 +290,8 @@ class Stopping(asyncio.Event):
 
 @contextmanager
 def stop_requests(*, stdin_guard: bool = False) -> Generator[Stopping]:
-    """Yield an event that a stop signal sets. With `stdin_guard`, closing standard input also sets
-    it.
+    """Yield an event that is set when the process receives a stop signal. With `stdin_guard`, the
+    event is also set when standard input closes.
     """
     loop = asyncio.get_running_loop()
     stopping = Stopping()

@@ -26,7 +26,7 @@ def write_http_addresses(root: Path, windows: Iterable[str]) -> None:
 
 
 def running_http_addresses() -> list[str]:
-    """Return the HTTP addresses of the nodes in this user's running labs."""
+    """Return the HTTP addresses of the nodes in all local clusters that this user is running."""
     addresses: list[str] = []
     for file in sorted(Path(tempfile.gettempdir()).glob(f"{PREFIX}*/{ADDRESSES_FILE}")):
         try:

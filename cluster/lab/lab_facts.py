@@ -20,7 +20,7 @@ OnFact = Callable[[Fact], None]
 
 
 class LabError(ClassifiedError[str]):
-    """The lab cannot do what was requested. The message suggests what to do next.
+    """An operation on the local cluster failed. The message suggests what to do next.
 
     If a node failed to start, the kind is the code that the node reported in its `NodeFailure`.
     """

@@ -64,8 +64,8 @@ CUTS_MAX = 32
 
 
 class LinkCut(Struct, frozen=True):
-    """An injected cut between the nodes in `side` and `others`. If `others` is empty, it means all
-    the rest.
+    """An injected network partition between the nodes in `side` and those in `others`. An empty
+    `others` means all remaining nodes.
     """
 
     kind: CutKind
@@ -331,8 +331,8 @@ class LabLinks:
         return "The links were cut again."
 
     def _ends(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:
-        """Return the subject and the peers for a cut's fact. The subject is the first node of
-        `side`.
+        """Return the node and the peers to name in the event that reports a network cut. The node
+        is the first one in `cut.side`.
         """
         side = sorted(cut.side, key=natural_order)
         others = sorted(cut.others, key=natural_order)

@@ -129,8 +129,8 @@ class NodeStart(Struct, frozen=True):
     """Value of the node's `--rooms` option."""
 
     def command(self) -> list[str]:
-        """Return the node's command line. `-P` keeps a `cluster` folder in the working directory
-        off the path.
+        """Return the node's command line. The `-P` option prevents Python from importing a
+        `cluster` package from the working directory.
         """
         command = [sys.executable, "-P", "-m", "cluster", "--stdin-guard"]
         command += ["--name", self.name, "--data", self.data, "--cluster", self.cluster]
@@ -154,8 +154,8 @@ class NodeStart(Struct, frozen=True):
 
 
 class NodeProcess:
-    """A node process that has reported that it is ready. It may since have been paused or have
-    exited.
+    """A node process that has completed its startup. The process may now be running, paused or
+    stopped.
     """
 
     def __init__(
@@ -342,7 +342,9 @@ class NodeAddresses(Struct, frozen=True):
 
 
 class LabNode:
-    """A node's name, data directory and ports across restarts. `process` is None while it is down."""
+    """The name, data directory and ports of a node, which persist across restarts. `process` is
+    None while the node is down.
+    """
 
     def __init__(self, name: NodeId, data: Path) -> None:
         self.name = name

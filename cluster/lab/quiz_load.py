@@ -153,7 +153,9 @@ class AnswerLedger:
 
 
 class LoadHistory(OperationLog[ClientOperation]):
-    """A workload's operation log. It measures availability even if it doesn't retain operations."""
+    """A log of a workload's operations. The log measures availability even if it is configured to
+    retain no operations.
+    """
 
     def __init__(self, began: int, kept_max: int) -> None:
         super().__init__(kept_max)
@@ -475,7 +477,8 @@ class Workload:
     # --- auditing --------------------------------------------------------------------------------
 
     async def audit(self, sample: int = 0) -> Audit:
-        """Verify `sample` acknowledged answers, or all if it is 0, with quorum reads.
+        """Verify acknowledged answers with quorum reads. Check `sample` answers, or all answers if
+        `sample` is 0.
 
         Concurrent writes are taken into account.
         """
@@ -524,8 +527,8 @@ CONTENT_TYPE: Final = "text/plain"
 
 
 class NodeConnections:
-    """A pool with one pipelined connection per node, which is replaced if the node's address
-    changes.
+    """A pool with one pipelined connection per node. A connection is replaced when its node's
+    address changes.
     """
 
     def __init__(self, cluster: str, timeout_s: float) -> None:

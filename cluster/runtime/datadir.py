@@ -43,7 +43,9 @@ class StoreError(ClassifiedError[StoreErrorKind]):
 
 
 class Identity(Struct, frozen=True):
-    """The node that owns a data directory, and the epoch of its latest boot."""
+    """The name of the node that owns a data directory, with its cluster and its boot epoch, a
+    number that increases at every start.
+    """
 
     name: str
     cluster: str
@@ -152,8 +154,9 @@ def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
     """Verify that the directory belongs to the node `wanted`, and persist a new boot epoch.
 
     The epoch increases even if the system clock was set back. It is at least the Unix time in
-    milliseconds, so it also increases after the disk was lost. Seconds would be too coarse: a node
-    that is wiped and restarted within one second would reuse its old dots.
+    milliseconds, so it also increases after the disk was lost. Seconds would be too coarse, because
+    a node that is wiped and restarted within one second would reuse its old write identifiers
+    (dots).
 
     If the disk was lost and the clock was also set back, the node learns of its higher epoch from
     its peers and exits. `raise_epoch` then allows the next boot to succeed.
@@ -194,7 +197,9 @@ def mark_older_copy(path: Path) -> None:
 
 
 def unmark_older_copy(path: Path) -> None:
-    """Accept this directory again. If the mark can't be removed, `claim_directory` still rejects it."""
+    """Remove the marker that identifies the directory as a stale copy. If the removal fails,
+    `claim_directory` continues to reject the directory.
+    """
     with suppress(OSError):
         (path / OLDER_COPY_FILE).unlink()
 

@@ -51,11 +51,13 @@ from cluster.undecodable import UNDECODABLE
 
 
 def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
-    """Extend a file that lacks only free pages. Raise `lmdb.CorruptedError` if it lacks used pages.
+    """Extend a truncated LMDB file if only unused pages are missing. Raise `lmdb.CorruptedError` if
+    pages with data are missing.
 
     LMDB doesn't write free pages at the end of its file, so a short file can be intact. But LMDB
     aborts the process when it follows a reference to a page that is missing or filled with zeros.
-    A file with such an end is therefore verified in Python first, which reads the whole file.
+    If the last page is missing or zeroed, this function therefore verifies the file in Python
+    first, which reads the whole file.
     """
     file, page_bytes = path / "data.mdb", env.stat()["psize"]
     last_page_at = env.info()["last_pgno"] * page_bytes
@@ -86,7 +88,9 @@ def _corruption_message(path: Path) -> str:
 
 
 def _classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
-    """Convert LMDB's error into the error to report. LMDB passes on an errno only as text."""
+    """Convert an LMDB exception to a `StoreError`. LMDB provides the errno only in the message
+    text.
+    """
     text = str(error)
     if isinstance(error, lmdb.CorruptedError | lmdb.PageNotFoundError | lmdb.InvalidError):
         return StoreError(_corruption_message(path), kind="store-damaged")
@@ -332,7 +336,9 @@ class Store:
             soon(self._commit)
 
     def raise_epoch(self, epoch: int) -> None:
-        """Persist `epoch`, which an earlier boot used, so that the next boot uses a higher one."""
+        """Record that an earlier boot already used `epoch`, so that the next boot chooses a higher
+        epoch.
+        """
         raise_epoch(self._path, self.identity, epoch)
 
     def mark_stale(self) -> None:
@@ -361,7 +367,7 @@ class Store:
     # --- writing -------------------------------------------------------------------------------
 
     def persist(self, token: int, writes: tuple[DiskWrite, ...]) -> None:
-        """Queue writes for the next commit. They are visible to reads immediately."""
+        """Queue writes for the next commit. Reads see the queued writes immediately."""
         batch = self._queued
         batch.tokens.append(token)
         for write in writes:
@@ -567,9 +573,10 @@ class Store:
         return bool(self._disk_full_error) and not self._missing_file_error
 
     def _probe(self) -> None:
-        """Test whether the disk now accepts a write as large as the rejected one.
+        """Test whether the disk now accepts a write as large as the one that failed.
 
-        This method runs in its own thread. It is needed because the write may never be retried.
+        This method runs in its own thread. The test is needed to clear the error, because the
+        failed write might never be retried.
         """
         refused_at = self._refused_at
 
@@ -639,16 +646,16 @@ class Store:
         return row.record
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
-        """Return about `bytes_max` bytes of a partition's records that follow `after` in hash
-        order.
+        """Return the next page of a partition's records in hash order. The page starts after the
+        key `after` and has about `bytes_max` bytes.
         """
         return self.leaf(partition, 0, 1, after, bytes_max)
 
     def leaf(
         self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int
     ) -> list[tuple[bytes, Record]]:
-        """Return about `bytes_max` bytes of the records of one Merkle tree leaf that follow
-        `after`.
+        """Return the next page of the records in one Merkle tree leaf. The page starts after the
+        key `after` and has about `bytes_max` bytes.
         """
         prefix = partition.to_bytes(2, "big")
         first, end = leaf_range(leaf, leaves)

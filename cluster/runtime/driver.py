@@ -285,8 +285,8 @@ class Driver:
         self.feed(event)
 
     async def drain_feeds(self, seconds: float) -> None:
-        """Close all feeds, and wait `seconds` so that subscribers and peers can read the last
-        messages.
+        """Close all event streams and topic subscriptions, and then wait `seconds` so that
+        subscribers and peers can read the last messages.
         """
         self.log.close()
         self._listeners.end()
@@ -307,7 +307,9 @@ class Driver:
     # --- input handling ------------------------------------------------------------------------
 
     def feed(self, *events: Input) -> None:
-        """Handle the inputs in order, or queue them if another input is being handled."""
+        """Pass events to the node's state machine in order. If another event is being handled,
+        queue the new events.
+        """
         if self._busy:
             self._inbox.extend(events)
             return
@@ -489,7 +491,9 @@ class Driver:
         return RequestId(next(self._ids))
 
     def ask(self, requests: list[Requested], asker: AnswerReceiver) -> None:
-        """Submit requests to the node. `asker` may receive responses before this method returns."""
+        """Submit requests to the node. The responses go to `asker`, possibly before this method
+        returns.
+        """
         if self.halted.done():
             for requested in requests:
                 asker.answer(requested.id, _STOPPED)
@@ -507,7 +511,9 @@ class Driver:
         return (await self._submit_and_wait(request)).done.result()
 
     async def snapshot(self) -> tuple[Fact, int]:
-        """Return a snapshot of the node's state, and the log position of the next fact."""
+        """Return a snapshot of the node's state, and the position in the event log that follows the
+        snapshot.
+        """
         pending = await self._submit_and_wait(SnapshotQuery())
         response = pending.done.result()
         if not isinstance(response, Fact):
@@ -526,7 +532,9 @@ class Driver:
         return pending
 
     def observe(self, since: tuple[int, int] | None, /) -> Observer:
-        """Return an observer that starts with a snapshot, or resumes after `since` (epoch, seq)."""
+        """Return a reader of the node's events. The reader resumes after `since` (epoch, seq), or
+        starts with a snapshot if `since` is None.
+        """
         return Observer(self, since)
 
     async def listen(self, topic: str, /) -> TopicListener | Refusal:
@@ -548,7 +556,7 @@ class Driver:
             self.ask([listen], _LocalRequest(self.log))
 
     def record(self) -> list[Fact]:
-        """Return the facts that are retained for incident analysis, oldest first."""
+        """Return the events (facts) that are retained for incident analysis, oldest first."""
         return self._incident_facts.read()
 
     def fault(

@@ -21,7 +21,8 @@ from cluster.messages import BroadcastItem
 
 
 class FactLog:
-    """A ring buffer of a node's latest facts, shared by any number of observers.
+    """A ring buffer of the latest events (facts) that a node reported, shared by any number of
+    observers.
 
     Each observer has only a position in the log, not its own queue. A slow observer finds that its
     position was overwritten and learns how many facts it missed, at no cost to the node. Positions
@@ -65,8 +66,8 @@ class FactLog:
         return facts + self._ring[: count - len(facts)]
 
     def position_after(self, seq: int) -> int | None:
-        """Return the position after the fact numbered `seq`, or None if the log cannot resume
-        there.
+        """Return the log position that follows the fact with the sequence number `seq`, or None if
+        reading can't resume from that fact.
         """
         if not self._ring:
             return self._end if seq == 0 else None
@@ -105,14 +106,16 @@ class FactLog:
 
 
 class FactLogOwner(Protocol):
-    """The part of a driver that an observer needs."""
+    """The interface through which an observer accesses a node's event log and snapshots."""
 
     name: NodeId
     epoch: int
     log: FactLog
 
     async def snapshot(self) -> tuple[Fact, int]:
-        """Return a snapshot of the node's state, and the log position of the next fact."""
+        """Return a snapshot of the node's state, and the position in the event log that follows the
+        snapshot.
+        """
         ...
 
 
@@ -121,10 +124,10 @@ class StoppedError(Exception):
 
 
 class Observer:
-    """A reader of a node's fact log.
+    """A reader of a node's log of events (facts).
 
-    It starts with a snapshot, or resumes after the last fact that it received. If the next facts
-    were overwritten, it returns `FactsLost` followed by a new snapshot.
+    The reader starts with a snapshot, or resumes after the last fact that it received. If the next
+    facts were overwritten, it returns `FactsLost` followed by a new snapshot.
     """
 
     def __init__(self, node: FactLogOwner, since: tuple[int, int] | None) -> None:
@@ -214,7 +217,9 @@ class TopicListener:
         return len(self._queue) > 1 and (len(self._queue) > items_max or self._bytes > bytes_max)
 
     def _drop(self, items_max: int, bytes_max: int) -> int:
-        """Drop the oldest messages until the queue is within the limits, and return their number."""
+        """Drop the oldest messages until the queue is within the limits, and return how many were
+        dropped.
+        """
         drop_count = 0
         while self._exceeds(items_max, bytes_max):
             self._bytes -= len(self._queue.popleft().payload)
@@ -222,7 +227,8 @@ class TopicListener:
         return drop_count
 
     async def read(self) -> tuple[int, list[BroadcastItem]]:
-        """Wait for messages, and return the number dropped since the last read and the next batch.
+        """Wait for messages. Return the number of messages dropped since the last read, and the
+        next batch of messages.
 
         The batch is empty once the listener is closed and its queue is drained.
         """
@@ -259,7 +265,9 @@ class TopicListeners:
         self._missed = 0
 
     def open(self, topic: str) -> tuple[TopicListener, int]:
-        """Add a listener, and return it with the topic's new number of listeners."""
+        """Add a listener to a topic. Return the listener and the number of listeners that the topic
+        now has.
+        """
         listener = TopicListener(topic, self._config, self._remove_listener)
         listeners = self._topics.setdefault(topic, [])
         listeners.append(listener)
@@ -275,8 +283,8 @@ class TopicListeners:
         self._on_listener_closed(listener.topic, len(listeners))
 
     def deliver(self, item: BroadcastItem, number: int) -> None:
-        """Deliver a message to the listener `number` of its topic (from 1), or to all if `number`
-        is 0.
+        """Deliver a message to one listener of its topic, selected by the 1-based index `number`.
+        If `number` is 0, deliver it to all listeners.
         """
         listeners = self._topics.get(item.topic, [])
         for listener in listeners[number - 1 : number] if number else listeners:
@@ -298,10 +306,11 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 class IncidentFacts:
-    """The latest facts that incident analysis needs (`cluster.analysis.beliefs.OBSERVED_KINDS`).
+    """A buffer of the latest events that incident analysis needs
+    (`cluster.analysis.beliefs.OBSERVED_KINDS`).
 
     The full log of a busy node covers only a minute or two, and extending it to half an hour would
-    take tens of megabytes. These facts are stored encoded, because small Python objects take ten
+    take tens of megabytes. The events are stored encoded, because small Python objects take ten
     times as much memory.
     """
 

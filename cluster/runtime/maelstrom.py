@@ -230,14 +230,16 @@ class MemoryRecords:
         return self._records.get(partition, {}).get(key)
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
-        """Return about `bytes_max` bytes of the records that follow `after` in hash order."""
+        """Return the next page of a partition's records in hash order. The page starts after the
+        key `after` and has about `bytes_max` bytes.
+        """
         return self.leaf(partition, 0, 1, after, bytes_max)
 
     def leaf(
         self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int
     ) -> list[tuple[bytes, Record]]:
-        """Return about `bytes_max` bytes of the records of one Merkle tree leaf that follow
-        `after`.
+        """Return the next page of the records in one Merkle tree leaf. The page starts after the
+        key `after` and has about `bytes_max` bytes.
         """
         records = self._records.get(partition, {})
         first, end = leaf_range(leaf, leaves)
@@ -277,7 +279,9 @@ def address_of(name: str) -> Address:
 
 
 class MaelstromHost:
-    """A driver that performs the effects of one `Node` in memory and through callbacks."""
+    """A driver that runs one `Node` with in-memory storage, and sends its messages through
+    callbacks.
+    """
 
     def __init__(
         self,

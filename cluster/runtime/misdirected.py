@@ -12,7 +12,9 @@ import re
 from typing import Final
 
 _HTTP_OR_TLS: Final = re.compile(rb"[A-Z]{3,7} |\x16\x03")
-"""The start of a request line or a TLS handshake. As the length of a frame, both exceed the limit."""
+"""Pattern for the start of an HTTP request or a TLS handshake. Neither can start a valid frame,
+because those bytes would exceed the frame length limit.
+"""
 
 
 def is_http_client(first_bytes: bytes) -> bool:
@@ -21,7 +23,9 @@ def is_http_client(first_bytes: bytes) -> bool:
 
 
 def misdirected_response(http_address: str) -> bytes:
-    """Return a complete HTTP response, which names the node's HTTP address unless that is empty."""
+    """Return the HTTP error response for a client that connected to the gossip port. The response
+    suggests `http_address` if it is not empty.
+    """
     advice = f", {http_address}" if http_address else " (its --http option)"
     problem = {"error": "gossip port", "detail": f"Use the node's HTTP address{advice}."}
     body = json.dumps(problem).encode() + b"\n"

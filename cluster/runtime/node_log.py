@@ -60,7 +60,9 @@ _ESCAPES: Final = {
 
 
 def escape_entry(text: str) -> str:
-    """Escape control characters, and indent further lines so that they can't pass for entries."""
+    """Escape control characters, and indent continuation lines so that they can't be mistaken for
+    separate log entries.
+    """
     return text.translate(_ESCAPES)
 
 
@@ -154,8 +156,8 @@ def node_log(name: str, file: LineFile | None) -> Generator[None]:
 
 @contextmanager
 def _log_to_file(name: str, file: LineFile) -> Generator[None]:
-    """Write log entries from a background thread, because a node that blocks could be declared
-    dead.
+    """Write log entries to a file from a background thread, because a node that blocks on a write
+    could be declared dead.
     """
     from logging.handlers import QueueHandler, QueueListener
     from queue import Queue
@@ -177,12 +179,14 @@ def _log_to_file(name: str, file: LineFile) -> Generator[None]:
 
 
 async def run_operator_log(driver: Driver, *, facts: bool) -> None:
-    """Log file descriptor exhaustion until cancelled. If `facts` is true, also log notable facts."""
+    """Log a warning whenever the process runs out of file descriptors, until cancelled. If `facts`
+    is true, also log the node's notable events.
+    """
     await asyncio.gather(log_open_files(), *([log_facts(driver)] if facts else []))
 
 
 async def log_facts(driver: Driver) -> None:
-    """Log the facts that concern an operator until the node stops."""
+    """Log the events that are relevant to an operator, until the node stops."""
     observer = driver.observe((driver.epoch, 0))
     logged_at: dict[type, int] = {}
     while facts := await observer.read(FACTS_MAX):
@@ -229,7 +233,7 @@ _STATE_PHRASES: Final = {
 
 
 def _describe_fact(fact: Fact) -> str:
-    """Return the log message for a fact, or "" if the fact doesn't concern an operator."""
+    """Return the log message for an event (fact), or "" if the event isn't relevant to an operator."""
     match fact.payload:
         case MemberChanged(claim, old) if claim.name != fact.node:
             is_suspicion = (

@@ -127,7 +127,9 @@ def signals_to_handle(signals: tuple[signal.Signals, ...]) -> tuple[signal.Signa
 
 
 class ShutdownRequests:
-    """A watcher for shutdown requests. After the first request, a signal exits immediately."""
+    """A handler for shutdown requests. Once a shutdown has been requested, another signal makes the
+    process exit immediately.
+    """
 
     def __init__(self, on_defect: Callable[[BaseException], None]) -> None:
         self._loop = asyncio.get_running_loop()
@@ -157,10 +159,10 @@ class ShutdownRequests:
     def _on_uncaught_exception(
         self, _loop: asyncio.AbstractEventLoop, context: dict[str, Any]
     ) -> None:
-        """Stop the node for an uncaught exception, unless it concerns only the network.
+        """Stop the node after an uncaught exception, unless the exception affects only the network.
 
-        An `OSError` is harmless. So is an error for which the event loop closes one connection, because
-        `Driver.feed` catches every exception that interrupts a change of the node's state.
+        An `OSError` is harmless. So is an error for which the event loop closes one connection,
+        because `Driver.feed` catches every exception that interrupts a change of the node's state.
         """
         error = context.get("exception")
         if error is None or isinstance(error, OSError):

@@ -34,7 +34,7 @@ PATHS_MAX: Final = 4_096
 
 @dataclass(slots=True)
 class _Failures:
-    """An unbroken series of failures of one kind."""
+    """A series of consecutive failures of the same kind."""
 
     count: int = 0
     first_at: int = 0
@@ -56,7 +56,7 @@ class _Failures:
 
 @dataclass(slots=True)
 class _Path:
-    """The observations about one peer."""
+    """The recent TCP and UDP failures on the network path to one peer."""
 
     address: Address
     tcp: _Failures = field(default_factory=_Failures)
@@ -73,13 +73,15 @@ class _Path:
 
 
 class Reachability:
-    """The observations about every peer that this node has probed."""
+    """A detector of blocked TCP, blocked UDP and MTU problems on the paths to the peers that this
+    node probes.
+    """
 
     def __init__(self) -> None:
         self._paths: dict[NodeId, _Path] = {}
 
     def probe_sent(self, peer: NodeId, address: Address) -> None:
-        """Record a datagram that the peer must answer."""
+        """Record that a UDP probe was sent to a peer and awaits a response."""
         path = self._paths.get(peer)
         if path is None or path.address != address:
             if len(self._paths) >= PATHS_MAX:
@@ -91,7 +93,9 @@ class Reachability:
             path.tcp.clear()
 
     def datagram_received(self, peer: NodeId) -> Address | None:
-        """Record a datagram, and return the address at which its sender is probed, if there is one."""
+        """Record that a datagram arrived from a peer. Return the address to which probes of that
+        peer are sent, or None if the peer hasn't been probed.
+        """
         path = self._paths.get(peer)
         if path is None:
             return None
@@ -108,7 +112,9 @@ class Reachability:
                 path.udp.add(now)
 
     def tcp_failed(self, peer: NodeId, error: str, now: int) -> None:
-        """Record a connection that could not be made, or that ended before the peer had answered."""
+        """Record that a TCP connection to a peer could not be established, or closed before the
+        peer responded.
+        """
         if (path := self._paths.get(peer)) is not None:
             path.udp.clear()
             path.stalls.clear()
@@ -117,9 +123,11 @@ class Reachability:
                 path.tcp.add(now)
 
     def write_stalled(self, peer: NodeId, segment_bytes: int, opened_at: int, now: int) -> None:
-        """Record that the kernel retransmits a large segment in vain on a connection made at `opened_at`.
+        """Record that a large TCP segment remains unacknowledged after retransmissions, on a
+        connection opened at `opened_at`.
 
-        A further stall counts only on a newer connection, whose handshake proves that small packets pass.
+        Another stall counts only if it occurs on a newer connection, whose handshake proves that
+        small packets get through.
         """
         path = self._paths.get(peer)
         if path is None or (path.stalls.count and opened_at <= path.stalls.last_at):
@@ -135,7 +143,7 @@ class Reachability:
             path.stalls.clear()
 
     def problems(self, now: int) -> tuple[PathProblem, ...]:
-        """Return the problems that the observations show, in the order of the peers' names."""
+        """Return the detected network path problems, sorted by peer name."""
         problems: list[PathProblem] = []
         for peer, path in self._paths.items():
             series: tuple[tuple[PathProblemKind, _Failures, int, str, int], ...] = (

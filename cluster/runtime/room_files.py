@@ -70,7 +70,9 @@ class TimeLimit:
 
 
 def load_rooms(path: Path, run: Run = lambda method: method()) -> None:
-    """Register every `JsonRoom` that the file defines, to run in this process without a worker."""
+    """Load every `JsonRoom` class from a file and register it to run in the current process instead
+    of a worker.
+    """
     log = LoggedOutput()
     with redirect_stdout(log):
         kinds = load_kinds(path, read_source(path), run, lambda line: log.write(f"{line}\n"))

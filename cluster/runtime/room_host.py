@@ -148,7 +148,9 @@ class RoomHost:
 
 
 class _Response:
-    """Receives the core's response to one report, at a lower cost than `Driver.request`."""
+    """A receiver for the node's response to one worker report. It has less overhead than
+    `Driver.request`.
+    """
 
     def __init__(self) -> None:
         self.future: asyncio.Future[Response] = asyncio.get_running_loop().create_future()

@@ -10,7 +10,9 @@ from contextlib import suppress
 from typing import Final
 
 OPEN_FILES_WANTED: Final = 4_096
-"""Enough for all connections that a node or a web page accepts. The default on macOS is 256."""
+"""Desired limit on open files, which covers all connections that a node or the web dashboard
+accepts. The default on macOS is 256.
+"""
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 
 

@@ -44,7 +44,9 @@ def endpoint(
 
 
 def enable_keepalive(transport: asyncio.BaseTransport) -> None:
-    """Make the kernel detect a path that breaks while the connection is idle."""
+    """Enable TCP keepalive, so that the kernel detects a network failure while the connection is
+    idle.
+    """
     if transport.is_closing():
         return
     with suppress(*_SOCKET_GONE):

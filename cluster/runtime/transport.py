@@ -81,9 +81,11 @@ if TYPE_CHECKING:
 
 
 class CodedDetail(str):
-    """The message for a rejected packet, together with the code that `Rejected.code` receives.
+    """An error message for a rejected packet, which also carries the error code for
+    `Rejected.code`.
 
-    It is a string so that receivers which need only the message can treat every rejection alike.
+    This class is a string, so that receivers that need only the message can treat all rejections
+    the same way.
     """
 
     __slots__ = ("code", "message")
@@ -401,7 +403,7 @@ class FramedStream(asyncio.Protocol):
         return local is not None and local == endpoint(transport, "peername")
 
     def keep_alive(self) -> None:
-        """Make the kernel close the connection if its path breaks while it is idle."""
+        """Enable TCP keepalive, so that the kernel closes an idle connection if the network fails."""
         if self._transport is not None:
             enable_keepalive(self._transport)
 
@@ -599,7 +601,9 @@ QUEUE_BYTES_MAX: Final = 24 * 1_048_576
 
 
 class PeerLink:
-    """The state of the link to one peer: up to two connections, and the frames that await one."""
+    """The state of the link to one peer: up to two TCP connections, and the frames that are queued
+    until a connection is established.
+    """
 
     __slots__ = (
         "_dials_first",
@@ -656,8 +660,8 @@ class PeerLink:
         return self.stream is None
 
     def spare(self) -> FramedStream | None:
-        """Return the outgoing connection if it is redundant because both ends prefer the incoming
-        one.
+        """Return the outgoing connection if it is redundant, and otherwise None. It is redundant
+        when both ends prefer the incoming connection.
         """
         return self.dialled if self.accepted is not None and not self._dials_first else None
 
@@ -929,7 +933,9 @@ class PeerLinks:
                 return
 
     def _check_tcp(self, name: NodeId, address: Address) -> None:
-        """Dial a peer whose datagrams arrive, unless it has a connection or was dialled a moment ago."""
+        """Test TCP connectivity by connecting to a peer that is reachable over UDP. Do nothing if a
+        connection exists or was attempted recently.
+        """
         peer = self._peers.get(address) or self._new_peer(address)
         if peer is None or peer.stream is not None or peer.dialling or address == self._own_address:
             return
@@ -1059,8 +1065,8 @@ class PeerLinks:
     def _identify_connection(
         self, stream: FramedStream, packet: Packet, frames: list[memoryview]
     ) -> None:
-        """Identify an incoming connection as a node or a client from `packet`, the first of
-        `frames`.
+        """Determine from the first packet whether an incoming connection is from a node or a
+        client. `packet` is the decoded first element of `frames`.
         """
         if stream not in self._peer_by_stream:
             # A dial reached a program that sends first, which no node does.
@@ -1187,7 +1193,7 @@ class PeerLinks:
         )
 
     def _record_traffic(self, stream: FramedStream, peer: PeerLink, now: int) -> None:
-        """Report to `Reachability` what has passed over a connection since the last check."""
+        """Report a connection's traffic since the last check to the `Reachability` detector."""
         if peer.heard:
             peer.heard = False
             self._reachability.tcp_received(peer.name, now)
@@ -1261,7 +1267,9 @@ class RequestSink(Protocol):
     def next_request(self) -> RequestId: ...
 
     def ask(self, requests: list[Requested], asker: AnswerReceiver) -> None:
-        """Submit a batch of requests. `asker` may receive responses before this method returns."""
+        """Submit a batch of requests. The responses go to `asker`, possibly before this method
+        returns.
+        """
         ...
 
     def abandon(self, request_id: RequestId) -> None:
@@ -1274,7 +1282,7 @@ class RequestSink(Protocol):
 
 
 class ClientConnection:
-    """One client's connection (a `FrameReader` and an `AnswerReceiver`)."""
+    """A client's TCP connection to the node. It implements `FrameReader` and `AnswerReceiver`."""
 
     def __init__(
         self, stream: FramedStream, desk: RequestSink, cluster: str, name: NodeId, epoch: int

@@ -125,7 +125,9 @@ class TransportFaults:
         return tuple(descriptions)
 
     def amounts(self, kind: FaultKind) -> tuple[tuple[NodeId, int], ...]:
-        """Return each peer's loss in percent or delay in milliseconds, or nothing for other kinds."""
+        """Return the injected amount for each peer: a percentage for "loss", or milliseconds for
+        "delay". The result is empty for other kinds of faults.
+        """
         if kind == "loss":
             return tuple((NodeId(p), round(100 * f)) for p, f in sorted(self._loss.items()))
         if kind == "delay":

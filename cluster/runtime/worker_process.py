@@ -27,12 +27,16 @@ from cluster.runtime.room_worker import FRAME_HEADER
 
 GUARD_CODE: Final = "import os; os.read(0, 1); os.killpg(0, 9)"
 GRACE_S: Final = 0.05
-"""Seconds added to a deadline, in which a node that was paused reads the response that is waiting."""
+"""Extra seconds to wait after a deadline, so that a node that was paused can read a response that
+has already arrived.
+"""
 EXIT_WAIT_S: Final = 1.0
 OUTPUT_LINES_PER_S: Final = 500
 OUTPUT_LINE_BYTES_MAX: Final = 2_000
 OUTPUT_PAUSE_S: Final = 0.005
-"""Seconds between two reads of the output, which bounds the node's work for a room that floods it."""
+"""Seconds between two reads of the worker's output. The pause limits the node's load if a room
+prints excessively.
+"""
 
 
 class WorkerError(ClassifiedError[str]):
@@ -133,7 +137,9 @@ class WorkerProcess(asyncio.Protocol):
         self._fail(WorkerError("the worker exited", kind="exited"))
 
     async def kill(self) -> str:
-        """Kill the process group and release everything. Return how the worker exited."""
+        """Kill the worker's process group and release its resources. Return a description of how
+        the worker exited.
+        """
         children, self._children = self._children, []
         self._response.cancel()
         if self._transport is not None:

@@ -55,7 +55,7 @@ class Nodes(Protocol):
     def after(self, delay: int, action: Callable[[], None]) -> None: ...
 
     def takes(self, name: str) -> bool:
-        """Return whether a node accepts connections, which a paused process also does."""
+        """Return whether a node accepts connections. A paused node still accepts them."""
         ...
 
     def ask(self, name: str, request: Any, then: Callable[[Response | None], None]) -> None:
@@ -239,7 +239,9 @@ class KeyOperation(TriedOperation):
 
     @property
     def elements(self) -> tuple[str, ...]:
-        """The set elements that this operation adds or removes. Each add uses unique elements."""
+        """The set elements that this operation adds or removes. No two additions use the same
+        element.
+        """
         return (self.value, *(f"{self.value}.{more}" for more in range(1, self.amount)))
 
 
@@ -385,8 +387,8 @@ class MixedClients(KeyClients):
         self.attempt(op, GetRequest(key.encode()), rng, then)
 
     def _write(self, client: int, key: str, rng: Random, read: KeyOperation | None) -> None:
-        """Write with the context of `read`, or blindly if it is None. Skip the write if the read
-        failed.
+        """Write a key using the causal context from `read`, or without a context if `read` is None.
+        Skip the write if the read failed.
         """
         if self.stopped or (read is not None and read.outcome != "ok"):
             self._schedule_next(client, rng)
@@ -426,7 +428,9 @@ class MixedClients(KeyClients):
             self._update(self.history.ask(client, "add", key, self.now, amount=amount), rng)
 
     def _remove_element(self, client: int, rng: Random, read: KeyOperation) -> None:
-        """Remove a random element of those that `read` returned. Do nothing if it returned none."""
+        """Remove one element from a set, chosen at random from those that `read` returned. Do
+        nothing if the set was empty.
+        """
         typed_value = typed(read.read) if read.outcome == "ok" and read.read is not None else None
         elements = typed_value[1] if typed_value is not None else None
         if self.stopped or not isinstance(elements, list) or not elements:
@@ -444,7 +448,9 @@ class MixedClients(KeyClients):
 
 
 def values_of(versions: Versions) -> tuple[str, ...]:
-    """Return the siblings' values without tombstones, or the single value of a typed key as text."""
+    """Return a key's values as text, excluding tombstones. A typed value, such as a counter,
+    produces a single string.
+    """
     typed_value = typed(versions)
     if typed_value is not None:
         return (str(typed_value[1]),)

@@ -51,8 +51,8 @@ class TimedAnswer(Struct, frozen=True):
 
     @property
     def values(self) -> tuple[str, ...] | None:
-        """The values that a read returned. The tuple is empty for an absent key, and None means
-        failure.
+        """The values that a read returned, or None if the read failed. The tuple is empty if the
+        key doesn't exist.
         """
         if not isinstance(self.response, ReadResponse):
             return None
@@ -81,15 +81,17 @@ class SimulatedCluster:
             self.start(f"n{number}")
 
     def start(self, name: str, seeds: tuple[str, ...] | None = None) -> None:
-        """Start a node and expect it to keep running. It joins through `seeds`, or through the
-        first node.
+        """Start a node and add it to the nodes that should be running. The node joins through
+        `seeds`, which defaults to the first node.
         """
         contacts = tuple(self.expected[:1]) if seeds is None else seeds
         self.expected.append(name)
         self.world.start(name, contacts)
 
     def kill(self, name: str, *, silent: bool = False) -> None:
-        """Kill a node and stop expecting it to run. If `silent` is true, simulate a power failure."""
+        """Kill a node and remove it from the nodes that should be running. If `silent` is true,
+        simulate a power failure.
+        """
         self.expected.remove(name)
         self.world.kill(name, silent=silent)
 

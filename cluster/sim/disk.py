@@ -171,7 +171,9 @@ class Disk:
         return bool(self._committing)
 
     def end(self) -> tuple[int, list[int]]:
-        """Finish the commit, and return the highest durable token and the list of rejected tokens."""
+        """Finish the commit. Return the highest write token that is now durable, and the tokens of
+        the writes that were rejected.
+        """
         batch, self._committing = self._committing, []
         if not self.full:
             for persist in batch:
@@ -216,16 +218,16 @@ class Disk:
         return damaged
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
-        """Return about `bytes_max` bytes of a partition's records that follow `after` in hash
-        order.
+        """Return the next page of a partition's records in hash order. The page starts after the
+        key `after` and has about `bytes_max` bytes.
         """
         return self.leaf(partition, 0, 1, after, bytes_max)
 
     def leaf(
         self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int
     ) -> list[tuple[bytes, Record]]:
-        """Return about `bytes_max` bytes of the records of one Merkle tree leaf that follow
-        `after`.
+        """Return the next page of the records in one Merkle tree leaf. The page starts after the
+        key `after` and has about `bytes_max` bytes.
         """
         page: list[tuple[bytes, Record]] = []
         size = 0

@@ -72,7 +72,9 @@ def node_names(nodes: int) -> list[str]:
 
 
 def victims(options: WorldOptions) -> tuple[str, ...]:
-    """Return the W - 1 nodes that may lose data, so that one replica of every write survives."""
+    """Return the nodes that faults may cause to lose data. Their number is one less than the write
+    quorum, so that one replica of every write survives.
+    """
     rng = RandomStreams(options.seed).stream("victims")
     all_names = node_names(options.nodes)
     return tuple(sorted(rng.sample(all_names, options.write_quorum - 1)))
@@ -147,7 +149,9 @@ ProcessState = Literal["starting", "running", "paused", "gone"]
 
 
 class DiskLoss(Struct, frozen=True):
-    """A record that a disk lost the data it had acknowledged before time `at`."""
+    """A record of a data loss. At time `at`, a node's disk lost writes that the node had
+    acknowledged.
+    """
 
     node: NodeId
     at: int
@@ -220,9 +224,9 @@ class EpisodeInjector:
         self._world.network.conditions = LinkConditions(latency_us=conditions.latency_us)
 
     def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, Episode]]:
-        """Return the kills that no other fault overlapped, each with its time.
+        """Return the node kills that didn't overlap with any other fault, each with its time.
 
-        A kill qualifies if no other episode was active from `settled_us` before it until
+        A kill qualifies if no other fault was active from `settled_us` before the kill until
         `within_us` after it, and the node stayed down for that long.
         """
         return [
@@ -261,7 +265,9 @@ class EpisodeInjector:
     # --- episodes ------------------------------------------------------------------------------
 
     def begin(self, episode: Episode) -> None:
-        """Start an episode now. An episode with a duration of 0 stays active until `end` is called."""
+        """Inject the fault of an episode now. If the episode's duration is 0, the fault stays
+        active until `end` is called.
+        """
         if self._finished:
             return
         self._active[episode.number] = episode
@@ -284,7 +290,9 @@ class EpisodeInjector:
     # --- processes -----------------------------------------------------------------------------
 
     def kill(self, episode: Episode) -> None:
-        """Kill the episode's node. A nonzero `amount` simulates a power failure of its machine."""
+        """Kill the node that the fault targets. A nonzero `episode.amount` simulates a power
+        failure of its machine.
+        """
         self._hold_down(episode)
         name = episode.subject
         if self._world.host(name).node is not None:
@@ -293,7 +301,7 @@ class EpisodeInjector:
             self._emit_process_state(name, "gone")
 
     def wipe(self, episode: Episode) -> None:
-        """Kill the episode's node and erase its disk."""
+        """Kill the node that the fault targets, and erase its disk."""
         self.kill(episode)
         self._erase_disk(episode.subject, "wipe")
 
@@ -306,7 +314,9 @@ class EpisodeInjector:
         self._record_loss(name, why)
 
     def back_up(self, episode: Episode) -> None:
-        """Copy the node's disk now. After `episode.amount`, kill the node and put the copy in place."""
+        """Take a backup of the node's disk now. After `episode.amount` microseconds, kill the node
+        and restore the backup.
+        """
         backup = self._world.host(episode.subject).disk.backup()
         self._down.setdefault(episode.subject, set())
         self._world.after(episode.amount, lambda: self._restore_backup(episode, backup))
@@ -325,7 +335,7 @@ class EpisodeInjector:
             self._restored[name] = backup.commits
 
     def misconfigure(self, episode: Episode) -> None:
-        """Restart the node with `episode.peers` as its founders."""
+        """Restart the node with a wrong list of founding members, taken from `episode.peers`."""
         config = self._world.config
         architecture = replace(config.architecture, founders=episode.peers)
         self._world.host(episode.subject).config = replace(config, architecture=architecture)
@@ -333,19 +343,22 @@ class EpisodeInjector:
         self.start_member(episode)
 
     def reconfigure(self, episode: Episode) -> None:
-        """Restart the node with the cluster's founders."""
+        """Restart a misconfigured node with the correct list of founding members."""
         self._world.host(episode.subject).config = None
         self.kill(episode)
         self.restart(episode)
 
     def start_member(self, episode: Episode) -> None:
-        """Start a node that might never have run, and expect it to run from now on."""
+        """Start a node, possibly for the first time, and add it to the nodes that should be
+        running.
+        """
         if episode.subject not in self.expected:
             self.expected.append(episode.subject)
         self.restart(episode)
 
     def forget(self, episode: Episode) -> None:
-        """Kill the episode's node, and ask the other nodes to forget it permanently.
+        """Kill the node that the fault targets, and ask the other nodes to remove it from the
+        cluster permanently.
 
         When the node returns with its old disk, the cluster rejects it and `_revive` erases the
         disk.
@@ -368,8 +381,8 @@ class EpisodeInjector:
         world.after(REVIVE_US, lambda: self._request_forget(episode))
 
     def _on_forget_response(self, name: str, response: Response | None) -> None:
-        """Record a data loss if the response is None, which means that the command may have
-        succeeded.
+        """Record the node's data as lost if the `forget` command got no response, because the
+        command may still have succeeded.
         """
         if response is None:
             self._record_loss(name, "forget")
@@ -385,7 +398,9 @@ class EpisodeInjector:
         self._down.setdefault(episode.subject, set()).add(episode.number)
 
     def restart(self, episode: Episode) -> None:
-        """Restart the episode's node, unless another episode keeps it down."""
+        """Restart the node that the fault targets, unless another active fault requires it to stay
+        down.
+        """
         name = episode.subject
         self._down[name].discard(episode.number)
         if not self._down[name] and self._world.host(name).node is None:
@@ -409,7 +424,9 @@ class EpisodeInjector:
         self._update_pause(name)
 
     def _follow_restore_procedure(self, name: str) -> None:
-        """Add `--restored` for a node that was rejected as an older copy, as its operator would."""
+        """Pass `--restored` at the next start of a node whose data directory was rejected as stale,
+        as an operator would.
+        """
         if self._world.config.architecture.kind == "majority":
             self._restored[name] = self._world.host(name).disk.commits
 
@@ -423,7 +440,9 @@ class EpisodeInjector:
             self._start(episode.subject)
 
     def remove_joined_node(self, episode: Episode) -> None:
-        """Make the node that a `join` episode added leave the cluster permanently."""
+        """Permanently remove the node that was added by a `join` episode, by making it leave the
+        cluster.
+        """
         name = episode.subject
         if not self._finished and name not in self._leaving and self._world.host(name).running:
             self._leaving.append(name)
@@ -435,7 +454,7 @@ class EpisodeInjector:
         self._update_pause(episode.subject)
 
     def resume(self, episode: Episode) -> None:
-        """Resume the episode's node, unless another episode keeps it paused."""
+        """Resume the paused node, unless another active fault requires it to stay paused."""
         self._update_pause(episode.subject)
         self._emit_healed("pause", episode.subject)
 
@@ -462,14 +481,16 @@ class EpisodeInjector:
         self._emit_healed(episode.kind, episode.subject, self._peers(episode))
 
     def _peers(self, episode: Episode) -> tuple[NodeId, ...]:
-        """Return the peers to list in the episode's fact. For a partition, they are the other side."""
+        """Return the peers to list in the event that reports a fault. For a network partition,
+        these are the nodes on the other side.
+        """
         if episode.kind != "partition":
             return tuple(map(NodeId, episode.peers))
         side = {episode.subject, *episode.peers}
         return tuple(name for name in self._world.hosts if name not in side)
 
     def inject_disk_fault(self, episode: Episode) -> None:
-        """Make the disk of the episode's node full or slow."""
+        """Simulate a full or slow disk on the node that the fault targets."""
         self._emit_injected(episode.kind, episode.subject)
         self._update_disk(episode.subject)
 
@@ -478,7 +499,7 @@ class EpisodeInjector:
         self._emit_healed(episode.kind, episode.subject)
 
     def skew_clock(self, episode: Episode) -> None:
-        """Apply the episode's clock offset and drift to its node."""
+        """Apply a clock offset and drift to the node that the fault targets."""
         self._emit_injected("skew", episode.subject)
         self._update_clock(episode.subject)
 
@@ -497,7 +518,7 @@ class EpisodeInjector:
         self._emit_injected("rot", episode.subject)
 
     def _update_links(self) -> None:
-        """Recompute the state of all links from the active episodes."""
+        """Recompute the state of all network links from the active faults."""
         network = self._world.network
         network.heal()
         all_names = list(self._world.hosts)

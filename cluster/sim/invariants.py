@@ -98,12 +98,16 @@ ViolationCode = Literal[
 
 
 class InvariantBrokenError(Exception):
-    """An invariant was violated. `judge` names the check, which a shrunk run must also fail."""
+    """An invariant was violated. `judge` is the name of the failed check, which is used to
+    recognize the same failure when a run is minimized.
+    """
 
     def __init__(
         self, judge: str, sentence: str, code: ViolationCode = "other", **numbers: int
     ) -> None:
-        """`numbers` holds the measured and permitted values, for violations that have them."""
+        """Create the error. `numbers` contains the measured and permitted values, if the violation
+        has any.
+        """
         super().__init__(sentence)
         self.judge = judge
         self.sentence = sentence
@@ -119,7 +123,7 @@ class Injected(Protocol):
         ...
 
     def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, Episode]]:
-        """Return the kills that no other fault overlapped, each with its time."""
+        """Return the node kills that didn't overlap with any other fault, each with its time."""
         ...
 
 
@@ -140,7 +144,9 @@ class InvariantContext(Struct, frozen=True):
         return [n for n in op.proof if self.faults.lost_since(n, op.invoked, op.key.encode())]
 
     def excused(self, op: KeyOperation) -> bool:
-        """Return whether W replicas of a write were lost, so that durability is not guaranteed."""
+        """Return whether a write is exempt from the durability checks, because faults destroyed a
+        write quorum of its replicas.
+        """
         return len(self.lost(op)) >= self.write_quorum
 
 
@@ -165,7 +171,7 @@ class Invariant:
         clients.listeners.append(self)
 
     def on_fact(self, fact: Fact) -> None:
-        """Check a fact from a node or from the fault injector."""
+        """Check an event (fact) that a node or the fault injector reported."""
 
     def on_persist(self, host: Host, persist: Persist) -> None:
         """Check a batch of disk writes before it is applied."""
@@ -243,11 +249,13 @@ class AnswerInvariant(Invariant):
     # --- reads ---------------------------------------------------------------------------------
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
-        """Check the siblings that a read returned."""
+        """Check the values that a read returned."""
         self.judge_key(op.key, response.versions, f"read {op.number}")
 
     def judge_key(self, key: str, versions: Versions, where: str) -> None:
-        """Check the siblings of a plain key. `TypedValueInvariant` checks counters and sets."""
+        """Check the concurrent values (siblings) of an ordinary key. `TypedValueInvariant` checks
+        counters and sets.
+        """
         if self.log.updates(key):
             return
         self.checked += 1
@@ -269,7 +277,7 @@ class AnswerInvariant(Invariant):
                 self._check_concurrent(key, sibling, op, versions, where)
 
     def judge_all(self, final: dict[str, Versions]) -> None:  # noqa: ARG002
-        """Check that no write that was read earlier turned out to be rejected."""
+        """Check that no read returned the value of a write that was later reported as rejected."""
         for number in self.found:
             op = self.log.operations[number]
             if op.outcome == "failed":
@@ -414,8 +422,8 @@ class DeletionInvariant(Invariant):
         )
 
     def _has_versions(self, name: NodeId, drop: DropRecord, versions: Versions) -> bool:
-        """Return whether a node's disk has all these versions, or may have had them before a data
-        loss.
+        """Return whether a node's disk stores all of these versions, or might have stored them
+        before it lost data.
         """
         host = self.world.hosts[name]
         record = host.disk.record(drop.partition, drop.key)
@@ -543,7 +551,9 @@ class TypedValueInvariant(Invariant):
         certain: list[KeyOperation],
         where: str,
     ) -> None:
-        """Check a counter against the range that its certain and uncertain increments allow."""
+        """Check that a counter's total is possible, given the increments that were definitely
+        applied and those with an unknown outcome.
+        """
         known = sum(op.amount for op in certain)
         low = known + sum(min(op.amount, 0) for op in unknown)
         high = known + sum(max(op.amount, 0) for op in unknown)
@@ -632,8 +642,8 @@ class TypedValueInvariant(Invariant):
                 )
 
     def _may_have_seen(self, removal: KeyOperation, added: KeyOperation) -> bool:
-        """Return whether a removal may have seen an addition. This is true if either is
-        unacknowledged.
+        """Return whether the removal of a set element might have observed its addition. This is
+        always true if either operation is unacknowledged.
         """
         after, before = removal.after, added.after
         return after is None or before is None or covers(after, before)
@@ -671,7 +681,7 @@ Life = tuple[NodeId, int]
 
 
 class FactInvariant(Invariant):
-    """Checks that the nodes' facts are consistent with each other.
+    """Checks that the events (facts) that the nodes report are consistent with each other.
 
     - Boot epochs increase, and facts are numbered without gaps.
     - A node's incarnation never decreases within a boot, and only that node raises it.
@@ -840,7 +850,8 @@ class HistoryInvariant(Invariant):
 
 
 class IncidentInvariant(Invariant):
-    """Checks the incidents that the recovery screen shows, derived from the same facts.
+    """Checks that failures are detected and resolved in time, using the same incident analysis as
+    the dashboard's recovery screen.
 
     A crash that no other fault overlaps must be detected within its deadline, and every incident
     must close after healing. Timestamps are converted to simulation time, so clock skew has no
@@ -873,7 +884,9 @@ class IncidentInvariant(Invariant):
         return ""
 
     def before_heal(self) -> None:
-        """Check that every isolated crash was detected by all nodes within its deadline."""
+        """Check that all nodes detected each crash in time, unless the crash overlapped with
+        another fault.
+        """
         if not self.judged.only_kills:
             return
         bounds = self.judged.bounds
@@ -969,7 +982,9 @@ class SurvivalInvariant(Invariant):
 
 
 def _superseded(changes: list[KeyOperation]) -> set[int]:
-    """Return the numbers of the writes that a possibly applied change superseded, transitively."""
+    """Return the operation numbers of the writes that might have been overwritten, directly or
+    indirectly, by a later write or delete.
+    """
     superseded: set[int] = set()
     for op in reversed(changes):  # An operation can only have seen earlier ones.
         if op.possible or op.number in superseded:

@@ -71,7 +71,9 @@ class LinearizabilityInvariant(Invariant):
 
 
 class TermInvariant(Invariant):
-    """Checks that each term has at most one master, and that its followers have the same founders."""
+    """Checks that each election term has at most one master, and that the master's followers are
+    configured with the same founding members.
+    """
 
     name = "terms"
 

@@ -39,7 +39,9 @@ class ManualRequest(Struct, frozen=True, tag="request"):
 
 
 class ReplicaQuery(Struct, frozen=True, tag="replicas"):
-    """A query for what some nodes store under a key. It doesn't affect the simulation."""
+    """A query for the versions of a key that the given nodes store. The query doesn't affect the
+    simulation.
+    """
 
     key: bytes
     nodes: tuple[NodeId, ...]
@@ -54,7 +56,7 @@ class RequestResult(Struct, frozen=True):
 
 
 def stored_versions(world: World, query: ReplicaQuery) -> dict[NodeId, Versions]:
-    """Return the record that each of the nodes stores. Nodes without a process are left out."""
+    """Return the versions of a key that each queried node stores. Nodes that are down are omitted."""
     partition = partition_of(query.key, world.config.ring.partitions)
     return {
         name: host.node.replica.read(partition, query.key)
@@ -64,8 +66,8 @@ def stored_versions(world: World, query: ReplicaQuery) -> dict[NodeId, Versions]
 
 
 class ManualRequests:
-    """The sender of a user's requests to a simulation, which also identifies the facts that they
-    cause.
+    """Sends a user's reads and writes to a simulation, and identifies the events that those
+    requests cause.
     """
 
     def __init__(self, world: World) -> None:
@@ -104,7 +106,9 @@ class ManualRequests:
         return results
 
     def claims(self, fact: Fact) -> bool:
-        """Return whether a fact belongs to a request. Call this for every fact, in order."""
+        """Return whether an event (fact) was caused by one of the user's requests. Call this method
+        for every fact, in order.
+        """
         if not self._keys:
             return False
         payload = fact.payload

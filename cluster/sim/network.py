@@ -55,8 +55,8 @@ GOOD_LINKS: Final = LinkConditions()
 
 
 def below(rng: Random, end: int) -> int:
-    """Return the same value as `rng.randrange(end)`, using the same random bits, three times as
-    fast.
+    """Return the same value as `rng.randrange(end)`, but three times as fast. Both consume the same
+    random bits.
     """
     bits = end.bit_length()
     drawn = rng.getrandbits(bits)
@@ -196,7 +196,9 @@ class HungStreams:
         """Links whose connection timed out and has not been reestablished."""
 
     def keep(self, host: Host, target: Host, packet: Received) -> bool:
-        """Queue a stream packet if its link is cut or has a backlog. Return whether it was queued."""
+        """Queue a TCP packet if its link is cut or has a backlog. Return whether the packet was
+        queued.
+        """
         link = host.name, target.name
         waiting = self._waiting.get(link)
         if waiting is None:

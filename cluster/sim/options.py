@@ -99,9 +99,10 @@ NO_ROOMS: Final = RoomsDrawn()
 
 
 def draw_rooms(seed: int, count: int | None, *, always: bool) -> RoomsDrawn:
-    """Derive the room workload from a seed.
+    """Generate the parameters of the room workload from a random seed.
 
-    `count` overrides the number of rooms. If `always` is true, the random number is never 0.
+    `count` overrides the number of rooms. If `always` is true, the randomly chosen number of rooms
+    is at least 1.
     """
     rng = RandomStreams(seed).stream("rooms")
     without, drawn = rng.random() < NO_ROOMS_FRACTION, rng.randint(*ROOMS)
@@ -197,7 +198,9 @@ class WorldOptions(Struct, frozen=True):
 
     @property
     def architecture(self) -> ArchitectureConfig:
-        """The `voters` schedule runs the `majority` architecture. All others run `masterless`."""
+        """The cluster's architecture, which is `majority` for the `voters` fault schedule and
+        `masterless` for all other schedules.
+        """
         if self.faults != "voters":
             return DEMO.architecture
         return ArchitectureConfig("majority", tuple(f"n{i}" for i in range(1, self.nodes + 1)))

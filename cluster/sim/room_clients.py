@@ -81,13 +81,13 @@ Done = Callable[[RoomOperation], None]
 
 
 class RoomClients(Clients[RoomOperation]):
-    """Simulated hosts, which open, close and crash rooms and pose questions, and players that
-    answer.
+    """Simulated quiz hosts and players. Hosts open, close and crash rooms and ask questions, and
+    players answer the questions.
 
     Each client runs one operation at a time on a random node. A room has one host, so its question
     numbers increase, and a player answers each question at most once. Half of the players never
-    retry after an unknown outcome, which bounds their scores exactly. The others mark their answers
-    as idempotent and retry on other nodes.
+    retry after an unknown outcome, which bounds their scores exactly. The other players mark their
+    answers as idempotent and retry on other nodes.
     """
 
     keeps_trying = True

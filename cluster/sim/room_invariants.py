@@ -36,7 +36,9 @@ ROOM_KINDS: Final = frozenset({RoomStarted, NameWon, NameClaimed, SupervisorEsca
 
 
 class RoomTry(Struct, frozen=True):
-    """The state at the start of an attempt: the node's boot, and the highest token it had returned."""
+    """A node's state when a request to a room starts: the node's current boot, and the highest
+    fencing token that it has returned for the room.
+    """
 
     life: Life
     before: Token
@@ -124,7 +126,9 @@ class TokenInvariant:
             self.alive(room)
 
     def alive(self, room: str) -> None:
-        """Check that no two processes of a room have the same token, even if paused or partitioned."""
+        """Check that no two processes of a room have the same fencing token, including processes on
+        paused or partitioned nodes.
+        """
         self.checked += 1
         node_by_token: dict[Token, NodeId] = {}
         for node, process in running(self._world, room):
@@ -150,7 +154,9 @@ class TokenInvariant:
     # --- responses ------------------------------------------------------------------------------
 
     def asks(self, node: str, room: str) -> RoomTry:
-        """Return the highest token that a node has returned for a room, at the start of an attempt."""
+        """Return the highest fencing token that a node has returned for a room so far. This method
+        is called before each request.
+        """
         host = self._world.host(node)
         boot = (host.name, host.boots)
         return RoomTry(boot, self._highest_token.get((boot, room), NO_TOKEN))
@@ -257,11 +263,15 @@ class RoomPlacementInvariant:
         ]
 
     def settled(self, nodes: list[Node]) -> bool:
-        """Return whether every open room has exactly one process, which serves on its home node."""
+        """Return whether every open room has exactly one process, and that process is serving on
+        the room's home node.
+        """
         return not self.trouble(nodes)
 
     def trouble(self, nodes: list[Node]) -> str:
-        """Describe the first room that has not settled, or return "" if there is none."""
+        """Describe the first room that isn't running exactly once on its home node, or return "" if
+        there is none.
+        """
         open_rooms = set(self.open)
         for room in self._clients.rooms:
             processes = running(self._world, room)
@@ -417,7 +427,7 @@ class ScoreInvariant:
         self._check_player_count(room, where, state)
 
     def _count_range(self, room: SimulatedRoom, op: RoomOperation) -> AllowedRange:
-        """Return the range of how many times an answer may have been counted."""
+        """Return the minimum and maximum number of times that the room may have counted an answer."""
         sure = room.lasting and op.outcome == "ok" and op.counted
         tries = self._processes.get(room.name, 0) if op.repeatable else 1
         if op.outcome == "ok" and not op.counted:
@@ -462,7 +472,9 @@ def ask_for_scores() -> bytes:
 
 
 class RoomsUnderTest:
-    """The room workload and invariants of a trial. It does nothing in a simulation without rooms."""
+    """The room workload and invariant checks of one simulation. This class does nothing if the
+    simulation has no rooms.
+    """
 
     def __init__(
         self, world: World, options: WorldOptions, nodes: list[str], bounds: SimConfig
@@ -487,7 +499,9 @@ class RoomsUnderTest:
         self.tokens.on_fact(fact)
 
     def trouble(self, nodes: list[Node]) -> str:
-        """Describe the first room that has not settled, or return "" if there is none."""
+        """Describe the first room that isn't running exactly once on its home node, or return "" if
+        there is none.
+        """
         return self.names.trouble(nodes)
 
     def look(self, *, calm: bool) -> None:

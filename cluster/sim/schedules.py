@@ -47,10 +47,11 @@ be negative.
 
 
 def _steps(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Generate clock steps of minutes to weeks in either direction, and pauses that model suspend.
+    """Generate faults that move a clock forward or backward by minutes to weeks, and pauses that
+    simulate a suspended machine.
 
-    A node reads the system clock only at startup, so it is restarted after each step and after each
-    correction.
+    A node reads the system clock only at startup, so the node is restarted after each clock change
+    and after each correction.
     """
     episodes: list[Episode] = []
     at = rng.randint(SECOND, 3 * SECOND)
@@ -114,8 +115,8 @@ def _halves(options: WorldOptions, rng: Random) -> tuple[str, ...]:
 
 
 def _splits(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Generate partitions into two halves, often starting before the previous one is fully
-    repaired.
+    """Generate network partitions that split the cluster in half. A partition often starts before
+    the cluster has fully recovered from the previous one.
     """
     episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
@@ -152,7 +153,7 @@ def _removals(options: WorldOptions, rng: Random) -> list[Episode]:
 
 
 def _splits_with_crashes(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Generate partitions that are each followed by the crash of a random node just after the heal.
+    """Generate network partitions, and crash a random node just after each partition heals.
 
     The node may host the surviving room process, and it restarts with stale data on its disk.
     """
@@ -300,7 +301,9 @@ def fault_rates(name: FaultsName) -> tuple[FaultRate, ...]:
 
 
 def draw_episodes(options: WorldOptions) -> tuple[Episode, ...]:
-    """Return a simulation's episodes in time order, restricted to `options.only` if that is set."""
+    """Generate a simulation's faults in time order. If `options.only` is set, return only the
+    faults that it lists.
+    """
     streams = RandomStreams(options.seed)
     episodes: list[Episode] = []
     for rate in fault_rates(options.faults):

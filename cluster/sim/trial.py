@@ -425,7 +425,9 @@ class Shrink:
         self.tries = 0
 
     def search(self) -> tuple[TrialOrder, Result]:
-        """Run the search, and return the smallest failing order with its result."""
+        """Run the search, and return the parameters and the result of the smallest simulation that
+        still fails.
+        """
         self._fewer_nodes()
         self._fewer_rooms()
         self._less_time()
@@ -434,7 +436,9 @@ class Shrink:
         return self.order, self.best
 
     def _fails(self, order: TrialOrder) -> bool:
-        """Run a candidate order. If it violates the same invariant, keep it and return True."""
+        """Run a candidate simulation. If it violates the same invariant, keep it as the best
+        candidate and return True.
+        """
         if self._tries_left <= 0 or self.best.broken is None:
             return False
         self._tries_left -= 1
@@ -509,9 +513,10 @@ Play = Callable[[TrialOrder], TrialAnswer]
 def first_difference(
     order: TrialOrder, first: TrialAnswer, second: TrialAnswer, again: tuple[Play, Play]
 ) -> RunDifference | None:
-    """Return the first difference between two runs of one order, or None if they are identical.
+    """Return the first difference between two runs of the same simulation, or None if they are
+    identical.
 
-    Both runs are repeated with a journal to identify the exact input.
+    If the runs differ, both are repeated with input logging to identify the exact input.
     """
     if first.result.digest == second.result.digest and first.marks == second.marks:
         return None
@@ -551,8 +556,8 @@ class Sweep:
     def play(
         self, orders: list[TrialOrder]
     ) -> Iterator[tuple[TrialOrder, TrialAnswer, RunDifference | None]]:
-        """Run the orders, and yield each as it finishes with its result and any difference between
-        runs.
+        """Run the requested simulations. As each one finishes, yield its parameters, its result and
+        any difference between its repeated runs.
         """
         first: dict[int, TrialAnswer] = {}
         for order, answer in self._pool.play(*[orders] * self._runs):

@@ -29,7 +29,9 @@ RANDOM_KINDS: Final[tuple[LastingFault, ...]] = ("kill", "pause", "isolate", "re
 
 
 class _Roles(NamedTuple):
-    """The founders, divided into a bare majority that receives the writes and a minority that misses them."""
+    """The founding nodes of a cluster, divided into a bare majority that receives the writes and a
+    minority that misses them.
+    """
 
     victim: str
     holders: list[str]
@@ -38,7 +40,9 @@ class _Roles(NamedTuple):
 
 
 def _start_late(roles: _Roles, at: int, rng: Random) -> list[Episode]:
-    """Start the minority for the first time just when the victim is wiped and the holders are down."""
+    """Generate a scenario in which the minority nodes first start while one majority node is wiped
+    and the other majority nodes are down.
+    """
     at += SECOND
     away = rng.randint(*AWAY_US)
     return [
@@ -49,7 +53,9 @@ def _start_late(roles: _Roles, at: int, rng: Random) -> list[Episode]:
 
 
 def _restore(roles: _Roles, at: int, rng: Random) -> list[Episode]:
-    """Restore the victim with `--restored` while every node that knows of its latest writes is down."""
+    """Generate a scenario in which a node is restored from a backup with `--restored`, while every
+    node that knows of its latest writes is down.
+    """
     age, away = rng.randint(100 * MS, 600 * MS), rng.randint(*AWAY_US)
     return [
         Episode(0, "partition", at, age, roles.behind[0], tuple(roles.behind[1:])),
@@ -59,7 +65,9 @@ def _restore(roles: _Roles, at: int, rng: Random) -> list[Episode]:
 
 
 def _roll_back_beside_holders(roles: _Roles, at: int, rng: Random) -> list[Episode]:
-    """Restore the victim without the flag. The holders are reachable, but they have restarted."""
+    """Generate a scenario in which a node is restored from a backup without `--restored`. The other
+    nodes that store its writes are reachable, but have restarted.
+    """
     age = rng.randint(100 * MS, 600 * MS)
     return [
         Episode(0, "partition", at, age, roles.behind[0], tuple(roles.behind[1:])),
@@ -69,7 +77,9 @@ def _roll_back_beside_holders(roles: _Roles, at: int, rng: Random) -> list[Episo
 
 
 def _roll_back_beside_witnesses(roles: _Roles, at: int, rng: Random) -> list[Episode]:
-    """Restore the victim without the flag. The holders are down, but the minority has probed the victim."""
+    """Generate a scenario in which a node is restored from a backup without `--restored`. The other
+    nodes that store its writes are down, but the minority nodes probed the node before the restore.
+    """
     age, away = rng.randint(1_500 * MS, 2 * SECOND), rng.randint(*AWAY_US)
     return [
         *(Episode(0, "cut", at, age, name, ("n1",), 1) for name in roles.behind),
@@ -79,7 +89,9 @@ def _roll_back_beside_witnesses(roles: _Roles, at: int, rng: Random) -> list[Epi
 
 
 def _change_founders(roles: _Roles, at: int, rng: Random) -> list[Episode]:
-    """Give the minority another list of founders, start the nodes that it adds, and split the cluster."""
+    """Generate a scenario that misconfigures the minority nodes with a different list of founding
+    members, starts any nodes that this list adds, and partitions the cluster.
+    """
     founders = [*roles.holders, roles.victim, *roles.behind]
     added = rng.choice(([], node_names(len(founders) + 2)[-2:]))
     listed = founders + added
@@ -103,7 +115,9 @@ SCENARIOS: Final[tuple[Callable[[_Roles, int, Random], list[Episode]], ...]] = (
 
 
 def draw_voter_episodes(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Return the episodes of one seed, unnumbered and in no particular order."""
+    """Generate the faults of the `voters` schedule for one seed. The faults are not yet numbered or
+    sorted.
+    """
     scenario = SCENARIOS[options.seed % len(SCENARIOS)]
     names, needed = node_names(options.nodes), options.nodes // 2 + 1
     if scenario is _start_late:

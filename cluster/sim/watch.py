@@ -272,7 +272,9 @@ class QuizClients(KeyClients):
         self._request_with_retries(requests[0], on_reply)
 
     def count(self, room: str, keep: Keep, acknowledged: int) -> None:
-        """Query the number of answers in a room that `quiz` opened, and emit it as `RoomCounted`."""
+        """Query the number of answers in a room, and report it in a `RoomCounted` event. The room
+        must have been opened with `quiz`.
+        """
 
         def on_reply(reply: bytes) -> None:
             self._world.emit(RoomCounted(room, keep, acknowledged, short.parse_answer_count(reply)))
@@ -302,7 +304,9 @@ class QuizClients(KeyClients):
         self._send_to_room(RoomRequest(room, "open", argument, "quiz"), opened)
 
     def _join(self, room: str, turn: int) -> None:
-        """Send a room its next message: players join one by one, and then cheer and request scores."""
+        """Send the next player message to a room. The players first join one by one, and then cheer
+        and request the scores.
+        """
 
         def on_reply(_response: Response | None) -> None:
             self._world.after(ROOM_EVERY_US, lambda: self._join(room, turn + 1))
@@ -374,7 +378,9 @@ class Play(Struct, frozen=True, tag="play"):
 
 
 class StepOnce(Struct, frozen=True, tag="step"):
-    """A command that advances the simulation to the next fact or by one event."""
+    """A command that advances the simulation by one step: either until the next reported fact, or
+    by one internal event.
+    """
 
     by: Literal["fact", "event"]
     within_us: int
@@ -455,11 +461,12 @@ class FaultRefusedError(Exception):
 
 
 class ManualFaults:
-    """The manual faults of one simulation, which supports the same commands as a real cluster.
+    """The faults that a user injects into a simulation, with the same commands as for a real
+    cluster.
 
-    Each fault is an episode that lasts until its inverse command, and undo ends the latest active
-    one. Nothing is random, so the same faults at the same times produce the same simulation.
-    Starting, resuming or reconnecting a node also ends any scheduled fault of that kind on it.
+    Each fault lasts until its inverse command, and undo heals the latest active fault. Nothing is
+    random, so the same faults at the same times produce the same simulation. Starting, resuming or
+    reconnecting a node also heals any scheduled fault of that kind on the node.
     """
 
     def __init__(self, world: World, faults: EpisodeInjector) -> None:
@@ -517,7 +524,7 @@ class ManualFaults:
         return f"packet loss is now {percent} %"
 
     def _end_loss(self) -> bool:
-        """End the packet loss episodes of all nodes, and return whether there were any."""
+        """Stop the injected packet loss on all nodes, and return whether any was active."""
         numbers = [e.number for e in self._faults.in_force() if e.kind == "loss"]
         for number in numbers:
             self._faults.end(number)
@@ -553,7 +560,9 @@ class ManualFaults:
 
     def _drain(self, name: str) -> str:
         def on_response(response: Response | None) -> None:
-            """Ignore the response, because facts report the progress of the drain."""
+            """Ignore the response, because the node reports the progress of the drain in separate
+            events.
+            """
 
         self._world.ask(name, DrainCommand(on=True), on_response)
         return f"{name} is moving its partitions to other nodes"
@@ -621,7 +630,7 @@ class ManualFaults:
         self._faults.begin(episode)
 
     def _end(self, name: str, kinds: frozenset[LastingFault]) -> bool:
-        """End a node's active episodes of the given kinds, and return whether there were any."""
+        """Heal a node's active faults of the given kinds, and return whether there were any."""
         numbers = [
             e.number for e in self._faults.in_force() if e.subject == name and e.kind in kinds
         ]
@@ -706,7 +715,9 @@ class WatchedWorld:
         return True
 
     def _pace(self, took_ns: int, within_ns: int) -> None:
-        """Adapt the slice length to the real time that the last slice took, to limit clock reads."""
+        """Adjust how much time is simulated between two checks of the real clock, based on how long
+        the last interval took.
+        """
         least, largest = SLICE_US
         if took_ns * 8 > within_ns:
             self._slice_us = max(least, self._slice_us // 2)
@@ -714,7 +725,9 @@ class WatchedWorld:
             self._slice_us = min(largest, self._slice_us * 2)
 
     def step(self, order: StepOnce) -> None:
-        """Advance the simulation to the next fact or by one event."""
+        """Advance the simulation by one step: either until the next reported fact, or by one
+        internal event.
+        """
         self._thin = 1
         until = perf_counter_ns() + order.within_us * 1_000
         checks = 0
@@ -748,8 +761,8 @@ class WatchedWorld:
     # --- reporting -------------------------------------------------------------------------------
 
     def calm(self) -> bool:
-        """Return whether no fault is active and no transfers or hints are pending, so an audit is
-        valid.
+        """Return whether the cluster is stable enough to check for lost writes, with no active
+        faults and no pending transfers or hints.
 
         Joins and completed leaves don't count as faults.
         """

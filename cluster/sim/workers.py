@@ -163,8 +163,8 @@ class WorkerPool(Generic[Request, Reply]):
     def __init__(
         self, function: str, reply: type[Reply], envs: Sequence[Mapping[str, str]]
     ) -> None:
-        """Configure one worker for each entry of `envs`, which holds additional environment
-        variables.
+        """Configure one worker for each entry of `envs`. An entry contains that worker's additional
+        environment variables.
         """
         self._function = function
         self._reply = reply

@@ -170,7 +170,8 @@ class Host:
 
 
 def digest(happened: int, hosts: Iterable[Host]) -> str:
-    """Return eight hex digits that summarize the input hash, all membership views and all records.
+    """Return a checksum of the simulation's inputs, membership views and stored records, as eight
+    hex digits.
 
     Identical runs have the same digest in any process.
     """
@@ -318,7 +319,9 @@ class World:
                     self.after(RESET_US, partial(self._notify_closed, peer, host))
 
     def _notify_closed(self, peer: Host, dead_host: Host) -> None:
-        """Notify a peer that its connection to a dead process closed, and simulate its redial."""
+        """Notify a peer that its connection to a dead process has closed, and simulate the peer's
+        attempt to reconnect.
+        """
         if self.reachable(peer, dead_host):
             self._feed(peer, LinkClosed(dead_host.address, "closed"))
             if dead_host.node is None:
@@ -359,8 +362,8 @@ class World:
             self._fire_overdue_timers(host)
 
     def clog(self, name: str) -> None:
-        """Hold back a node's messages in both directions. Its timers keep running, so it suspects
-        its peers.
+        """Block a node's incoming and outgoing messages until `unclog` is called. The node's timers
+        keep running, so it starts to suspect its peers.
         """
         self.host(name).clogged = True
 
@@ -639,7 +642,7 @@ class World:
     # --- clients -------------------------------------------------------------------------------
 
     def takes(self, name: str) -> bool:
-        """Return whether a node accepts connections, which a paused process also does."""
+        """Return whether a node accepts connections. A paused node still accepts them."""
         return self.host(name).node is not None
 
     def ask(self, name: str, request: Request, then: ResponseCallback) -> None:
@@ -657,5 +660,7 @@ class World:
     # --- determinism ---------------------------------------------------------------------------
 
     def digest(self) -> str:
-        """Return eight hex digits that summarize all events so far and the contents of all disks."""
+        """Return a checksum of all events so far and of the contents of all disks, as eight hex
+        digits.
+        """
         return digest(self._hash, self.hosts.values())

@@ -24,7 +24,9 @@ from cluster.sim.world import World
 
 
 def play(current: Any) -> Callable[..., PairRecord]:
-    """Let the bound method `Pair.play` pass further arguments to its experiment."""
+    """Wrap the bound method `Pair.play` so that it forwards extra arguments to the experiment
+    function.
+    """
     pair = current.__self__
 
     def wrapper(seed: int, progress: Progress | None = None, *args: Any, **kwargs: Any) -> Any:
@@ -91,7 +93,7 @@ def compared_node(self: Any, name: str) -> Any:
 
 
 class Stage(PairCluster):
-    """A simulated cluster that keeps its own list of steps."""
+    """A simulated cluster that records the steps of an experiment in its own list."""
 
     def __init__(
         self,
@@ -174,7 +176,7 @@ class DetectionTimes(Struct):
 
 
 class Crew(WorkerPool[Any, ArchitectureResult]):
-    """Worker processes that run the orders of a comparison."""
+    """A pool of worker processes that run the simulations of an architecture comparison."""
 
     def __init__(self, jobs: int) -> None:
         super().__init__(compare.FUNCTION, ArchitectureResult, [{}] * max(1, jobs))

@@ -57,7 +57,7 @@ def operations_of(history: Any, *, typed_too: bool = True) -> tuple[ClientOperat
 
 
 class Thrones:
-    """Records when each node acted as a master. A paused master keeps its term."""
+    """A record of when each node acted as master. A paused master still counts as master."""
 
     def __init__(self, reigns_max: int = 10_000) -> None:
         self._reigns_max = reigns_max
@@ -96,7 +96,9 @@ class Thrones:
 
 
 class Crowns:
-    """Collects terms and discarded writes from facts, with times relative to the start of a run."""
+    """A collector of the master terms and discarded writes that nodes report. Times are relative to
+    the start of the run.
+    """
 
     def __init__(self, architecture: ArchitectureConfig) -> None:
         fixed = architecture.kind in ("single", "primary")

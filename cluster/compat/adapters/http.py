@@ -18,7 +18,9 @@ async def handle(backend: ServedNode, request: HttpRequest) -> HttpResponse:
 async def handle_with_feeds(
     backend: ServedNode, audience: TopicFeeds, request: HttpRequest
 ) -> HttpResponse:
-    """Route a request. The checks of its host, origin and token are the caller's job."""
+    """Dispatch a request to its handler. The caller must check the request's host, origin and
+    token.
+    """
     context = ApiContext(backend)
     context._parts[TopicFeeds] = audience
     route, rest = HttpApi(backend)._route(request.path)
@@ -34,7 +36,7 @@ async def command(backend: ServedNode, body: bytes) -> HttpResponse:
 
 
 def fault(backend: ServedNode, body: bytes) -> HttpResponse:
-    """Inject a fault. The current handler is a coroutine that never suspends."""
+    """Inject a fault synchronously. This works because the asynchronous handler never suspends."""
     request = HttpRequest("POST", "/fault", "", {}, body)
     try:
         routes_admin.fault(ApiContext(backend), "", request).send(None)
@@ -44,7 +46,7 @@ def fault(backend: ServedNode, body: bytes) -> HttpResponse:
 
 
 def connect(current: Callable[..., Any]) -> Callable[..., Any]:
-    """Accept calls of `TopicFeeds.connect` that have no request."""
+    """Wrap `TopicFeeds.connect` so that it can be called without the `request` argument."""
 
     def wrapper(self: TopicFeeds, topic: str, *args: Any, **kwargs: Any) -> Any:
         if "request" not in kwargs and not (args and isinstance(args[0], HttpRequest)):

@@ -1,4 +1,4 @@
-"""The simulator's invariants with their old constructors, which took only what each one needs."""
+"""The simulator's invariant checkers with their old constructor signatures."""
 
 from __future__ import annotations
 

@@ -40,7 +40,9 @@ def drain_outbox(self: Outbox) -> list[Any]:
 
 
 def send_on(self: Any, letter: Any, to: Any, by: Any) -> None:
-    """Pass a room's message to the node that now runs the room, or redirect its caller."""
+    """Forward a room's message to the node that now runs the room, or redirect the caller to that
+    node.
+    """
     if letter.request.act == "cast":
         self._out.send(to, self._members.address(to), "stream", RoomAsk(0, letter.request, by, 1))
     else:

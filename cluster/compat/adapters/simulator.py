@@ -15,7 +15,7 @@ from cluster.sim.world import PacketWatcher, World
 
 
 class Overheard(World):
-    """A world whose `ears` receive every packet."""
+    """A simulation that passes every network packet to the callbacks in `ears`."""
 
     def __init__(self, seed: int, config: Config, ears: tuple[PacketWatcher, ...]) -> None:
         super().__init__(seed, config)
@@ -35,7 +35,9 @@ class Clients(MixedClients):
 
 
 def ask_room(current: Callable[..., None]) -> Callable[..., None]:
-    """Accept the keyword `deed`, and a callback that doesn't take the operation."""
+    """Wrap the method so that it accepts the old keyword `deed`, and callbacks that take no
+    arguments.
+    """
 
     def wrapper(self: object, name: str, deed: object, request: object, then: Any) -> None:
         callback = then if accepts(signature(then), 1) else lambda _operation: then()
@@ -55,7 +57,9 @@ def give_next(self: Any, queue: deque[Any], busy: dict[Any, Any]) -> None:
 
 
 def serve(current: Callable[..., Any]) -> Callable[..., Any]:
-    """Reject the call with which a module served JSON lines on its standard input."""
+    """Wrap `serve` so that it rejects the old form of the call, which read JSON lines from standard
+    input.
+    """
 
     def wrapper(*args: Any, **kwargs: Any) -> Any:
         if "order" in kwargs or (args and not isinstance(args[0], str)):
