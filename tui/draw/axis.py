@@ -148,8 +148,10 @@ def cut_time_axis(
 
 
 def _gaps_to_omit(gaps: list[int], count_max: int) -> set[int]:
-    """Return the indexes of the gaps to omit. The longest gap is omitted while it dominates the
-    rest.
+    """Return the indexes of the idle gaps to leave out of the time axis.
+
+    The longest remaining gap is left out repeatedly, as long as that gap is much longer than the
+    others.
     """
     cut: set[int] = set()
     while len(cut) < min(CUTS_MAX, count_max):

@@ -54,7 +54,7 @@ class Arrow(NamedTuple):
 
 
 class Pin(NamedTuple):
-    """The mark of a key or a partition on the band."""
+    """A labelled marker that shows the position of a key or a partition on the ring."""
 
     turn: float
     labels: tuple[str, ...]
@@ -63,7 +63,9 @@ class Pin(NamedTuple):
 
 
 class Range(NamedTuple):
-    """Consecutive partitions with one master, from one fraction of a turn to another."""
+    """Consecutive partitions that have the same master. `start` and `end` are fractions of the full
+    circle.
+    """
 
     start: float
     end: float
@@ -71,7 +73,7 @@ class Range(NamedTuple):
 
 
 class Drawing(NamedTuple):
-    """The content of the cluster picture. Without `arcs` it has no band."""
+    """The content of the cluster picture. If `arcs` is empty, the ring of partitions is not drawn."""
 
     sides: tuple[tuple[NodeBox, ...], ...]
     """The nodes on each side of a split, or all nodes as one side."""
@@ -88,7 +90,7 @@ class Drawing(NamedTuple):
 
 @lru_cache(maxsize=16)
 def draw_cluster(drawing: Drawing, width: int, height: int) -> Frame:
-    """Return a shared frame with the picture. Its click targets are the nodes."""
+    """Return a cached frame with the cluster picture, in which each node is clickable."""
     return _Painter(drawing, width, height).paint()
 
 
@@ -144,7 +146,7 @@ class _Painter:
         return box
 
     def _outside_band(self, home: Box, rows: int) -> Iterable[Box]:
-        """Yield the places near `home` whose middle is outside the band."""
+        """Yield the candidate label positions near `home` whose centre is outside the ring."""
         centre_x, centre_y = self.band.centre
         for box in nearby(home, home.width // 2 + 4, rows):
             x, y = _centre(box)
@@ -152,7 +154,9 @@ class _Painter:
                 yield box
 
     def _paint_pin(self, pin: Pin) -> None:
-        """Put the mark exactly on the band, and its label beside the mark or as near as possible."""
+        """Draw a marker at its exact position on the ring, and place its label as close to the
+        marker as possible.
+        """
         x, y = self.band.cell_at(pin.turn)
         ink = Ink("badge", "accent", bold=True)
         outward = pin.turn < 0.5
@@ -350,7 +354,10 @@ def _cell(point: Point) -> tuple[int, int]:
 
 
 def _curve(start: Point, end: Point, bend: float) -> list[Point]:
-    """Return points about one dot apart on a parabola whose middle is `bend` dots to the right."""
+    """Return points along a parabola from `start` to `end`, about one braille dot apart.
+
+    The middle of the parabola is `bend` dots to the right of the straight line.
+    """
     dx, dy = end[0] - start[0], end[1] - start[1]
     length = hypot(dx, dy) or 1.0
     steps = int(length + 1.5 * abs(bend)) + 1
@@ -366,9 +373,11 @@ def _curve(start: Point, end: Point, bend: float) -> list[Point]:
 def _route(
     arena: Arena, source: Box, target: Box, obstacles: tuple[Box, ...], two_way: bool, lost: bool
 ) -> tuple[Point, ...]:
-    """Return the straightest path between two nodes that avoids the obstacles, or the best there is.
+    """Return the straightest path between two nodes that avoids the obstacles, or the best path if
+    none avoids them all.
 
-    Arrows in opposite directions bend apart, and a lost message ends at a wall.
+    Arrows in opposite directions bend away from each other. The arrow of a lost message ends at the
+    line that divides a network split.
     """
     others = [box for box in obstacles if box not in (source, target)]
     best: tuple[int, tuple[Point, ...]] | None = None

@@ -66,7 +66,7 @@ def drawn_area(node: NodeBox, box: Box) -> Box:
 
 
 def node_colours(node: NodeBox) -> tuple[str, str]:
-    """Return the roles of the text and the background of a filled node."""
+    """Return the colour roles for the text and the background of a node's filled box."""
     if node.selected and node.condition == "up":
         return "badge", "selection"
     return "title" if node.condition == "up" else "badge", FILLS[node.condition]
@@ -141,7 +141,11 @@ def _paint_hollow(frame: Frame, node: NodeBox, area: Box, *, pointed: bool, bloc
 
 
 def _large_letters(frame: Frame, name: str, box: Box) -> list[str]:
-    """Return a name as three rows of half blocks, or no rows if the box or the font lacks something."""
+    """Return a name in large letters, as three rows of half blocks.
+
+    The result is empty if the box is too low, the name has more than three characters, or the font
+    lacks one of them.
+    """
     if box.height < LARGE_ROWS or len(name) > 3 or any(letter not in _FONT for letter in name):
         return []
     frame.add_large_text(name)

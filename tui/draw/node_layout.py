@@ -61,14 +61,18 @@ class Arena(NamedTuple):
         return int((atan2(dx, -dy) / tau - 0.5) % 1.0 * len(self.sides)) % len(self.sides)
 
     def turn(self, side: int, fraction: float) -> float:
-        """Return the direction at a fraction of a side's sector. The first side is on the left."""
+        """Return the angle, as a fraction of the full circle, of a position within the sector of
+        one side of a network split.
+
+        The first side is on the left.
+        """
         if len(self.sides) == 1:
             return fraction
         return 0.5 + (side + (fraction if side else 1 - fraction)) / len(self.sides)
 
 
 def overlaps(box: Box, others: Iterable[Box], gap: int = 0) -> bool:
-    """Return whether a box, widened by `gap` columns on each side, shares a cell with another."""
+    """Return whether a box, widened by `gap` columns on each side, overlaps any box in `others`."""
     left, top, width, height = box
     left, right, bottom = left - gap, left + width + gap, top + height
     return any(x < right and left < x + w and y < bottom and top < y + h for x, y, w, h in others)
@@ -81,7 +85,11 @@ def _box_at(point: Point, width: int, height: int) -> Box:
 
 @lru_cache(maxsize=16)
 def walls(arena: Arena) -> tuple[Box, ...]:
-    """Return the label in the centre and then the cells of the walls. Empty unless there is a split."""
+    """Return the boxes that mark a network split: first the central label, then each cell of the
+    dividing lines.
+
+    The result is empty if the network is not split.
+    """
     if len(arena.sides) < 2:
         return ()
     label = Box(arena.width // 2 - len(SPLIT_LABEL) // 2, arena.height // 2, len(SPLIT_LABEL), 1)
@@ -95,7 +103,9 @@ def walls(arena: Arena) -> tuple[Box, ...]:
 
 @lru_cache(maxsize=16)
 def circle_layout(arena: Arena, label_width: int) -> tuple[Box, ...] | None:
-    """Return a box for every node, side by side, or None if they don't fit."""
+    """Return a box for every node on the circle, or None if the boxes don't fit without
+    overlapping.
+    """
     count = sum(arena.sides)
     if count > CIRCLE_NODES_MAX:
         return None
@@ -118,7 +128,9 @@ def circle_layout(arena: Arena, label_width: int) -> tuple[Box, ...] | None:
 
 def _on_circle(arena: Arena, turns: list[float], width: int, height: int) -> tuple[Box, ...] | None:
     def reserved(box: Box) -> Box:
-        """Leave room for the hollow frame, so that no node moves when one dies."""
+        """Return a node's box enlarged to the size of a dead node's outline, so that the layout
+        doesn't shift when a node dies.
+        """
         return box if height == 1 else Box(box.x - 1, box.y, width + 2, height + 1)
 
     def farthest(turn: float) -> float:
@@ -168,7 +180,9 @@ def scatter(arena: Arena) -> tuple[Point, ...]:
 def box_near(
     arena: Arena, point: Point, width: int, taken: Sequence[Box], gap: int = 1
 ) -> Box | None:
-    """Return a free box of one row close to a point, on the same side of a split."""
+    """Return an unoccupied one-row box near a point. In a network split, the box is on the same
+    side as the point.
+    """
     home = _box_at(point, width, 1)
     for box in nearby(home, width + 2, 3):
         free = arena.contains(box) and not overlaps(box, taken, gap)

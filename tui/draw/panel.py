@@ -41,22 +41,22 @@ class Box(NamedTuple):
         return self.y + self.height
 
     def inset(self, columns: int, rows: int) -> Box:
-        """Return the box without a margin on each side."""
+        """Return the box shrunk by the given margin on each side."""
         width, height = max(0, self.width - 2 * columns), max(0, self.height - 2 * rows)
         return Box(self.x + columns, self.y + rows, width, height)
 
     def split_top(self, rows: int) -> tuple[Box, Box]:
-        """Return the first rows and the remainder."""
+        """Split the box into its top `rows` rows and the rest."""
         rows = max(0, min(rows, self.height))
         rest = Box(self.x, self.y + rows, self.width, self.height - rows)
         return self._replace(height=rows), rest
 
     def split_bottom(self, rows: int) -> tuple[Box, Box]:
-        """Return the remainder and the last rows."""
+        """Split the box into an upper part and its bottom `rows` rows."""
         return self.split_top(self.height - rows)
 
     def split_left(self, columns: int) -> tuple[Box, Box]:
-        """Return the first columns and the remainder."""
+        """Split the box into its leftmost `columns` columns and the rest."""
         columns = max(0, min(columns, self.width))
         rest = Box(self.x + columns, self.y, self.width - columns, self.height)
         return self._replace(width=columns), rest
@@ -68,7 +68,9 @@ def fit(text: str, width: int) -> str:
 
 
 def first_fitting(variants: Sequence[str], width: int) -> str:
-    """Return the first variant of a label that fits, or an empty string if none does."""
+    """Return the first of several alternative texts that fits in `width`, or an empty string if
+    none fits.
+    """
     for text in variants:
         if text_width(text) <= width:
             return text
@@ -118,7 +120,7 @@ def _paint_border(frame: Frame, box: Box, role: str) -> None:
 
 
 def _paint_title(frame: Frame, box: Box, title: str, tab: ScreenName | None) -> int:
-    """Draw the digit and the title, and return the column after them."""
+    """Draw a panel's title after the number of its tab, and return the next column."""
     digit = f" {TAB_DIGITS[tab]}" if tab is not None and tab in TAB_DIGITS else ""
     room = box.width - 4 - len(digit)
     if not title or room < 2:
@@ -140,5 +142,5 @@ def _paint_legend(frame: Frame, box: Box, entries: Sequence[StyledText]) -> None
 
 
 def paint_chip(frame: Frame, x: int, y: int, text: str, role: str) -> int:
-    """Draw a label filled with the colour of a role, and return the column after it."""
+    """Draw a label on a coloured background, and return the next column."""
     return frame.text(x, y, f" {text} ", "badge", bg=role, bold=True)

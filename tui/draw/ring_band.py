@@ -29,7 +29,7 @@ _SWATCHES: Final[dict[GlyphSet, dict[Weight, str]]] = {
 
 
 class Arc(NamedTuple):
-    """The look of one partition."""
+    """The colour, thickness and drawing priority of one partition on the ring."""
 
     role: str
     weight: Weight = "full"
@@ -37,7 +37,10 @@ class Arc(NamedTuple):
 
 
 class Band(NamedTuple):
-    """The largest circle that fits a picture of `width` by `height` cells, less `margin` rows."""
+    """The geometry of the ring in a picture of `width` by `height` cells.
+
+    The ring is as large as possible while leaving `margin` rows free above and below.
+    """
 
     width: int
     height: int
@@ -61,7 +64,9 @@ class Band(NamedTuple):
         return self.width * DOTS_X / 2, self.height * DOTS_Y / 2
 
     def cell_at(self, turn: float) -> tuple[int, int]:
-        """Return the cell in the middle of the band at a fraction of a full turn."""
+        """Return the cell at a position on the ring, halfway between its inner and outer edge.
+        `turn` is a fraction of the full circle.
+        """
         (x, y), radius = self.centre, self.radius - self.thickness / 2
         x, y = x + radius * sin(turn * tau), y - radius * cos(turn * tau)
         return int(x // DOTS_X), int(y // DOTS_Y)
@@ -75,13 +80,13 @@ class _Cell(NamedTuple):
 
 
 def swatch(arc: Arc, glyphs: GlyphSet) -> tuple[str, str]:
-    """Return a sample of an arc for a legend, as text and role."""
+    """Return the text and the colour role that represent a partition's style in a legend."""
     return _SWATCHES[glyphs][arc.weight] * 2, arc.role
 
 
 @lru_cache(maxsize=8)
 def _cells(band: Band) -> list[_Cell]:
-    """Return the cells that the band touches, in clockwise order."""
+    """Return the cells that the ring covers, in clockwise order."""
     (centre_x, centre_y), outer, inner = band.centre, band.radius, band.inner_radius
     depths: list[tuple[Point, float]] = []
     for y in range(band.height * DOTS_Y):
@@ -128,7 +133,11 @@ def _character(cell: _Cell, weight: Weight, glyphs: GlyphSet) -> str:
 def draw_band(
     band: Band, arcs: tuple[Arc, ...], glyphs: GlyphSet, gaps: tuple[float, ...] = ()
 ) -> Frame:
-    """Return a shared frame with the band. `gaps` are the turns at which it is cut between ranges."""
+    """Return a cached frame with the ring of partitions.
+
+    `gaps` lists the positions, as fractions of the full circle, at which a gap separates two
+    ranges.
+    """
     frame, cells = Frame(band.width, band.height), _cells(band)
     if not arcs or not cells:
         return frame

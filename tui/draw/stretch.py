@@ -22,7 +22,9 @@ class Slots(NamedTuple):
 
 
 def history_slots(first_at: int, now: int, columns: int, interval_us: int = 0) -> Slots:
-    """Return at most `columns` slots from the first sample until now. None is shorter than `interval_us`."""
+    """Divide the time from the first sample until now into at most `columns` slots, each at least
+    `interval_us` long.
+    """
     sampled_us = max(1, round(interval_us / _SLOT_STEP_US)) * _SLOT_STEP_US
     needed_us = min(SPAN_US, now - first_at) // max(1, columns - 1)
     width_us = max(sampled_us, -(-needed_us // _SLOT_STEP_US) * _SLOT_STEP_US)

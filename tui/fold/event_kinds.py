@@ -31,7 +31,10 @@ class EventTopic(NamedTuple):
 
 
 def event_topic(fact: Fact, reporter: NodeView | None) -> EventTopic:
-    """Classify a fact, given its node's row before the fact. The default kind is the fact's tag."""
+    """Return the kind and the subject of a fact's log line. The default kind is the fact's tag.
+
+    `reporter` is the view of the reporting node before the fact was applied.
+    """
     payload = fact.payload
     match payload:
         case MemberChanged():

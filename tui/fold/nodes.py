@@ -66,7 +66,7 @@ OTHER_SECRETS_MAX: Final = 64
 
 
 class NodeRows(dict[NodeId, NodeView]):
-    """The node rows during one batch. The dictionary records which rows were written."""
+    """A dictionary of node views that records which entries were written during a batch of facts."""
 
     def __init__(self, rows: Mapping[NodeId, NodeView]) -> None:
         super().__init__(rows)
@@ -78,7 +78,9 @@ class NodeRows(dict[NodeId, NodeView]):
 
 
 class OpinionCounts:
-    """Counts the live observers' opinions of each member, on demand, during one call of `fold`."""
+    """Counts how many live nodes see each member in each state. The counts are computed on demand
+    during one call of `fold`.
+    """
 
     def __init__(self, rows: NodeRows) -> None:
         self._rows = rows
@@ -93,7 +95,8 @@ class OpinionCounts:
         self._partial: set[NodeId] = set()
         """Members that some live observers know and others don't."""
         self._partial_dissent: tuple[frozenset[NodeId], dict[NodeId, bool]] = frozenset(), {}
-        """The outcasts for which the cache is valid, and whether each partial column has dissent.
+        """A cache of whether nodes disagree about each member that only some nodes know, with the
+        set of `outcasts` for which the cache is valid.
         """
         self._dead: dict[NodeId, set[NodeId]] = {}
         """The members that each live observer considers dead."""
@@ -105,7 +108,7 @@ class OpinionCounts:
         """The earliest time at which a live observer can have been silent for too long."""
 
     def count(self, at: int) -> None:
-        """Update all counts from the rows that have changed."""
+        """Update the counts for all nodes whose views have changed."""
         rows, stale = self._rows, self._rows.written
         if at > self._silent_at:
             all_names = set(rows)
@@ -129,7 +132,9 @@ class OpinionCounts:
 
     @property
     def outcasts(self) -> frozenset[NodeId]:
-        """The live nodes that most observers accuse, as in `agreement.outcasts`."""
+        """The live nodes that most other nodes consider suspect, dead or removed, as in
+        `agreement.outcasts`.
+        """
         accused = self._accused & self._live.keys()
         return frozenset(accused) if len(accused) < len(self._live) else frozenset()
 
@@ -154,7 +159,7 @@ class OpinionCounts:
 
     @property
     def split(self) -> bool:
-        """Whether the cluster has more than one side, as in `agreement.divided`."""
+        """Whether the cluster is split into two or more groups, as in `agreement.divided`."""
         if self._split is None:
             self._split = self._divided()
         return self._split
@@ -176,7 +181,7 @@ class OpinionCounts:
     # --- Rows ------------------------------------------------------------------------------------
 
     def _add_observer(self, name: NodeId, row: NodeView, changed: set[NodeId]) -> None:
-        """Count the current row of a live observer."""
+        """Add the current member list of a live node to the counts."""
         before = self._live.get(name)
         if before is row.beliefs and self._epochs[name] == row.epoch:
             return
@@ -204,7 +209,9 @@ class OpinionCounts:
         after: Mapping[NodeId, Belief],
         changed: set[NodeId],
     ) -> None:
-        """Update the counts for the cells that differ between two versions of a row."""
+        """Update the counts for the entries that differ between two versions of a node's member
+        list.
+        """
         for name in changed_names(before, after):
             old, new = before.get(name), after.get(name)
             column = self._columns.get(name)
@@ -235,12 +242,14 @@ class OpinionCounts:
     # --- Columns ---------------------------------------------------------------------------------
 
     def _count_column(self, name: NodeId) -> Counter[Value]:
-        """Count the opinions of one member from scratch."""
+        """Recount how many live nodes see a member in each state."""
         beliefs = (row.get(name) for row in self._live.values())
         return Counter([(b.epoch, b.state) for b in beliefs if b is not None])
 
     def _classify_column(self, name: NodeId) -> None:
-        """Recompute whether a member is disputed, accused or only partly known."""
+        """Recompute whether the nodes disagree about a member, whether most suspect it or consider
+        it dead, and whether some don't know it.
+        """
         column = self._columns[name]
         others = len(self._live) - (name in self._live)
         known = column.total()
@@ -269,7 +278,7 @@ NEW_BELIEF = Belief(MemberState.ALIVE, 0, 0, 0, NodeId(""), "boot", NodeId(""))
 
 
 def restarted_row(node: NodeView, epoch: int) -> NodeView:
-    """Return the row of a restarted node, without the state of its previous epoch."""
+    """Return a fresh view for a restarted node, without the state from before the restart."""
     return NodeView(
         name=node.name,
         epoch=epoch,
@@ -571,7 +580,7 @@ def tree_compared(node: NodeView, fact: Fact, payload: TreeCompared) -> NodeView
 
 
 def fault_injected(node: NodeView, _: Fact, payload: FaultInjected) -> NodeView:
-    """Add the description of a fault in the node's transport to its row."""
+    """Add the description of an injected network fault to the node's view."""
     description = f"{payload.kind} {' '.join(payload.peers) or payload.detail}".strip()
     return node if description in node.faults else replace(node, faults=(*node.faults, description))
 
@@ -617,7 +626,7 @@ class LastSeen:
             heard[sender] = at
 
     def flush(self) -> None:
-        """Write the collected times into the rows."""
+        """Write the collected times into the node views."""
         for name, at in self._reported_at.items():
             node = self._nodes[name]
             heard = node.heard

@@ -67,13 +67,15 @@ _TAG_WIDTHS: Final = range(24, 5, -1)
 _MESH_NODES_MAX: Final = 8
 """With more peers than this, only the links of the selected node are drawn."""
 _RANGES_MAX: Final = 24
-"""With more ranges than this, ownership is too fragmented to name the arcs."""
+"""With more ranges than this, ownership is too fragmented to label each range with its owner."""
 _DRAWING_MIN: Final = (16, 5)
 """Columns and rows below which the panel shows only its title and status."""
 
 
 class LegendEntry(NamedTuple):
-    """One kind of arc, and the number of partitions that look like it."""
+    """A legend entry for the ring: one partition style and the number of partitions that are drawn
+    in it.
+    """
 
     arc: Arc
     partitions: int
@@ -83,7 +85,7 @@ class LegendEntry(NamedTuple):
 
 
 class ClusterSummary(NamedTuple):
-    """The texts around the picture."""
+    """The title, status and other texts that surround the cluster picture."""
 
     title: str
     subtitles: list[str]
@@ -94,7 +96,9 @@ class ClusterSummary(NamedTuple):
 
 
 def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "ring") -> None:
-    """Draw the cluster picture in a panel, with the arrows of the story that is playing."""
+    """Draw the cluster picture in a panel, with arrows for the messages of the trace that is being
+    replayed.
+    """
     summary, location = summarise(scene), key_location(scene)
     entries, arrows = legend(scene, summary, location), _arrows(scene)
     story = scene.look.pictured or playing_rows(scene)[0]
@@ -218,9 +222,10 @@ def _summarise_ring(scene: Scene, ring: RingTable, health: RingHealth) -> Cluste
 
 
 def _arc(health: Health, lit: bool | None, shaped: bool, *, calm: bool = False) -> Arc:
-    """Return a partition's look. `lit` is None unless a node's partitions are lit up.
+    """Return the drawing style of a partition. `lit` is None unless a node's partitions are
+    highlighted.
 
-    Lighting up never hides a problem: a partition that isn't healthy keeps its colour.
+    Highlighting never hides a problem, because an unhealthy partition keeps its colour.
     """
     role, weight = _ROLES[health], _WEIGHTS[health] if shaped else "full"
     if lit is None:
@@ -235,7 +240,9 @@ def _arc(health: Health, lit: bool | None, shaped: bool, *, calm: bool = False) 
 def _arcs(
     partitions: tuple[Health, ...], owned: frozenset[int] | None, shaped: bool
 ) -> tuple[tuple[Arc, ...], bool]:
-    """Return the arcs, and whether they light up the partitions of the selected node."""
+    """Return the drawing style of each partition, and whether the selected node's partitions are
+    highlighted.
+    """
     unhealthy = {partition for partition, health in enumerate(partitions) if health}
     # The partitions of the only node that is down already stand out.
     if owned is None or (unhealthy and owned == unhealthy):
@@ -319,7 +326,9 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
 
 
 def table_conflict(scene: Scene) -> list[StyledText]:
-    """Return a legend entry if some nodes use another table than the one that is drawn."""
+    """Return a legend entry if some nodes use a different partition table from the one that is
+    drawn.
+    """
     state, nodes = ring_state(scene), scene.view.nodes
     if state.table is None or not state.has_ring:
         return []
@@ -377,7 +386,9 @@ def _ranges(ring: RingTable, labels: dict[str, str]) -> tuple[Range, ...]:
 
 
 def _sides(state: RingState) -> list[list[NodeId]]:
-    """Return the nodes in drawing order, grouped by side. Nodes on no side join the smallest one."""
+    """Return the nodes in drawing order, grouped by their side of a network split. Nodes without a
+    side join the smallest group.
+    """
     names = list(state.states)
     if state.table is not None and state.table.led:  # Nodes sit beside the range that they store.
         owned, end = partitions_by_node(state.table), state.table.partitions
@@ -395,7 +406,11 @@ def _sides(state: RingState) -> list[list[NodeId]]:
 def _tags(
     scene: Scene, state: RingState, location: Location | None, *, numbered: bool
 ) -> dict[NodeId, tuple[Tag, ...]]:
-    """Tag the key's replicas and the fallbacks that report hints for them; in a split, all hints."""
+    """Return labels for the nodes that store a replica of the followed key, and for fallback nodes
+    with hints for those replicas.
+
+    During a network split, every node that stores hints gets a label.
+    """
     tags: dict[NodeId, tuple[Tag, ...]] = {}
     nodes = scene.view.nodes
     if location is not None:
@@ -450,7 +465,11 @@ def _node_boxes(
 
 
 def _links(scene: Scene, state: RingState) -> tuple[tuple[str, str], ...]:
-    """Return each follower with its master or, without masters and a ring, the connected peers."""
+    """Return the pairs of nodes to connect with a line.
+
+    Each follower is connected to its master. In a cluster with neither masters nor a ring, each
+    node is connected to its peers.
+    """
     nodes, judged = scene.view.nodes, state.judged
     side_of = {name: index for index, side in enumerate(judged.parted) for name in side}
     if has_masters(scene):

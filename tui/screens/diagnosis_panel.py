@@ -87,7 +87,9 @@ def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_Row]:
 
 
 def _fitting_form(scene: Scene, finding: Finding, width: int, height: int) -> Finding:
-    """Shorten the cause and then the next step until both fit, so that no command is cut off."""
+    """Shorten a problem's cause, and then its suggested next step, until both fit without cutting
+    off a command.
+    """
     causes = finding.cause, finding.short_cause or finding.cause, ""
     steps = (
         finding.next_step,
@@ -112,7 +114,10 @@ def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_Row]:
 
 
 def _detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Row]:
-    """Share the rows among the nodes, starting with the selected one. A detail is never cut."""
+    """Yield rows with the details that nodes report, starting with the selected node.
+
+    The available rows are shared among the nodes, and a detail is never truncated.
+    """
     nodes = sorted(filtered_nodes(scene), key=lambda node: node.name != scene.selected)[
         : max(0, height)
     ]

@@ -21,7 +21,9 @@ from tui.view.series import bucketed, fill_gaps
 
 
 def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw, for each node, how long it has lacked a change that another node knows."""
+    """Draw how long each node has been missing a membership change that another node already knows
+    about.
+    """
     judged, history = agreement(scene.view, scene.now), scene.view.history
     inner = paint_panel(frame, box, "View lag", subtitle="within each side" * bool(judged.parted))
     if inner.height < 2 or inner.width < 50:
@@ -118,7 +120,10 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _with_cause(scene: Scene, period: Disagreement) -> Disagreement:
-    """Name a period after the split that caused it, because the sides of a split accuse each other."""
+    """Relabel a membership disagreement as a network split if a split caused it.
+
+    The original label would mislead, because each side of a split reports the other side as failed.
+    """
     in_split = any(
         incident.fault == "partition"
         and incident.began <= (period.ended or scene.now)

@@ -47,7 +47,9 @@ def merged_rows(scene: Scene) -> list[EventRow]:
 
 
 def offset_text(at: int, origin: int) -> str:
-    """Format the time since `origin`, such as "+0.55 s". Empty if there is no origin or it is too far."""
+    """Format the time since `origin`, such as "+0.55 s". Return an empty string if `origin` is 0 or
+    the offset is out of range.
+    """
     offset = at - origin
     if not origin or not 0 <= offset < OFFSET_MAX_US:
         return ""

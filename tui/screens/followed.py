@@ -1,4 +1,4 @@
-"""The key and the story that all panels follow together."""
+"""The stored key and the trace (story) that all panels show at the same time."""
 
 from __future__ import annotations
 
@@ -31,7 +31,9 @@ def kept_stories(scene: Scene) -> KeptStories:
 
 
 def followed_key(scene: Scene) -> str:
-    """Return the user's key, or else the key of the playing story. It is empty if there is neither."""
+    """Return the key that the user follows, falling back to the key of the trace being replayed, or
+    an empty string.
+    """
     if scene.followed_key:
         return scene.followed_key
     story = scene.look.pictured or kept_stories(scene).playing
@@ -39,7 +41,7 @@ def followed_key(scene: Scene) -> str:
 
 
 def playing_rows(scene: Scene) -> tuple[Story | None, int]:
-    """Return the playing story and the number of its rows that have played."""
+    """Return the trace that is being replayed, and how many of its rows have been shown so far."""
     kept = kept_stories(scene)
     if kept.playing is None:
         return None, 0
@@ -50,9 +52,10 @@ def playing_rows(scene: Scene) -> tuple[Story | None, int]:
 
 
 def shown_arrows(scene: Scene) -> tuple[ShownArrow, ...]:
-    """Return the requests of the playing story so far, at most one for each pair of nodes.
+    """Return an arrow for each request shown so far in the trace being replayed, with at most one
+    arrow per pair of nodes.
 
-    On the Messages tab, return the selected step if there is one.
+    On the Messages tab, return only the selected step if there is one.
     """
     if (story := scene.look.pictured) is not None:
         rows = sequence_of(story, scene.view).rows

@@ -19,12 +19,14 @@ from tui.screens.wrapping import fit_sentence
 from tui.view.format import source_label
 
 FooterPart = tuple[str, str, Action | None]
-"""A text, its role, and the action of a click on it."""
+"""A piece of footer text, its colour role, and the action that a click performs."""
 _GAP: Final = 2
 _NARROW: Final = 60
 """Width below which a notice may use the whole row."""
 _ESSENTIAL_WIDTH: Final = 29
-"""Columns that a stepped event leaves for the keys that return to live, open the help and quit."""
+"""Columns that an event's text leaves free for the shortcuts that return to the live view, open the
+help and quit.
+"""
 _HELP_AND_QUIT_WIDTH: Final = 17
 """Columns that a notice leaves for the keys that open the help and quit."""
 _ARROWS: Final = (
@@ -34,7 +36,7 @@ _ARROWS: Final = (
 
 
 def plainly(cap: str, scene: Scene) -> str:
-    """Return the names of keyboard keys in the scene's glyph set."""
+    """Return the names of keyboard keys, using only characters from the current glyph set."""
     return _spell(cap, scene.glyphs)
 
 
@@ -46,7 +48,9 @@ def _spell(cap: str, glyphs: GlyphSet) -> str:
 
 
 def footer(scene: Scene, screen: ScreenName, width: int) -> list[FooterPart]:
-    """Return the parts of the actions that fit in `width` columns, including a margin on each side."""
+    """Return the footer text for as many keyboard shortcuts as fit in `width` columns, including a
+    margin on each side.
+    """
     return _parts(footer_actions(scene, screen), width, scene.glyphs)
 
 
@@ -61,7 +65,7 @@ def _parts(actions: Sequence[FooterAction], width: int, glyphs: GlyphSet) -> lis
 
 
 def _caps(cap: str, actions: tuple[Action, ...]) -> list[FooterPart]:
-    """Split the written form of several keys into one clickable part for each key."""
+    """Split a label that lists several keyboard keys into one clickable part per key."""
     if len(actions) == 1:
         return [(cap, "accent", actions[0])]
     separator = " " if " " in cap else ""
@@ -88,7 +92,7 @@ def _message(frame: Frame, scene: Scene) -> str:
 def paint_footer(
     frame: Frame, scene: Scene, screen: ScreenName, only: tuple[Action, ...] = ()
 ) -> None:
-    """Draw the row. If `only` isn't empty, other actions are left out."""
+    """Draw the footer. If `only` is not empty, show only those actions."""
     actions = tuple(a for a in footer_actions(scene, screen) if not only or a.actions[0] in only)
     row = _row(_message(frame, scene), actions, frame.width, scene.glyphs)
     paste_row(frame, row, frame.height - 1)
@@ -96,7 +100,8 @@ def paint_footer(
 
 @lru_cache(maxsize=16)
 def _row(message: str, actions: tuple[FooterAction, ...], width: int, glyphs: GlyphSet) -> Frame:
-    """Return the row. A message takes the room that it needs, and the actions get the remainder.
+    """Return the footer row. The message gets the space that it needs, and the keyboard shortcuts
+    get the rest.
 
     A long message is shortened to leave room for help and quit, unless the row is narrow.
     """

@@ -65,10 +65,11 @@ _NEWS: Final = Memo[News | None](8)
 
 
 def latest_news(scene: Scene) -> News | None:
-    """Return the newest change, preferring one about a node whose incident is still open.
+    """Return the newest membership change, preferring a change about a node whose incident is still
+    open.
 
-    An isolated node accuses all other nodes, so its view is ignored. In a split, a change can spread
-    only within the side that made it.
+    An isolated node suspects all other nodes, so its view is ignored. In a network split, a change
+    can spread only within the side where it started.
     """
     judged = agreement(scene.view, scene.now)
 
@@ -105,7 +106,9 @@ def _news_about(
 
 
 def measured_time(scene: Scene, us: int) -> str:
-    """Format a duration. For a polled system, a duration below the poll interval is only a bound."""
+    """Format a duration. For a polled system, a duration shorter than the poll interval is shown as
+    "< interval".
+    """
     engine = engine_info(scene.view)
     if engine is not None and us < engine.every_us:
         return f"< {duration(engine.every_us)}"
@@ -113,7 +116,10 @@ def measured_time(scene: Scene, us: int) -> str:
 
 
 def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_forecast: bool) -> None:
-    """Draw which node told which. `with_forecast` adds the predicted time to the bottom border."""
+    """Draw the path along which gossip spread the latest membership change.
+
+    `with_forecast` adds the predicted spread time to the bottom border.
+    """
     news = latest_news(scene)
     if news is None:
         inner = paint_panel(frame, box, "Gossip tree")
@@ -172,7 +178,7 @@ def _tree_legend(scene: Scene, news: News, *, with_forecast: bool) -> list[Style
 
 
 def _branches(news: News) -> list[_Branch]:
-    """Return the nodes in tree order, each under the node that told it."""
+    """Return the nodes in tree order, each under the node from which it received the change."""
     children: dict[NodeId, list[NodeId]] = {}
     roots: list[NodeId] = []
     seen: set[NodeId] = set()
@@ -221,7 +227,7 @@ def _paint_branch(
 
 
 def _source(branch: _Branch) -> tuple[str, ...]:
-    """Return the variants of the label that says how a node learned the change."""
+    """Return labels that say how a node learned of the membership change, from longest to shortest."""
     via, teller = branch.belief.via, branch.belief.teller
     if teller in ("", branch.name):
         if via == "timer" and branch.belief.state is MemberState.REMOVED:
@@ -252,7 +258,10 @@ class SpreadComparison(Struct, frozen=True):
 
 
 def spread_comparison(scene: Scene) -> SpreadComparison | None:
-    """Compare the latest change with the prediction. Return None without a change or a profile."""
+    """Compare the observed spread of the latest membership change with the predicted spread.
+
+    Return None if there is no change or the nodes' configuration profile is unknown.
+    """
     news, config = latest_news(scene), profile_of(scene)
     if news is None or config is None:
         return None
@@ -299,7 +308,9 @@ def paint_spread_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _curve(times: tuple[int, ...], span: int, columns: int, known_until: int) -> Series:
-    """Return the number of nodes that knew the change at the end of each column."""
+    """Return, for each chart column, how many nodes knew of the change by the end of that column's
+    time range.
+    """
     return [
         float(bisect_right(times, min(span * (column + 1) // columns, known_until)))
         if span * column // columns <= known_until

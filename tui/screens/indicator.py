@@ -25,7 +25,7 @@ class Indicator(NamedTuple):
 
 
 def indicator(scene: Scene) -> Indicator:
-    """Return the indicator for a scene."""
+    """Return the label that says whether the screen is live, frozen, replayed or simulated."""
     glyphs, line = SETS[scene.glyphs], scene.line
     if scene.frozen and line is not None and line.playing:
         slow = "SLOW " if line.pace.startswith(_SLOW_PACES) else ""

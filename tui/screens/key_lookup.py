@@ -88,7 +88,7 @@ def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location 
 
 
 def _paint_wrapped(frame: Frame, box: Box, variants: list[str], role: str) -> None:
-    """Write the first variant of a sentence that fits when it is wrapped."""
+    """Draw the first of several alternative sentences that fits in the box after wrapping."""
     wrapped = (wrap(text, box.width) for text in variants)
     for y, line in enumerate(next((w for w in wrapped if len(w) <= box.height), []), start=box.y):
         frame.text(box.x, y, line, role)
@@ -142,7 +142,9 @@ def _steps(
 
 
 def _fit_across(steps: list[_Step], width: int) -> list[_Step]:
-    """Return the steps for one row, with fewer fallbacks if necessary, or nothing if they don't fit."""
+    """Fit the key lookup steps into one row, omitting fallback nodes if necessary. Return an empty
+    list if they still don't fit.
+    """
     last = steps[-1]
     for count in range(len(last.chips), 0, -1):
         fitted = [*steps[:-1], last._replace(chips=last.chips[:count])]
@@ -218,7 +220,9 @@ def _rules_in_short(scene: Scene, ring: RingTable) -> list[str]:
 def _note(
     scene: Scene, state: RingState, ring: RingTable, location: Location
 ) -> tuple[list[str], str]:
-    """Return the variants of a sentence about the partition's present state, and their role."""
+    """Describe the current state of a key's partition. Return the sentence in several lengths, and
+    its colour role.
+    """
     down = [name for name in location.replicas if state.conditions[name] == "down"]
     subject = f"{joined(down)} {'is' if len(down) == 1 else 'are'} down"
     if ring.led:
@@ -248,7 +252,12 @@ def _note(
 def _note_on_slots(
     ring: RingTable, location: Location, down: list[NodeId]
 ) -> tuple[list[str], str]:
-    """The table names the master of most slots in each partition, so it is inexact where ranges meet."""
+    """Describe the state of a partition that consists of hash slots. Return the sentence in several
+    lengths, and its colour role.
+
+    The table lists only the master of most of each partition's slots, so it is inexact where two
+    slot ranges meet.
+    """
     if not location.replicas:
         return ["Some of these slots have no master."], "bad"
     if location.replicas[0] in down:

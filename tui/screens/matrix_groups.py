@@ -39,7 +39,9 @@ class NodeGroups(Struct, frozen=True):
 def node_groups(
     names: list[NodeId], observers: list[NodeId], columns: int, rows: int
 ) -> NodeGroups:
-    """Group neighbours into at most this many columns and rows. Only the last group can be smaller."""
+    """Group adjacent nodes so that the matrix has at most `columns` columns and `rows` rows. Only
+    the last group can be smaller.
+    """
     return NodeGroups(_grouped(names, columns), _grouped(observers, rows))
 
 
@@ -87,7 +89,7 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, judged: Agreement
 
 
 def _scale(scene: Scene, groups: NodeGroups) -> list[str]:
-    """Return the variants of the line that explains the grouping."""
+    """Return a caption that says how many nodes share each row and column, in several lengths."""
     nodes, views = counted(len(groups.columns[0]), "node"), counted(len(groups.rows[0]), "view")
     scale = f"{nodes} per column, {views} per row"
     sample = scene.view.sample
@@ -123,7 +125,9 @@ def _paint_cells(
 def _worst_state(
     scene: Scene, observers: tuple[NodeId, ...], members: tuple[NodeId, ...]
 ) -> MemberState | None:
-    """Return None if an observer doesn't know one of the members."""
+    """Return the worst state that any of the observers reports for any of the members, or None if
+    an observer doesn't know a member.
+    """
     states: set[MemberState] = set()
     for observer in observers:
         beliefs = scene.view.nodes[observer].beliefs

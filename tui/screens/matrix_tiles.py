@@ -249,7 +249,7 @@ def _paint_tile(frame: Frame, scene: Scene, grid: _Grid, x: int, y: int, tile: _
 
 
 def _paint_totals(frame: Frame, scene: Scene, grid: _Grid, judged: Agreement) -> None:
-    """Draw the number of alive tiles under each column, if the numbers fit."""
+    """Draw under each column how many nodes consider that member alive, if the numbers fit."""
     y = grid.top + 1 + len(scene.view.nodes) * grid.step_y
     digits = len(str(len(judged.observers)))
     if digits >= grid.step_x or len(scene.view.nodes) < 2:

@@ -70,7 +70,7 @@ def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _status(members: Members) -> tuple[tuple[str, ...], str]:
-    """Return the variants of the panel's status, and its role."""
+    """Return the panel's status text in several lengths, and its colour role."""
     glyphs = SETS[members.scene.glyphs]
     if len(members.judged.parted) > 1:
         return (f"{glyphs.no} {len(members.judged.parted)} sides",), "bad"
@@ -87,7 +87,9 @@ def _status(members: Members) -> tuple[tuple[str, ...], str]:
 
 
 def _legend(scene: Scene, width: int) -> list[StyledText]:
-    """Return the measured claims about clients' writes, the broken ones first."""
+    """Return legend entries that show whether the guarantees about client writes hold, with
+    violated guarantees first.
+    """
     engine = engine_info(scene.view)
     if engine is not None:
         return [[(f"{engine.engine} is polled every {duration(engine.every_us)}", "faint")]]
@@ -100,7 +102,9 @@ def _legend(scene: Scene, width: int) -> list[StyledText]:
 
 
 def _paint_name_and_state(frame: Frame, members: Members, name: NodeId, x: int, y: int) -> int:
-    """Draw the start of a row without a header, and return the column after it."""
+    """Draw a node's name and state in the compact layout, which has no header, and return the next
+    column.
+    """
     paint_name(frame, members, name, x, y)
     x += members.name_width + 1
     if members.has_masters:
@@ -110,7 +114,7 @@ def _paint_name_and_state(frame: Frame, members: Members, name: NodeId, x: int, 
 
 
 def _agreement(members: Members, name: NodeId) -> str:
-    """Return how many nodes share the opinion about a node that is suspect or dead."""
+    """Return a text such as "3 of 4 agree" for a node that is suspect or dead."""
     state = members.states[name]
     if state.word not in ("suspect", "dead", "removed") or members.judged.parted:
         return ""
@@ -118,7 +122,9 @@ def _agreement(members: Members, name: NodeId) -> str:
 
 
 def _note(members: Members, name: NodeId) -> tuple[str, str]:
-    """Return the text that takes the place of a node's history in a narrow row, with its role."""
+    """Return the note that replaces a node's history chart in a narrow row, and the note's colour
+    role.
+    """
     node = members.scene.view.nodes[name]
     if text := _agreement(members, name):
         return text, members.states[name].role
@@ -128,7 +134,7 @@ def _note(members: Members, name: NodeId) -> tuple[str, str]:
 
 
 def _figure(members: Members, name: NodeId) -> tuple[str, str]:
-    """Return the one figure of a narrow row, with its role."""
+    """Return the single value that a narrow row shows for a node, and its colour role."""
     view = members.scene.view
     if members.has_masters:
         return followed_master(members.scene, view.nodes[name])
@@ -178,7 +184,7 @@ def _paint_problems_and_grid(
 
 
 def _paint_grid(frame: Frame, members: Members, box: Box, names: list[NodeId]) -> None:
-    """Pack nodes into columns. If they don't all fit, the last row counts the others."""
+    """Draw the nodes in a grid. If they don't all fit, the last row shows how many are omitted."""
     if not names or box.height < 1:
         return
     longest_state = max(len(members.states[name].said) for name in names)

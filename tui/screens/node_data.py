@@ -58,7 +58,7 @@ def engine_fields(node: NodeView) -> list[Field]:
 
 
 def wrapped(fields: list[Field], width: int) -> list[Field]:
-    """Continue the values that don't fit on further rows."""
+    """Wrap values that are too long onto additional rows."""
     room = max(8, width - 2 - max((len(field.label) for field in fields), default=0))
     return [
         Field("" if row else field.label, line, field.role)
@@ -137,7 +137,9 @@ def _activities(node: NodeView) -> list[Field]:
 
 
 def _anti_entropy(scene: Scene, node: NodeView) -> Field:
-    """Describe the latest comparisons with reachable peers. Those with other peers are out of date."""
+    """Describe the node's latest anti-entropy exchanges with reachable peers. Results for
+    unreachable peers are outdated and ignored.
+    """
     alive = {name for name, belief in node.beliefs.items() if belief.state is MemberState.ALIVE}
     compared = [tree for tree in node.trees if tree.at and tree.peer in alive]
     if not compared:
@@ -172,7 +174,9 @@ def detector_fields(scene: Scene) -> list[Field]:
 
 
 def _suspicion_range(config: MembershipConfig, evidence: SuspicionEvidence, nodes: int) -> str:
-    """Format the suspicion timeout, from confirmation by all other nodes to no confirmation."""
+    """Format the range of the suspicion timeout, which is shortest if all other nodes confirm the
+    suspicion and longest if none does.
+    """
     others = max(0, nodes - 2)
     shortest, longest = (
         duration(suspicion_timeout_us(config, evidence, confirmed, others, nodes), minutes=False)

@@ -1,4 +1,6 @@
-"""The node screen's Processes panel: the Erlang processes that lead by mailbox, work and memory."""
+"""The node screen's Processes panel: the Erlang processes with the longest mailboxes, the most work
+and the most memory.
+"""
 
 from __future__ import annotations
 

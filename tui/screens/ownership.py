@@ -147,7 +147,7 @@ def _legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[list[tuple[str, 
 
 
 def _notes(ring: RingTable, grid: _Grid, hidden: int) -> tuple[str, ...]:
-    """Return the variants of the line below the rows."""
+    """Return the caption below the table, in several lengths."""
     if hidden:
         more = counted(hidden, "more node")
         return f"{more}; a selected node is always listed", more
@@ -161,7 +161,7 @@ def _notes(ring: RingTable, grid: _Grid, hidden: int) -> tuple[str, ...]:
 
 
 def _mark(row: _Row, run: Collection[int], glyphs: GlyphSet) -> tuple[str, str]:
-    """Return the character and the role for a run of partitions in a node's row."""
+    """Return the symbol and the colour role that show whether a node stores a range of partitions."""
     owned = row.owned.intersection(run)
     if not owned:
         return "." if glyphs == "ascii" else "·", "border"
@@ -226,7 +226,9 @@ def _draw_table(
 
 
 def _paint_scale(frame: Frame, grid: _Grid, marked: int | None) -> None:
-    """Number the marked column, and then as many of the ends and the quarters as have room."""
+    """Label the highlighted column with its number. Then label the first, last and quarter
+    positions where there is room.
+    """
     size = grid.slots // grid.partitions or 1
     quarters = [0, grid.partitions - 1, *(grid.partitions * n // 4 for n in (2, 1, 3))]
     for partition in quarters if marked is None else [marked, *quarters]:

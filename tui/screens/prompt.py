@@ -22,7 +22,7 @@ def paint_typing(frame: Frame, line: TypedLine, scene: Scene) -> None:
 
 
 def paint_input(frame: Frame, line: TypedLine) -> None:
-    """Draw the line. A long text is scrolled to the cursor."""
+    """Draw the input line, scrolling long text to keep the cursor visible."""
     y = frame.height - 1
     frame.text(0, y, " " * frame.width, bg=_BG)
     x = frame.text(1, y, line.prompt or line.kind, "notice", bg=_BG, bold=True)

@@ -94,14 +94,17 @@ def bounds(config: Config | None, nodes: int, fault: str) -> dict[StageName, int
 
 
 def incident_cause(incident: Incident) -> tuple[str, int, str]:
-    """Return a key that is equal for the incidents of all nodes that one split cut off."""
+    """Return a key that identifies an incident's cause. All incidents from the same network split
+    have the same key.
+    """
     return incident.fault, incident.began, "" if incident.fault == "partition" else incident.subject
 
 
 def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
-    """Explain why the stage Dead can't finish in a split: some nodes are on the subject's side.
+    """Explain that the Dead stage can't finish during a network split because some nodes can still
+    reach the affected node.
 
-    The result is empty while a node on another side has yet to mark the subject as dead.
+    The result is empty while a node on another side has not yet marked the affected node as dead.
     """
     subject = incident.subject
     if stage.name != "dead":
@@ -134,7 +137,9 @@ def whole_parts(text: str, room: int) -> str:
 
 
 def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[list[str], str]:
-    """Return the variants and the role of a note on a stage's result, or on what it waits for."""
+    """Return a note on a stage's result or on what the stage is waiting for, in several lengths,
+    and its colour role.
+    """
     if separated := cut_off_with(scene, incident, incident.stage(stage.name)):
         return [separated], "muted"
     if stage.name == "one view" and stage.open and agreement(scene.view, scene.now).parted:
@@ -177,7 +182,9 @@ def _milestone(stage: IncidentStage, incident: Incident) -> str:
 
 
 class _Columns(NamedTuple):
-    """The first column of each part of the chart. An optional part that isn't shown has 0."""
+    """The starting column of each part of the chart. The value is 0 for an optional part that is
+    hidden.
+    """
 
     axis: int
     figures: int
@@ -207,9 +214,10 @@ def _layout(box: Box, *, has_earlier: bool) -> _Columns:
 
 
 def _fitting(stages: list[IncidentStage], rows: int) -> list[int]:
-    """Return the indexes of the stages that get a row.
+    """Return the indexes of the stages that fit in `rows` rows.
 
-    Skipped stages are left out first, then the last ones to come, and then the oldest finished ones.
+    Skipped stages are omitted first, then the furthest future stages, and then the oldest finished
+    stages.
     """
 
     def importance(index: int) -> tuple[int, int]:
@@ -221,7 +229,9 @@ def _fitting(stages: list[IncidentStage], rows: int) -> list[int]:
 
 
 def _fitting_costs(costs: list[Cost], stages: int, rows: int) -> list[Cost]:
-    """Return the costs that get a row. Those that stayed at zero never displace a stage."""
+    """Return the impact metrics that fit below the stages. A metric that stayed at zero never takes
+    a stage's row.
+    """
     if stages + len(costs) > rows:
         costs = [cost for cost in costs if cost.role or any(cost.series)]
     return costs[: max(0, rows - min(stages, STAGE_ROWS_MIN))]
@@ -325,7 +335,7 @@ def _paint_bar(
 
 
 def _exceeds(scene: Scene, stage: IncidentStage, limit: int) -> bool:
-    """Return whether a stage has taken longer than its bound."""
+    """Return whether a stage has exceeded its time limit."""
     if not limit or not stage.began or stage.skipped:
         return False
     return (stage.ended or scene.now) - stage.began > limit
@@ -357,7 +367,7 @@ def _paint_note(
 
 
 def _earlier_text(earlier: StageDurations) -> str:
-    """Format the median and the range of a stage in earlier incidents."""
+    """Format the median and the range of a stage's duration in earlier incidents."""
     median, least, most = (
         duration(us, minutes=False) for us in (earlier.median_us, earlier.least_us, earlier.most_us)
     )
@@ -382,7 +392,7 @@ def _link_to_messages(
 
 
 class Cost(NamedTuple):
-    """One figure of the cluster over the time of an incident."""
+    """A cluster metric over the course of an incident, such as the number of stored hints."""
 
     label: str
     series: Series
@@ -436,9 +446,11 @@ def exposure(scene: Scene, axis: TimeAxis, incident: Incident | None = None) -> 
 def _split_costs(
     scene: Scene, axis: TimeAxis, samples: list[ClusterSample], incident: Incident
 ) -> list[Cost]:
-    """Return the rows for a split of an architecture that elects a master and replicates every key to all nodes.
+    """Return additional chart rows for a network split in a cluster that elects a master and
+    replicates every key to all nodes.
 
-    The samples count only the side with the most replicas, so the side that is cut off has its own row.
+    The samples count only the side with the most replicas, so the side that is cut off needs its
+    own row.
     """
     elects = architecture_of(scene.view) in ("failover", "majority")
     if incident.fault != "partition" or not elects:

@@ -108,7 +108,7 @@ def _countdowns_first(due: list[Due]) -> list[Due]:
 
 
 def _later_forecasts(due: list[Due], width: int) -> str:
-    """Summarize the forecasts that have no row, for the bottom border."""
+    """Summarize, for the bottom border, the forecasts that don't fit in the panel."""
     if not due:
         return ""
     more = f" (+{len(due) - 1} more)" if len(due) > 1 else ""
@@ -119,7 +119,7 @@ def _later_forecasts(due: list[Due], width: int) -> str:
 def _status(
     scene: Scene, incident: Incident | None, stages: list[IncidentStage]
 ) -> tuple[list[str], str]:
-    """Return the variants and the role of the status in the panel's border."""
+    """Return the status text for the panel's border in several lengths, and its colour role."""
     if incident is None:
         return [f"{SETS[scene.glyphs].yes} idle"], "good"
     if incident.ended:
@@ -190,7 +190,9 @@ def _strip_layout(
 
 @lru_cache(maxsize=32)
 def _tight_layout(titles: tuple[str, ...], width: int) -> tuple[_Cell, ...]:
-    """Place all stages with one column for each mark. The result is empty if they don't fit."""
+    """Lay out all stages compactly, with only one column for each status symbol. The result is
+    empty if they don't fit.
+    """
     widths = {index: len(title) + 1 for index, title in enumerate(titles)}
     spare = width - sum(widths.values()) - (len(titles) - 1)
     return _place(widths, spare) if spare >= 0 else ()
@@ -255,7 +257,7 @@ def _paint_strip(
 def _stage_figure(
     scene: Scene, incident: Incident | None, stage: IncidentStage, due: list[Due]
 ) -> tuple[tuple[str, ...], str]:
-    """Return the variants and the role of the text under a stage."""
+    """Return the caption that appears under a stage, in several lengths, and its colour role."""
     if incident is None:
         return TERMS[stage.name].captions, "faint"
     if stage.skipped:
@@ -306,7 +308,9 @@ def _paint_forecast(frame: Frame, scene: Scene, box: Box, due: Due, *, first: bo
 def _paint_next_step(
     frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
-    """Draw the row that replaces the forecasts when there are none: advice, a wait or a key to press."""
+    """Draw the next step when there are no forecasts: advice, what the cluster is waiting for, or a
+    keyboard shortcut to press.
+    """
     if advice := required_action_text(scene.view, scene.now):
         frame.text(box.x, box.y, fit(advice, box.width), "warn")
         return
@@ -327,7 +331,9 @@ def _paint_next_step(
 
 
 def _offers(scene: Scene) -> list[str]:
-    """Return variants of the suggestion for a cluster at rest. Keys are enclosed in `|`."""
+    """Return alternative texts that suggest what to try while the cluster is idle. Keyboard
+    shortcuts are enclosed in `|`.
+    """
     if not scene.takes_keys:
         return []
     can_write = scene.writable and not scene.frozen

@@ -29,7 +29,7 @@ _NOTE_ROWS: Final = 2
 """Rows below the bars that are kept for notes, even if not every node then gets a bar."""
 
 Note = tuple[str, str]
-"""A sentence and its role."""
+"""A sentence and its colour role."""
 
 
 def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
@@ -59,7 +59,9 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _loads_after_removal(scene: Scene, state: RingState, ring: RingTable) -> dict[NodeId, int]:
-    """Return each node's replicas once the dead nodes have left the ring, if they are due to leave."""
+    """Return how many replicas each node will own after the dead nodes are removed from the ring,
+    if a removal is pending.
+    """
     staying = tuple(name for name in ring.members if state.states[name].word != "dead")
     profile = next((node.profile for node in scene.view.nodes.values() if node.profile), "")
     config = next((config for name, config in PROFILES.items() if name == profile), None)
@@ -125,7 +127,7 @@ def _figures(ring: RingTable, name: NodeId, complete: int, after: dict[NodeId, i
 
 
 def _paint_notes(frame: Frame, box: Box, notes: list[Note]) -> None:
-    """Write whole sentences while they fit, and count the rest if a row is left."""
+    """Draw as many complete notes as fit. If a row is left over, show how many notes were omitted."""
     y = box.y
     for index, (text, role) in enumerate(notes):
         lines = wrap(text, box.width)

@@ -107,7 +107,9 @@ def marked_partition(scene: Scene) -> int | None:
 
 
 def stand_ins(state: RingState, location: Location) -> dict[NodeId, NodeId]:
-    """Return the fallback nodes that accept a partition's writes, each with the replica that is down."""
+    """Map each fallback node that accepts a partition's writes to the unavailable replica that it
+    replaces.
+    """
     down = [name for name in location.replicas if state.conditions[name] == "down"]
     if not down or state.table is None or state.table.led or not state.has_ring:
         return {}
@@ -131,7 +133,9 @@ def rows_to_show(
 
 @lru_cache(maxsize=16)
 def node_labels(names: tuple[NodeId, ...], width: int) -> dict[str, str]:
-    """Return distinct labels of at most `width` characters, or the full names if there are none."""
+    """Return unique node labels of at most `width` characters, or the full names if no unique
+    abbreviations exist.
+    """
     return short_names(names, width) or {name: name for name in names}
 
 

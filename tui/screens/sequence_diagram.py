@@ -68,9 +68,10 @@ def choose_lanes(scene: Scene, diagram: SequenceDiagram, width: int) -> tuple[La
 
 
 def _sides(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, int]:
-    """Return each node's side of a split, with the side where the story starts first.
+    """Return each node's side of a network split. The side on which the trace starts comes first.
 
-    The result is empty if a message of the story crossed, because the story then predates the split.
+    The result is empty if a traced message crossed between the sides, because the trace then
+    predates the split.
     """
     first = next((row.fact.node for row in diagram.rows), None)
     groups = sorted(sides(scene.view, scene.now), key=lambda group: first not in group)
@@ -172,7 +173,7 @@ def _columns(
 
 
 def _centered(area: Box, column: int, length: int) -> int:
-    """Return where a label starts that is centered on a column and stays inside the area."""
+    """Return the starting column of a label that is centered on `column` and kept inside the area."""
     return max(area.x, min(column - length // 2, area.right - length))
 
 

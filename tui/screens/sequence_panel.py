@@ -30,7 +30,7 @@ _RATES: Final = Memo[list[StyledText]](4)
 
 
 def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw the playing story, or the nodes' traffic if the source has traced nothing."""
+    """Draw the trace that is being replayed, or each node's traffic if nothing has been traced."""
     if box.width < 4 or box.height < 2:
         return
     story, played = playing_rows(scene)
@@ -58,7 +58,9 @@ def paste_with_hits(frame: Frame, picture: Frame, box: Box) -> None:
 
 
 def idle_nodes(view: ClusterView, diagram: SequenceDiagram, lanes: tuple[Lane, ...]) -> int:
-    """Return the number of nodes that have no lifeline and took no part in the story."""
+    """Return the number of nodes that are not in the sequence diagram and took no part in the
+    trace.
+    """
     involved = {lane.name for lane in lanes} | diagram.senders | {r.target for r in diagram.rows}
     total = view.sample.nodes if view.sample is not None else len(view.nodes)
     return max(0, total - sum(1 for name in involved if name))
@@ -99,7 +101,9 @@ def _render(
 
 
 def _headings(scene: Scene, story: Story, width: int) -> tuple[str, str]:
-    """Return the subtitle and the status. The status is shortened so that slow motion stays labelled."""
+    """Return the panel's subtitle and status. The status is shortened to leave room for the slow
+    motion label.
+    """
     if story.subject == "operation":
         kind, result = operation_kind(story), operation_result(story)
         took = f" {latency(result.took_us)}" if result is not None else ""

@@ -34,7 +34,9 @@ def paint_sheet(
     status: Sequence[str] = (),
     legend: Sequence[StyledText] = (),
 ) -> None:
-    """Draw a panel with these lines over the frame. Nothing in its rows can be clicked afterwards."""
+    """Draw a popup panel with these lines over the frame, and remove the click targets in the rows
+    that it covers.
+    """
     if box.width < 4 or box.height < 2:
         return
     sheet = Frame(box.width, box.height)

@@ -41,9 +41,10 @@ def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
 
 
 def fit_labels(labels: Sequence[SourceLabel], room: int) -> list[SourceLabel]:
-    """Return the labels that fit in `room` columns, with precedence for the later ones.
+    """Return the labels that fit in `room` columns. Later labels take priority.
 
-    The first label is the source, which loses its start before it is left out.
+    The first label names the data source. It is truncated from the left, and omitted only if that
+    is not enough.
     """
     source, *others = labels
     fitting: list[SourceLabel] = []

@@ -42,7 +42,7 @@ class StageTerms(NamedTuple):
     captions: tuple[str, ...]
     """Variants of a few words about the stage, longest first."""
     explanation: str
-    """Sentences with the field `node`."""
+    """An explanation of the stage, as a format string with the placeholder `node`."""
 
 
 # fmt: off
@@ -128,9 +128,11 @@ _DECLARED: Final = Memo[dict[NodeId, int]](8)
 
 
 def shown_incident(scene: Scene) -> Incident | None:
-    """Return the selected node's open incident, or else the latest open one, or else the latest.
+    """Return the incident to display: the selected node's open incident, then the latest open
+    incident, then the latest of all.
 
-    A split causes one incident per node. Once all have ended, the one that ended last represents the split.
+    A network split causes one incident per node. Once all have ended, the incident that ended last
+    represents the split.
     """
     ongoing = [each for each in scene.view.incidents if not each.ended]
     selected = [each for each in ongoing if each.subject == scene.selected]
@@ -144,7 +146,9 @@ def shown_incident(scene: Scene) -> Incident | None:
 
 
 def with_same_cause(scene: Scene, incident: Incident) -> list[Incident]:
-    """Return the incidents of all nodes that the same split cut off, or else only this incident."""
+    """Return all incidents that the same network split caused. For any other fault, return only the
+    given incident.
+    """
     if incident.fault != "partition":
         return [incident]
     cause = incident.fault, incident.began
@@ -197,9 +201,11 @@ def stages_of(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
 
 
 def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -> IncidentStage:
-    """End the stage Dead at the last declaration across a split.
+    """Return the Dead stage, ending when the last node on the other side of a split declared the
+    affected node dead.
 
-    The incident record also waits for the nodes on the subject's side, which never declare it dead.
+    The incident record also waits for the nodes on the affected node's own side, which never
+    declare it dead.
     """
     view = scene.view
     if not stage.began:
@@ -236,9 +242,11 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
 
 
 def is_untimed(stage: IncidentStage) -> bool:
-    """Return whether the stage Dead has finished in a split, at a time that is no longer known.
+    """Return whether the Dead stage finished during a network split but its end time is no longer
+    known.
 
-    In a recording of an earlier release, only the bounded event log keeps that time after the subject's removal.
+    In recordings from earlier releases, only the size-limited event log has that time once the
+    affected node is removed.
     """
     return stage.name == "dead" and 0 < stage.began == stage.ended and not stage.witness
 
@@ -283,7 +291,9 @@ def stage_state(stage: IncidentStage) -> StageState:
 
 
 def stage_mark(scene: Scene, stage: IncidentStage) -> str:
-    """Return the symbol that shows a stage's state without colour. Later stages have none."""
+    """Return the symbol that shows a stage's state without colour. Stages that haven't started have
+    no symbol.
+    """
     glyphs = SETS[scene.glyphs]
     return {"finished": glyphs.yes, "running": glyphs.here, "skipped": "–", "later": ""}[
         stage_state(stage)
@@ -291,7 +301,9 @@ def stage_mark(scene: Scene, stage: IncidentStage) -> str:
 
 
 def current_stage(stages: list[IncidentStage]) -> int:
-    """Return the index of the running stage that began last, or else of the stage to come."""
+    """Return the index of the most recently started running stage, or of the next stage if none is
+    running.
+    """
     running = [index for index, stage in enumerate(stages) if stage.open]
     if running:
         return max(running, key=lambda index: stages[index].began)
@@ -320,9 +332,10 @@ def stage_amount(stage: IncidentStage) -> tuple[str, str]:
 
 
 def wait_text(stage: IncidentStage, incident: Incident, most: int = 4) -> str:
-    """Describe what a stage waits for, as the object of "waiting for". More than `most` nodes are counted.
+    """Return the words that follow "waiting for" in the description of a stage, or an empty string
+    if the stage isn't waiting.
 
-    The result is empty if the stage isn't waiting.
+    If there are more than `most` nodes, the text gives their number instead of their names.
     """
     node, nodes = incident.subject, joined(stage.wait_nodes, most)
     state = "dead" if stage.name == "dead" else "alive"
@@ -394,5 +407,7 @@ _FAULT_LABELS: Final = {
 
 
 def fault_label(incident: Incident) -> str:
-    """Name the start of an incident, such as "n3 killed", so that a time can follow."""
+    """Return a label for the event that started an incident, such as "n3 killed". The caller can
+    append a time.
+    """
     return _FAULT_LABELS.get(incident.fault, "{} went silent").format(incident.subject)

@@ -18,7 +18,9 @@ _LABEL_WIDTH: Final = 15
 
 
 def paint_term(frame: Frame, scene: Scene, word: str = "") -> None:
-    """Draw the sheet for a word, by default `scene.term`. For an unknown word it lists the terms."""
+    """Draw a popup that defines a word, by default `scene.term`. If the word is unknown, list the
+    known terms.
+    """
     word = word or scene.term
     area = body_box(frame.width, frame.height)
     width = min(area.width, _WIDTH_MAX) - 4

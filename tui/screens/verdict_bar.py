@@ -22,7 +22,9 @@ _FIRST_SENTENCE: Final = re.compile(r".*?[.:;](?= )")
 
 
 def _look(state: ClusterState, glyphs: Glyphs) -> tuple[str, str, str]:
-    """Return the symbol, the role of the chip and the role of the bar."""
+    """Return the symbol, the badge's colour role and the status bar's colour role for a cluster
+    state.
+    """
     match state:
         case "HEALTHY":
             return glyphs.yes, "good", "good.bg"
@@ -37,7 +39,9 @@ def _look(state: ClusterState, glyphs: Glyphs) -> tuple[str, str, str]:
 
 
 def paint_state(frame: Frame, scene: Scene, state: ClusterState) -> tuple[int, str]:
-    """Draw the bar and the chip. Return the first column of the sentence, and the bar's role."""
+    """Draw the status bar and the badge with the cluster state. Return the column at which the
+    message starts, and the bar's colour role.
+    """
     symbol, role, bar = _look(state, SETS[scene.glyphs])
     frame.text(0, ROW, " " * frame.width, bg=bar)
     label = f"{symbol} {state}" if frame.width >= _WORD_MIN_WIDTH else symbol
@@ -47,7 +51,9 @@ def paint_state(frame: Frame, scene: Scene, state: ClusterState) -> tuple[int, s
 def paint_verdict(
     frame: Frame, scene: Scene, screen: ScreenName, line: StatusLine | None, detail: str
 ) -> None:
-    """Draw the row. `line` replaces the cluster's verdict, and `detail` is shown if there is room."""
+    """Draw the status row. `line` replaces the cluster's health summary, and `detail` is shown if
+    there is room.
+    """
     x, bar = paint_state(frame, scene, cluster_state(scene.view, scene.now))
     room = max(1, frame.width - x - 1)
     # The charts of the Metrics tab measure the rates over other intervals than the verdict does.

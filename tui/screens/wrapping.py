@@ -52,7 +52,8 @@ def _wrap_cells(text: str, width: int, max_lines: int | None, placeholder: str) 
 def fit_sentence(text: str, width: int) -> str:
     """Shorten the text to `width` columns.
 
-    A very long word, such as a path or mistyped input, loses its middle before the text loses its end.
+    A very long word, such as a path or mistyped input, is first shortened in the middle. The end of
+    the text is cut only if that is not enough.
     """
     word = max(text.split(" "), key=len)
     if len(text) > width and len(word) > _WORD_MIN:

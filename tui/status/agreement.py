@@ -103,8 +103,8 @@ class Agreement(Struct, frozen=True):
         return self.subjects
 
     def side_of(self, name: NodeId) -> tuple[NodeId, ...]:
-        """Return the observers whose opinion of a node counts: its side of a split, or else all of
-        them.
+        """Return the nodes whose opinion of a node counts: those on its side of a network split, or
+        all live nodes otherwise.
         """
         for side, columns in zip(self.parted, self.columns, strict=True):
             if name in side and columns:
@@ -531,8 +531,8 @@ def considered_dead_by(
 
 
 def _accuses(node: NodeView, other: NodeView, least: MemberState) -> bool:
-    """Return whether a node has marked `other` with the state `least`, or a worse one, since the
-    node started.
+    """Return whether `node`, since it started, has marked `other` as being in the state `least` or
+    a worse state.
     """
     belief = node.beliefs.get(other.name)
     return (

@@ -39,7 +39,9 @@ def diagnose(
     clients_served: bool = False,
     must_start: Iterable[NodeId] = (),
 ) -> Finding:
-    """Return an alarm. `short` is a full sentence that names the cause."""
+    """Create an alarm that identifies the cause of a problem. `short` is a full sentence that names
+    the cause.
+    """
     return Finding(
         code,
         impact,

@@ -44,7 +44,7 @@ class EventRow(NamedTuple):
 
 
 class _Summary(NamedTuple):
-    """The wording of a kind of line that can be merged."""
+    """The message templates for a kind of log line that can be merged with similar lines."""
 
     text: str
     """A sentence with the fields `nodes` (the reporters), `subjects` and `amount`."""
@@ -135,7 +135,9 @@ def merge_lines(
 
 
 def _merge_reporters(lines: Iterable[EventLine]) -> list[list[EventLine]]:
-    """Group the lines of one kind about one subject. No group continues past a fault or a refutation."""
+    """Group the log lines of the same kind about the same node. An injected fault or a refuted
+    suspicion ends a group.
+    """
     groups: list[list[EventLine]] = []
     growing: dict[tuple[str, str, int], list[EventLine]] = {}
     for line in lines:

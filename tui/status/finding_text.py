@@ -19,7 +19,7 @@ def mid_sentence(text: str, names: Container[str]) -> str:
 
 
 def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:
-    """Return the impact with its age, preceded by a note if all clients are still served."""
+    """Return a finding's impact and age, preceded by a note if all clients are still being served."""
     finding = upgrade(finding)
     text = (brief and finding.short) or finding.impact
     if finding.clients_served:

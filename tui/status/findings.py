@@ -64,8 +64,8 @@ class _Draft(NamedTuple):
     lead: int
 
     def preceded_by(self, alarm: Finding, lead: int) -> _Draft:
-        """Return a draft that starts with a more severe alarm and omits the count of available
-        replicas.
+        """Return a draft status line that starts with a more severe alarm and omits the count of
+        available replicas.
         """
         return _Draft("bad", [alarm, *_without_replicas(self.line)], lead)
 
@@ -125,7 +125,9 @@ def _without_replicas(line: list[Finding]) -> list[Finding]:
 
 
 def _add_reported(case: VerdictContext, tone: Tone, line: list[Finding]) -> _Draft:
-    """Put the adapter's alarms first, and its notices after the main statement."""
+    """Add an external system's findings to the status line: alarms at the start, and notices after
+    the main message.
+    """
     reported = case.view.troubles
     # The statement about silent nodes already covers nodes that are out of reach.
     notices = [t for t in reported if not t.alarm and (t.code != OUT_OF_REACH or not t.nodes)]
@@ -139,7 +141,7 @@ def _add_reported(case: VerdictContext, tone: Tone, line: list[Finding]) -> _Dra
 
 
 def _add_service(case: VerdictContext, draft: _Draft) -> _Draft:
-    """Add the findings about unavailable rooms and rejected requests to a draft verdict."""
+    """Add the findings about unavailable rooms and rejected requests to the draft status line."""
     view, now = case.view, case.now
     own = [finding for finding in case.alarms if finding not in view.troubles]
     tone, before = with_rooms(view, now, draft.tone, draft.line)
@@ -154,8 +156,9 @@ def _add_service(case: VerdictContext, draft: _Draft) -> _Draft:
 
 
 def _add_causes(case: VerdictContext, draft: _Draft) -> _Draft:
-    """Add the alarms that diagnose a cause. An alarm that doesn't affect clients yet follows any
-    more severe problem.
+    """Add the alarms that identify a root cause to the draft status line.
+
+    An alarm that doesn't affect clients yet is placed after any more severe problem.
     """
     causes = [finding for finding in case.alarms if finding.subcode in CAUSES]
     if any(
@@ -203,7 +206,9 @@ def _add_losses(case: VerdictContext, draft: _Draft) -> _Draft:
 
 
 def _extra_findings(case: VerdictContext) -> list[Finding]:
-    """Return the findings that the full verdict must cover, so that it agrees with the exit status."""
+    """Return the findings that the full health summary must mention to be consistent with the exit
+    status.
+    """
     view, judged = case.view, case.judged
     extra = [finding for finding in view.troubles if finding.alarm]
     if not judged.observers or view.sample is not None:
@@ -253,7 +258,7 @@ def _remedies(view: ClusterView, judged: Agreement) -> list[Finding]:
 
 
 def _draining(view: ClusterView, judged: Agreement) -> list[Finding]:
-    """Return a statement for each node that is transferring its partitions to other nodes."""
+    """Return a notice for each node that is transferring its partitions to other nodes."""
     statements: list[Finding] = []
     for name in judged.observers:
         drain = view.nodes[name].drain
@@ -269,8 +274,8 @@ def _draining(view: ClusterView, judged: Agreement) -> list[Finding]:
 
 
 def _wrong_clocks(view: ClusterView, judged: Agreement) -> list[Finding]:
-    """Return a statement for each skewed clock. If most nodes have the same offset, the local clock
-    is reported instead.
+    """Return a warning for each node whose clock is skewed. If most nodes have the same offset,
+    warn about the local clock instead.
     """
     ahead = [view.nodes[name].clock_ahead_us for name in judged.observers]
     median = sorted(ahead)[len(ahead) // 2] if ahead else 0

@@ -53,7 +53,9 @@ def is_legacy(finding: Finding) -> bool:
 
 
 def upgrade(finding: Finding) -> Finding:
-    """Return the finding with the flags that release 0.1 expressed in its impact."""
+    """Convert a finding from release 0.1, setting the flags that were then encoded in its impact
+    text.
+    """
     if not is_legacy(finding):
         return finding
     # An adapter written for release 0.1 starts the impact with the current value of `ANSWERED`.
@@ -74,7 +76,9 @@ def is_unnoticed(finding: Finding) -> bool:
 
 
 def legacy_details(finding: Finding) -> tuple[str, ...]:
-    """Return ever shorter forms of a cause that includes the next step."""
+    """Return progressively shorter forms of an old finding's cause, which also contains the
+    suggested next step.
+    """
     cause, _, advice = finding.cause.partition("; ")
     first = _FIRST_CLAUSE.findall(cause)[0]
     step = advice.partition("; ")[0]

@@ -35,7 +35,9 @@ def matching_views(view: ClusterView, judged: Agreement) -> dict[NodeId, int]:
 def _opinion(
     view: ClusterView, judged: Agreement, observer: NodeId, name: NodeId
 ) -> MemberOpinion | None:
-    """Return the comparable part of a belief. A former member and an unknown node are both None."""
+    """Return the epoch and the state that an observer has recorded for a member, or None for a
+    former or unknown member.
+    """
     if observer == name:
         newest = judged.subjects[name].newest
         return MemberOpinion(newest.epoch if newest else 0, MemberState.ALIVE)
@@ -46,6 +48,8 @@ def _opinion(
 
 
 def seen_alive_by(view: ClusterView, judged: Agreement, name: NodeId) -> tuple[int, int]:
-    """Return how many other reporting nodes consider a node alive, and how many there are."""
+    """Return how many of the other reporting nodes consider a node alive, and the total number of
+    other reporting nodes.
+    """
     beliefs = [view.nodes[other].beliefs.get(name) for other in judged.observers if other != name]
     return sum(b is not None and b.state is MemberState.ALIVE for b in beliefs), len(beliefs)

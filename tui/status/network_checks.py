@@ -53,7 +53,9 @@ def check_network(view: ClusterView, judged: Agreement) -> list[Finding]:
 def _has_other_explanation(
     view: ClusterView, judged: Agreement, node: NodeView, problem: PathProblem
 ) -> bool:
-    """Return whether an injected fault or the peer's absence explains the evidence."""
+    """Return whether a connectivity problem is explained by an injected fault or by the peer being
+    down.
+    """
     peer = view.nodes.get(problem.peer)
     if peer is None or peer.departed or peer.process in ("gone", "paused"):
         return True
@@ -70,8 +72,8 @@ def _endpoints(paths: list[_Path]) -> tuple[NodeId, ...]:
 
 
 def _describe_paths(paths: list[_Path], most: int) -> str:
-    """Describe the affected paths by the node that they all share, or else by listing all their
-    endpoints.
+    """Describe the affected network paths by naming the node that they all share, or by listing all
+    endpoints if they share none.
     """
     ends = _endpoints(paths)
     shared = [name for name in ends if all(name in (p.node, p.problem.peer) for p in paths)]

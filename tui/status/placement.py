@@ -35,7 +35,9 @@ _HEALTH: Final = Memo[RingHealth](32)
 
 
 def quorums(view: ClusterView) -> tuple[int, int]:
-    """Return W and R as the nodes report them, or zeros if no node does."""
+    """Return the write and read quorums (W and R) that the nodes report, or zeros if no node
+    reports them.
+    """
     reported = ((node.write_quorum, node.read_quorum) for node in view.nodes.values())
     return next((pair for pair in reported if pair[0]), (0, 0))
 

@@ -68,7 +68,7 @@ def _file_missing(reports: _Reports) -> Finding | None:
 
 
 def _file_differs(reports: _Reports) -> Finding | None:
-    """Return the alarm for the nodes whose file is not the most common one."""
+    """Return an alarm for the nodes whose rooms file differs from the most common version."""
     versions = {name: (code.digest, code.kinds) for name, code in reports.items() if code.digest}
     counts = Counter(versions.values())
     if len(counts) < 2:

@@ -76,7 +76,7 @@ _DIAGRAMS: Final = Memo[SequenceDiagram](32)
 
 
 def sequence_of(story: Story, view: ClusterView) -> SequenceDiagram:
-    """Return the diagram of a story. The view supplies only the kind of cluster."""
+    """Return the sequence diagram of a trace. `view` is used only to determine the kind of cluster."""
     node = view.nodes.get(story.about)
     architecture = node.architecture if node is not None else "masterless"
     polled = any(node.telling is not None for node in view.nodes.values())
@@ -93,7 +93,9 @@ def _build(story: Story, architecture: ArchitectureName, polled: bool) -> Sequen
 
 
 def has_client(story: Story) -> bool:
-    """Return whether an operation's story starts at the client, and not at an untraced forward."""
+    """Return whether an operation's trace starts with the client's request, rather than with a
+    request that another node forwarded untraced.
+    """
     kinds = {arrow.kind for arrow in story.arrows}
     return story.subject == "operation" and (
         kinds.isdisjoint(_RESULTS) or not kinds.isdisjoint(_FORWARDS)
@@ -101,7 +103,7 @@ def has_client(story: Story) -> bool:
 
 
 def operation_labels(kind: str, key: str) -> tuple[str, ...]:
-    """Return the variants of a label such as "put cat", longest first."""
+    """Return a label such as "put cat" in several lengths, longest first."""
     _, slash, last = key.rpartition("/")
     return (f"{kind} {key}", *([f"{kind} …/{last}"] if slash else []), kind)
 
@@ -266,7 +268,7 @@ class _Operation:
         return _annotation_row(fact, "decision", labels, "good", "Quorum", text)
 
     def _untraced_replicas(self, fact: Fact, result: OperationFinished) -> Iterator[SequenceRow]:
-        """Yield a note if a master reports replicas to which the story has no request."""
+        """Yield a note if a master reports replicas for which the trace contains no request."""
         relays = (*_FORWARDS, *_RESULTS)
         reached = {arrow.to for arrow in self._story.arrows if arrow.kind not in relays}
         missing = [name for name in result.replicas if name != fact.node and name not in reached]
@@ -327,7 +329,9 @@ def _role_of(result: OperationFinished) -> str:
 
 
 def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
-    """Yield the first missed probe, the messages, and the first and last node to reach each state."""
+    """Yield the diagram rows of a failure detection: the first missed probe, the messages, and the
+    first and last node to report each state.
+    """
     arrows = {arrow.sent: arrow for arrow in story.arrows}
     changes: dict[MemberState, list[Fact]] = {}
     missed = [step for step in story.steps if isinstance(step.fact.payload, ProbeMissed)]
@@ -362,7 +366,11 @@ def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
 
 
 def _as_polled(row: SequenceRow, changes: list[Fact], claim: Claim) -> SequenceRow:
-    """Explain a change in an external system, whose mechanism and exact time are unknown."""
+    """Add an explanation to a row for a membership change that was found by polling an external
+    system.
+
+    The mechanism and the exact time of such a change are unknown.
+    """
     text = (
         f"{joined([fact.node for fact in changes])} reported {claim.name} as {claim.state.word}."
         " The time is that of the poll that found the change."

@@ -72,7 +72,9 @@ _NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
 
 
 class VerdictContext(NamedTuple):
-    """The cluster view and the values derived from it, which all statements of a verdict share."""
+    """The cluster view and the values derived from it, which are the shared input for building the
+    health summary.
+    """
 
     view: ClusterView
     now: int
@@ -90,7 +92,7 @@ class VerdictContext(NamedTuple):
 
 
 def describe_situation(case: VerdictContext) -> tuple[Tone, list[Finding]]:
-    """Return the tone of the verdict and its main statements."""
+    """Return the severity of the cluster's situation and the main messages that describe it."""
     view, now = case.view, case.now
     if no_reports := case.alarm("no-reports"):
         return _describe_no_reports(case, no_reports)
@@ -135,7 +137,9 @@ def describe_situation(case: VerdictContext) -> tuple[Tone, list[Finding]]:
 
 
 def _one_sided_split(judged: Agreement) -> tuple[tuple[NodeId, ...], ...]:
-    """Return the sides of a split in which a running node is marked dead but still trusts its peers."""
+    """Return the sides of a network split in which a running node is marked as dead but still
+    considers its peers alive.
+    """
     alone = [side[0] for side in judged.parted if len(side) == 1]
     dead = any(judged.state(name) is MemberState.DEAD for name in alone if name in judged.doubts)
     return judged.parted if dead else ()
@@ -244,7 +248,9 @@ def _describe_join_progress(
 
 
 def describe_absent(case: VerdictContext) -> Finding | None:
-    """Return the nodes of a restarted cluster that are still down after the others have joined."""
+    """Return a message about the nodes of a restarted cluster that are still down after the other
+    nodes have joined.
+    """
     known = case.view.nodes.values()
     first = min((n.started_at for n in known if n.started_at), default=case.now)
     missing = [
@@ -322,9 +328,11 @@ def _is_latest_event(case: VerdictContext, last: Incident) -> bool:
 
 
 def _main_incident(view: ClusterView, last: Incident) -> Incident:
-    """Choose among overlapping incidents: the last injected fault, or else the one with the most hints.
+    """Return the main incident among overlapping incidents: the last injected fault, or otherwise
+    the incident with the most hints.
 
-    An isolated node marks its peers as dead, which opens incidents that end together with its own.
+    Incidents overlap because an isolated node marks its peers as dead, which opens incidents that
+    end together with that node's own incident.
     """
     at_once = [
         i for i in view.incidents if i.returned and i.began <= last.ended and i.ended >= last.began
@@ -418,7 +426,7 @@ def _ring_members(case: VerdictContext) -> list[NodeId]:
 
 
 def _describe_link_fault(case: VerdictContext) -> Finding | None:
-    """Return the injected link fault that has not caused a suspicion yet."""
+    """Describe an injected network fault that has not yet caused any node to be suspected."""
     faults = [f for f in case.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
     if not faults:
         return None
@@ -478,7 +486,11 @@ def _has_keys_at_risk(case: VerdictContext) -> bool:
 
 
 def _add_replica_statement(case: VerdictContext, statements: list[Finding]) -> list[Finding]:
-    """Add the available replicas: first if keys are at risk, otherwise before the waiting hints."""
+    """Insert the message about available replicas into the list of status messages.
+
+    The message comes first if keys are at risk. Otherwise it precedes the message about pending
+    hints.
+    """
     if _has_keys_at_risk(case):
         return present(describe_replicas(case), *statements)
     hints = [finding for finding in statements if finding.code == "hints-waiting"]
@@ -521,12 +533,14 @@ def describe_replicas(case: VerdictContext) -> Finding | None:
 
 
 def _holder(ring: RingTable) -> str:
-    """Return the noun for a holder of a partition. Where there are masters, "replica" excludes them."""
+    """Return the word for a node that stores a partition: "replica", or "node" in systems where
+    "replica" would exclude the master.
+    """
     return "node" if ring.led else "replica"
 
 
 def _all_replicas(ring: RingTable) -> Finding:
-    """Return the statement for a ring whose replicas are all available."""
+    """Return the status message for a ring whose replicas are all available."""
     sizes = sorted({len(owners) for owners in ring.owners}) if ring.led else [ring.replicas]
     if sizes == [1]:
         return statement(

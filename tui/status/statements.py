@@ -25,9 +25,10 @@ def statement(
     detail: str = "",
     short_detail: str = "",
 ) -> Finding:
-    """Return a finding that needs no action.
+    """Create an informational finding, which needs no action from an operator.
 
-    `detail` follows `text` after a comma, and `short_detail` follows `short`. The verdict can drop both.
+    `detail` follows `text` after a comma, and `short_detail` follows `short`. The status line can
+    omit both details.
     """
     return Finding(
         code,
@@ -42,12 +43,14 @@ def statement(
 
 
 def restate(alarm: Finding, summary: str, short: str) -> Finding:
-    """Return the alarm with the wording that the verdict uses for it."""
+    """Return a copy of the alarm with the long and short wording for the status line."""
     return replace(alarm, summary=summary, short=short)
 
 
 def identity(finding: Finding) -> tuple[object, ...]:
-    """Return a key that is equal for a finding and its restated form."""
+    """Return a key that identifies a finding, even if the finding has been reworded for the status
+    line.
+    """
     return finding.code, finding.subcode, finding.nodes, finding.impact, finding.cause
 
 
@@ -57,7 +60,7 @@ def present(*candidates: Finding | None) -> list[Finding]:
 
 
 def long_text(finding: Finding) -> str:
-    """Return a statement or a restated alarm as it appears in a wide verdict, without a period."""
+    """Return the text of a finding for a wide status line, without a final period."""
     if finding.summary:
         return finding.summary
     if finding.alarm:
@@ -66,7 +69,7 @@ def long_text(finding: Finding) -> str:
 
 
 def short_text(finding: Finding) -> str:
-    """Return a statement or a restated alarm as it appears in a narrow verdict."""
+    """Return the text of a finding for a narrow status line."""
     return ", ".join(filter(None, (finding.short or finding.impact, finding.short_cause)))
 
 
@@ -76,12 +79,14 @@ def agreeing(names: Sized, singular: str, plural: str) -> str:
 
 
 def with_verb(names: Sequence[NodeId], singular: str, plural: str, most: int = 5) -> str:
-    """Return a subject and its verb, such as "n3 and n4 are". More than `most` nodes are counted."""
+    """Return a subject and its verb, such as "n3 and n4 are". With more than `most` nodes, the
+    subject is a count instead of a list.
+    """
     return f"{joined(list(names), most)} {agreeing(names, singular, plural)}"
 
 
 def hints_waiting(count: int, target: NodeId | None = None) -> Finding | None:
-    """Return the statement about undelivered hints, or None if there are none."""
+    """Return a message about undelivered hints, or None if there are none."""
     if not count:
         return None
     text = f"{counted(count, 'hint waits', 'hints wait')} for {target or 'delivery'}"

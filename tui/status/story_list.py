@@ -43,7 +43,10 @@ class StoryEntry(NamedTuple):
 def story_entries(
     index: TraceIndex, kept: KeptStories, now: int, current: Story | None
 ) -> list[StoryEntry]:
-    """Return the entries in display order. The entry of `current` stays after the trace has dropped it."""
+    """Return the entries of the list of traces in display order.
+
+    The entry for `current` stays in the list even after its events have left the trace buffer.
+    """
     entries = [
         StoryEntry(_own_id(story), YOURS, operation_labels(operation_kind(story), story.key), "accent", story)
         for story in kept.yours
@@ -66,7 +69,7 @@ def story_entries(
 
 
 def entry_id(story: Story, kept: KeptStories) -> str:
-    """Return the identifier of the entry under which a story is listed."""
+    """Return the ID of the list entry under which a trace appears."""
     match story.subject:
         case "accusation":
             return "detection"
@@ -82,7 +85,7 @@ def entry_id(story: Story, kept: KeptStories) -> str:
 
 
 def open_entry(index: TraceIndex, kept: KeptStories, entry: StoryEntry, now: int) -> Story | None:
-    """Return the story of an entry, or None if the trace no longer has an example."""
+    """Return the trace for a list entry, or None if the trace buffer no longer contains an example."""
     if entry.story is not None:
         return entry.story
     roots = _roots(index, kept, entry.id, now)
@@ -102,7 +105,9 @@ def _own_id(story: Story) -> str:
 
 
 def _roots(index: TraceIndex, kept: KeptStories, name: str, now: int) -> Iterator[Fact]:
-    """Yield the first facts of the finished examples of a background entry, newest first."""
+    """Yield the first event of each completed trace of one kind of background traffic, newest
+    first.
+    """
     if name in _EXCHANGES:
         facts = index.openers(name)
     else:

@@ -56,7 +56,9 @@ reported.
 
 
 class KeptStories(Struct, frozen=True):
-    """The stories and the playback state that the dashboard carries from one frame to the next."""
+    """The saved traces and the playback state that the dashboard carries from one frame to the
+    next.
+    """
 
     at: int = 0
     """When the trace was last searched. Zero if it never was."""
@@ -86,7 +88,7 @@ _BEST: Final = Memo[Story](8)
 def refresh_stories(
     kept: KeptStories, view: ClusterView, now: int, key: str, speed: float | None = None
 ) -> KeptStories:
-    """Return the kept stories, updated to `now`. `key` is the key that the user follows, or an
+    """Return the saved traces, updated to `now`. `key` is the key that the user follows, or an
     empty string.
     """
     if speed is not None and speed != kept.speed:
@@ -103,14 +105,18 @@ def refresh_stories(
 
 
 def rows_played(kept: KeptStories, now: int) -> int:
-    """Return the number of rows that have played. It keeps growing after the last row."""
+    """Return how many diagram rows the playback has reached. The number keeps growing after the
+    last row.
+    """
     return int(max(0, now - kept.playing_since) / (ROW_US * kept.speed)) + 1
 
 
 def is_current(story: Story, view: ClusterView) -> bool:
-    """Return whether no fault, membership change or completed recovery has followed a story.
+    """Return whether a trace is still current, meaning that no fault, membership change or
+    completed recovery has happened since it began.
 
-    The suspicion and the death in a detection belong to that story, and so don't outdate it.
+    In the trace of a failure detection, the suspicion and the death are part of the trace and don't
+    make it outdated.
     """
     own = ("suspect", "dead") if story.subject == "accusation" else ()
     changes = [mark.at for mark in view.marks if mark.kind not in own]
@@ -119,7 +125,7 @@ def is_current(story: Story, view: ClusterView) -> bool:
 
 
 def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
-    """Return whether a story ends with a suspicion that all live nodes have since dropped."""
+    """Return whether a trace ends with a suspicion that all live nodes have since dropped."""
     if reported_states(story) != {MemberState.SUSPECT}:
         return False
     beliefs = (node.beliefs.get(story.about) for node in view.nodes.values() if is_live(node, now))
@@ -128,7 +134,7 @@ def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
 
 
 def in_split(story: Story, kept: KeptStories) -> bool:
-    """Return whether a story is a detection that the latest network split caused."""
+    """Return whether a trace shows a failure detection that the latest network split caused."""
     return story.subject == "accusation" and 0 < kept.split_at <= story.began
 
 
@@ -146,7 +152,9 @@ def _search(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptSto
 
 
 def _split_start(view: ClusterView, detection: Story, now: int) -> int:
-    """Return the start of the network split in which a detection began, or zero."""
+    """Return the start time of the network split during which a failure detection began, or 0 if
+    there was no split.
+    """
     for incident in reversed(view.incidents):
         if incident.fault == "partition":
             end = incident.stage("back").began or incident.ended or now
@@ -156,7 +164,9 @@ def _split_start(view: ClusterView, detection: Story, now: int) -> int:
 
 
 def _more_complete(old: Story | None, new: Story) -> Story:
-    """Return the new story, unless it is the old one unchanged or with steps missing."""
+    """Return the new trace, or the old trace if both have the same first event and the new one is
+    identical or has fewer steps.
+    """
     if old is None or old.root != new.root:
         return new
     return old if len(new.steps) < len(old.steps) or new == old else new
@@ -230,9 +240,9 @@ def _first_hint(index: TraceIndex, detection: Story, now: int) -> Story | None:
 def _next_playing(
     kept: KeptStories, yours: tuple[Story, ...], view: ClusterView, now: int, key: str
 ) -> tuple[Story | None, int]:
-    """Return the story to play and its start time.
+    """Return the trace to replay and the start time of its playback.
 
-    A story that predates the latest fault or membership change is replaced, because it would
+    A trace from before the latest fault or membership change is replaced, because it would
     contradict the other panels.
     """
     changed_at = next((m.at for m in reversed(view.marks) if m.at + _AFTER_CHANGE_US <= now), 0)
@@ -262,15 +272,18 @@ def _next_playing(
 
 
 def _play_time(story: Story, view: ClusterView) -> int:
-    """Return the microseconds for which a story is shown. Background exchanges have no minimum, so
-    that an operation soon replaces them.
+    """Return how long a trace is shown, in microseconds.
+
+    Background exchanges have no minimum time, so that a client operation soon replaces them.
     """
     shortest = 0 if story.subject == "exchange" else PLAY_US
     return max(shortest, (len(sequence_of(story, view).rows) + 2) * ROW_US)
 
 
 def _any_story(index: TraceIndex, start: int, changed_at: int, now: int) -> Story | None:
-    """Return an older operation, or else a failure detection, or else a probe."""
+    """Return a fallback trace to replay: an older operation, a failure detection or a probe, in
+    that order of preference.
+    """
     until = start - SETTLED_US
     since = max(changed_at, until - FRESH_US)
     operations = (fact for fact in index.operations() if since <= fact.at <= until)
@@ -288,7 +301,7 @@ def _any_story(index: TraceIndex, start: int, changed_at: int, now: int) -> Stor
 
 
 def best_operation(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story | None:
-    """Return the most instructive story among the first operations of `starts`."""
+    """Return the most instructive trace among the first few operations in `starts`."""
     roots = list(islice((fact for fact in starts if not fact.causes), CANDIDATES_MAX))
     if not roots:
         return None
@@ -296,7 +309,9 @@ def best_operation(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story
 
 
 def _best_story(index: TraceIndex, roots: list[Fact], now: int) -> Story:
-    """Return the first story with the highest score, without building stories that cannot win."""
+    """Return the first trace with the highest score, without building traces that cannot reach that
+    score.
+    """
     bounds = [(_score_bound(index, root), -position) for position, root in enumerate(roots)]
     built: dict[tuple[tuple[bool, ...], int], Story] = {}
     for bound, order in sorted(bounds, reverse=True):
@@ -308,7 +323,7 @@ def _best_story(index: TraceIndex, roots: list[Fact], now: int) -> Story:
 
 
 def _score_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
-    """Return an upper bound on the score of an operation's story."""
+    """Return an upper bound on the score of an operation's trace."""
     start = root.payload
     if not isinstance(start, OperationStarted):
         return (True,) * 5
@@ -317,8 +332,8 @@ def _score_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
 
 
 def _score(story: Story) -> tuple[bool, ...]:
-    """Return the score of an operation's story. Complete client writes rank highest, especially
-    those that stored a hint.
+    """Score how instructive an operation's trace is. Complete client writes rank highest,
+    especially those that stored a hint.
     """
     payloads = [step.fact.payload for step in story.steps]
     starts = sum(isinstance(payload, OperationStarted) for payload in payloads)

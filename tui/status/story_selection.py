@@ -73,7 +73,7 @@ ZOOM_LEAST: Final = 5
 def keep_stories(
     look: StorySelection, view: ClusterView, now: int, followed_key: str, speed: float | None = None
 ) -> StorySelection:
-    """Update the kept stories. The dashboard calls this before it draws a frame.
+    """Update the saved traces. The dashboard calls this before it draws a frame.
 
     `speed` is the speed of a simulation, and None keeps the previous value.
     """
@@ -114,7 +114,9 @@ def after_story_key(
 def after_story_click(
     look: StorySelection, target: str, view: ClusterView
 ) -> StorySelection | None:
-    """Return the selection after a click on a story or a step, or None for any other target."""
+    """Return the selection after a click on a trace or on one of its steps, or None for any other
+    target.
+    """
     now = max(view.at, look.kept.at)
     if target.startswith(ROW_TARGET):
         story = displayed_story(view, now, look)
@@ -158,7 +160,9 @@ def _select_adjacent_row(
 def _select_adjacent_entry(
     view: ClusterView, now: int, selection: StorySelection, step: int
 ) -> StorySelection:
-    """Open the next or previous entry of the story list. With a filter, page through its stories."""
+    """Open the next or previous entry in the list of traces. If a filter is active, move through
+    the matching traces instead.
+    """
     if selection.only is not None:
         return select_adjacent_story(view, now, selection, step)
     index, kept, current = (
@@ -178,7 +182,7 @@ def _select_adjacent_entry(
 
 
 def undo_selection(look: StorySelection) -> StorySelection | None:
-    """Undo one level of selection: close the true-scale diagram, unpin the story, or clear the
+    """Undo one level of selection: close the true-scale diagram, unpin the trace, or clear the
     filter, in that order.
 
     Return None if there is nothing to undo.
@@ -191,7 +195,9 @@ def undo_selection(look: StorySelection) -> StorySelection | None:
 
 
 def toggle_story_filter(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
-    """Restrict the stories to the key or node of the shown story, or clear that filter."""
+    """Show only the traces for the displayed trace's key or node, or clear that filter if it is
+    active.
+    """
     if look.only is not None:
         return replace(look, only=None)
     story = displayed_story(view, now, look)
@@ -201,7 +207,9 @@ def toggle_story_filter(view: ClusterView, now: int, look: StorySelection) -> St
 
 
 def zoom_in(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
-    """Pin the story and zoom in on the selected step. After the last zoom level, zoom out."""
+    """Pin the displayed trace and zoom in on the selected step. After the last zoom level, zoom
+    out.
+    """
     story = displayed_story(view, now, look)
     if story is None:
         return look
@@ -224,8 +232,8 @@ def visible_step_range(story: Story, look: StorySelection, most: int = 0) -> tup
 
 
 def displayed_story(view: ClusterView, now: int, look: StorySelection) -> Story | None:
-    """Return the story to draw. A pinned story includes the facts that have arrived since it was
-    selected.
+    """Return the trace to draw. A pinned trace is extended with the events that have arrived since
+    it was selected.
     """
     index = TraceIndex(view.trace)
     story = look.story
@@ -246,7 +254,10 @@ def _kept(view: ClusterView, now: int, selection: StorySelection) -> KeptStories
 
 
 def _most_relevant(view: ClusterView, kept: KeptStories, now: int) -> Story | None:
-    """Return the user's last operation or a recent failure, whichever is newer, or else the playing story."""
+    """Return the trace of the user's last operation or of a recent failure, whichever is newer.
+
+    If there is neither, return the trace that is being replayed.
+    """
     stories = [story for story in kept.yours if story.began <= now]
     detection = kept.detection
     if detection and 0 <= now - detection.began < FRESH_US and not is_refuted(detection, view, now):
@@ -255,7 +266,9 @@ def _most_relevant(view: ClusterView, kept: KeptStories, now: int) -> Story | No
 
 
 def pin_story(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
-    """Return a selection in which the currently displayed story is pinned."""
+    """Return a selection in which the displayed trace is pinned, so that newer traffic doesn't
+    replace it.
+    """
     return replace(look, story=displayed_story(view, now, look))
 
 
@@ -293,7 +306,7 @@ def select_causal_step(
 def select_adjacent_story(
     view: ClusterView, now: int, look: StorySelection, step: int
 ) -> StorySelection:
-    """Select the story that began after (1) or before (-1) the shown one."""
+    """Select the trace that began after (1) or before (-1) the displayed trace."""
     index = TraceIndex(view.trace)
     story = displayed_story(view, now, look)
     roots = _filtered_roots(index, now, look.only)[::-1]
@@ -311,12 +324,12 @@ def select_adjacent_story(
 
 
 def _filtered_roots(index: TraceIndex, now: int, only: StoryTopic | None) -> list[Fact]:
-    """Return the first facts of the stories that pass the filter, newest first."""
+    """Return the first event of each trace that matches the filter, newest first."""
     return story_roots(index, now) if only is None else story_roots(index, now, ONLY_MAX, only)
 
 
 def _latest(index: TraceIndex, kept: KeptStories, now: int, only: StoryTopic) -> Story | None:
-    """Return the latest complete story that passes the filter."""
+    """Return the latest complete trace that matches the filter."""
     if roots := _filtered_roots(index, now - SETTLED_US, only):
         return build_story(index, roots[0], now)
     stories = (*reversed(kept.yours), kept.detection)

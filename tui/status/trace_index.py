@@ -32,7 +32,7 @@ from tui.view.trace import Trace
 
 
 class _Index(Struct, frozen=True):
-    """The index of one chunk, or of the tail."""
+    """The index of one packed chunk of the trace, or of the newest facts that are not packed yet."""
 
     facts: tuple[Fact, ...]
     by_id: dict[FactId, Fact]
@@ -152,7 +152,7 @@ class TraceIndex:
         return None
 
     def causes(self, fact: Fact) -> list[Fact]:
-        """Return the causes of a fact, including the departure of a message that arrived."""
+        """Return the causes of a fact. For a received message, the causes include its send event."""
         parts = self._parts[::-1]
         related = [cause for name in fact.causes if (cause := self.fact(name)) is not None]
         match fact.payload:

@@ -24,7 +24,7 @@ STARTUP_US: Final = 5 * SECOND
 
 
 class _Electorate(NamedTuple):
-    """The founders that most live nodes have, grouped by whether they can vote."""
+    """The founding members that most live nodes report, grouped by whether they can vote."""
 
     reports: dict[NodeId, VotingState]
     founders: tuple[NodeId, ...]
@@ -43,7 +43,9 @@ class _Electorate(NamedTuple):
 
     @property
     def risk(self) -> AlarmCode:
-        """The code for a founder that cannot vote while the cluster serves."""
+        """The alarm code to use when a founding member cannot vote but the cluster is still serving
+        requests.
+        """
         return "no-spare" if self.voters <= self.majority else "copies-missing"
 
 
@@ -83,7 +85,9 @@ def check_voters(view: ClusterView, judged: Agreement, now: int) -> list[Finding
 
 
 def awaited_founders(view: ClusterView, judged: Agreement) -> tuple[NodeId, ...]:
-    """Return the founders that must get their vote before a rolling restart stops another node."""
+    """Return the founding members that must regain the right to vote before a rolling restart stops
+    another node.
+    """
     electorate = _electorate(view, judged)
     if electorate is None:
         return ()
@@ -92,7 +96,9 @@ def awaited_founders(view: ClusterView, judged: Agreement) -> tuple[NodeId, ...]
 
 
 def explain_missing_master(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
-    """Return the reason that no election can succeed, or None if one can or there is a master."""
+    """Return the reason why no election can succeed. Return None if an election can succeed or a
+    master already exists.
+    """
     electorate = _electorate(view, judged)
     if electorate is None or _has_master(view, judged) or _is_starting(view, judged.observers, now):
         return None

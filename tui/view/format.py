@@ -24,7 +24,7 @@ class Phrase(NamedTuple):
 
 
 class Span(NamedTuple):
-    """The characters of a status line that show one finding."""
+    """The range of characters that one finding occupies in a status line."""
 
     start: int
     end: int
@@ -45,14 +45,16 @@ class StatusLine(Struct, frozen=True):
     short_spans: tuple[Span, ...] = ()
     """The findings in `short`."""
     kind: str = ""
-    """Identifies the statement of a line that is not made of findings."""
+    """Identifies the message of a line that is not built from findings."""
 
     @property
     def whole(self) -> str:
         return f"{self.text} {self.rest}" if self.rest else self.text
 
     def within(self, width: int) -> str:
-        """Return the longest variant that fits, or the shortest one cut with an ellipsis."""
+        """Return the longest form of the message that fits in `width`, or the shortest form
+        truncated with an ellipsis.
+        """
         for variant in (self.text, self.short):
             if variant and len(variant) <= width:
                 return variant
@@ -60,8 +62,8 @@ class StatusLine(Struct, frozen=True):
         return variant[: max(0, width - 1)].rstrip() + "…"
 
     def spans_within(self, width: int) -> tuple[Span, ...]:
-        """Return the findings in the variant that `within` chooses. The last ones can lie past its
-        end.
+        """Return the positions of the findings in the text that `within` chooses. The last
+        positions can lie beyond the end of a truncated text.
         """
         return self.spans if len(self.text) <= width or not self.short else self.short_spans
 

@@ -64,7 +64,7 @@ class FoundWord(NamedTuple):
 class _Vocabulary(NamedTuple):
     pattern: re.Pattern[str]
     explanations: tuple[Explanation, ...]
-    """Of each group of the pattern."""
+    """The glossary entry for each capture group of the pattern."""
 
 
 _TEXT_BEGINS: Final = r"(?:^|(?<=^ )|(?<=  )|(?<=│ ))"
@@ -73,7 +73,9 @@ _WORD_BEGINS: Final = r"(?<![\w/-])"
 
 @cache
 def _vocabulary(screen: ScreenName) -> _Vocabulary:
-    """The words of one screen: its own before those that are meant everywhere."""
+    """Return the glossary terms for a screen. Entries specific to the screen take precedence over
+    general entries.
+    """
     here = [e for e in EXPLANATIONS if screen in e.screens]
     everywhere = [e for e in EXPLANATIONS if not e.screens]
     by_word = {word: each for each in (*everywhere, *here) for word in each.words}
@@ -91,7 +93,7 @@ def _vocabulary(screen: ScreenName) -> _Vocabulary:
 
 
 def explained_words(line: str, screen: ScreenName) -> list[FoundWord]:
-    """The words of a line that can be explained, from left to right."""
+    """Return the terms in a line that have a glossary entry, from left to right."""
     pattern, explanations = _vocabulary(screen)
     return [
         FoundWord(match.start(), match.end(), explanations[match.lastindex - 1])

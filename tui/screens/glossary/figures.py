@@ -27,7 +27,7 @@ MOST: Final = 3
 
 
 def abbreviated(parts: Iterable[str]) -> str:
-    """List the first few parts, and count the remainder."""
+    """Join the first few items into a list, and end it with "N more" if there are too many."""
     found = list(parts)
     more = [f"{len(found) - MOST + 1} more"] if len(found) > MOST else []
     *before, last = [*(found[: MOST - 1] if more else found), *more] or [""]
@@ -72,7 +72,7 @@ def selected_node_now(scene: Scene) -> str:
 
 
 def about_node(scene: Scene, name: NodeId) -> str:
-    """One node's state, in a sentence."""
+    """Describe a node's state in one sentence."""
     return node_sentence(scene.view, name, scene.now).text if name in scene.view.nodes else ""
 
 
@@ -229,7 +229,7 @@ def facts_now(scene: Scene) -> str:
 
 
 def suspicions_now(scene: Scene) -> str:
-    """The time until the next suspect is declared dead."""
+    """Describe how long it is until the next suspected node is declared dead."""
     due = [
         (belief.deadline, name)
         for node in live_nodes(scene)
