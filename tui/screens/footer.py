@@ -28,7 +28,7 @@ _ESSENTIAL_WIDTH: Final = 29
 help and quit.
 """
 _HELP_AND_QUIT_WIDTH: Final = 17
-"""Columns that a notice leaves for the keys that open the help and quit."""
+"""Columns that a shortened notice leaves for the keys that open the help and quit."""
 _ARROWS: Final = (
     ("↑↓", "up down"), ("←→", "left right"), ("→", "right"), ("←", "left"), ("↓", "down"), ("↑", "up"),
 )  # fmt: skip
@@ -103,14 +103,14 @@ def _row(message: str, actions: tuple[FooterAction, ...], width: int, glyphs: Gl
     """Return the footer row. The message gets the space that it needs, and the keyboard shortcuts
     get the rest.
 
-    A long message is shortened to leave room for help and quit, unless the row is narrow.
+    A message that is too long for the whole row is shortened enough to leave room for help and quit.
     """
     frame = Frame(width, 1)
     frame.text(0, 0, " " * width, bg=BAR)
     x = 0
     if message:
         notice, room = f"{SETS[glyphs].here} {message}", width - 2
-        if width >= _NARROW:
+        if len(notice) > room and width >= _NARROW:
             room -= _HELP_AND_QUIT_WIDTH
         x = frame.text(1, 0, fit_sentence(notice, room), "notice", bg=BAR)
     parts = _parts(actions, width - x - (_GAP if message else 0), glyphs)
