@@ -50,7 +50,7 @@ def ring(request: pytest.FixtureRequest, tmp_path: Path) -> Keyring | None:
 
 
 class Desk:
-    """A `RequestTaker` that answers every request, at once or when another request is abandoned."""
+    """A `RequestSink` that answers every request, at once or when another request is abandoned."""
 
     def __init__(self, *, at_once: bool = True) -> None:
         self._at_once = at_once

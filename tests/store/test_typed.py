@@ -143,7 +143,7 @@ def test_put_with_a_lost_response_is_forwarded_again(world: World) -> None:
 def test_dot_is_not_reused_after_a_failed_disk_write(world: World) -> None:
     """The record is rolled back, but the peers have the dot, so reusing it would lose an update.
 
-    Without `Replica.distrust_actors`, the counter reads 2 or 3, depending on the replica.
+    Without `Replica.retire_actors`, the counter reads 2 or 3, depending on the replica.
     """
     key = b"score"
     owner = world.owners(key)[0]

@@ -3,7 +3,7 @@
 Before there is anything to clean up, and afterwards, Ctrl-C terminates the process at once.
 `masterless.py` sets that up first, because a traceback from the middle of an import is of no use.
 `raise_on_interrupt` makes Ctrl-C raise `KeyboardInterrupt` while the command runs, and
-`end_on_interrupt` reverts that. A signal that the parent process set to ignored stays ignored.
+`exit_on_interrupt` reverts that. A signal that the parent process set to ignored stays ignored.
 """
 
 from __future__ import annotations

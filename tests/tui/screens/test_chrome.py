@@ -160,12 +160,6 @@ def test_a_very_long_notice_leaves_help_and_quit(size: tuple[int, int], notice: 
 
 
 @pytest.mark.wording
-def test_a_notice_of_any_length_leaves_room_for_help_and_quit() -> None:
-    for length in range(50, 90):
-        row = chrome((80, 24), notice=("a notice " * 10)[:length]).lines()[-1]
-        assert row.endswith("? help  q quit"), row
-
-
 @pytest.mark.parametrize(
     ("scenario", "fields", "label"),
     [
