@@ -253,26 +253,30 @@ class DatagramSeal:
         if data[:1] != DATAGRAM_MARK and self._keyring.takes_clear:
             return data
         if data[:1] != DATAGRAM_MARK or len(data) < DATAGRAM_OVERHEAD:
-            raise SealError("speaks in clear, and this node has a secret", "unencrypted")
+            raise SealError(
+                "does not encrypt its traffic, but this node has a cluster secret", "unencrypted"
+            )
         _, secret_id, sender, receiver, counter = _HEADER.unpack_from(data)
         session = self._sessions.get((secret_id, sender))
         secret = self._keyring.find(secret_id)
         if secret is None:
             self._send_boot_id(data, place, self._keyring.first, sender)
-            raise SealError("knows another secret than this node", "other-secret")
+            raise SealError("uses a different cluster secret from this node", "other-secret")
         cipher = session.cipher if session is not None else secret.cipher(b"datagram", sender)
         header, sealed = data[: _HEADER.size], data[_HEADER.size :]
         try:
             plaintext = cipher.decrypt(_nonce(counter), sealed, header)
         except InvalidTag:
-            raise SealError("sent what does not open under our secret", "damaged") from None
+            raise SealError(
+                "sent data that cannot be decrypted with the cluster secret", "damaged"
+            ) from None
         if receiver != self._boot:
             self._send_boot_id(data, place, secret, sender)
             return None
         if session is None:
             session = self._start_session(secret_id, sender, cipher)
         if not session.is_new(counter):
-            raise SealError("sent something that came before", "replayed")
+            raise SealError("sent a replayed packet", "replayed")
         return self._accept_plaintext(plaintext, place, secret, sender)
 
     def _accept_plaintext(
@@ -420,7 +424,9 @@ class LinkSeal:
                 parts.append(cipher.decrypt(opened.to_bytes(12, "big"), record, None))
             self._opened = opened
         except (MalformedMessageError, InvalidTag):
-            raise SealError("sent what does not open under our secret", "damaged") from None
+            raise SealError(
+                "sent data that cannot be decrypted with the cluster secret", "damaged"
+            ) from None
         return parts[0] if len(parts) == 1 else b"".join(parts)
 
     def _read_handshake(self, data: bytes) -> bytes:
@@ -433,7 +439,9 @@ class LinkSeal:
                 return received
             if not self._dialled:
                 self._send(GREETING)  # This lets the peer report that a secret is required.
-            raise SealError("speaks in clear, and this node has a secret", "unencrypted")
+            raise SealError(
+                "does not encrypt its traffic, but this node has a cluster secret", "unencrypted"
+            )
         if len(received) < size:
             self._peer_greeting = received
             return b""
@@ -442,7 +450,7 @@ class LinkSeal:
         if secret is None:
             if not self._dialled:
                 self._send(GREETING + os.urandom(NUMBER_BYTES) + NO_SECRET)
-            raise SealError("knows another secret than this node", "other-secret")
+            raise SealError("uses a different cluster secret from this node", "other-secret")
         if not self._dialled:
             self._greeting = GREETING + os.urandom(NUMBER_BYTES) + secret.id
             self._send(self._greeting)
