@@ -38,6 +38,10 @@ from cluster.membership.members import Address, NodeId
 from cluster.rooms.behaviour import Keep
 from cluster.runtime.process import signals_to_handle
 
+QUIZ_KEYS_MAX = 20_000
+"""Number of distinct quiz keys, after which new answers overwrite old ones. The workload remembers
+every key, so this limit makes its memory level off before the dashboard's history is full.
+"""
 AUDIT_MAX = 3_000
 """Maximum number of quiz answers to read back after a fault is healed, which keeps the audit short.
 """
@@ -63,7 +67,7 @@ class Demo:
             server,
         )
         self.workload = Workload(
-            WorkloadOptions(answers_per_s=options.answers_per_s),
+            WorkloadOptions(answers_per_s=options.answers_per_s, keys_max=QUIZ_KEYS_MAX),
             self._facts,
             Random(options.seed),
             self.lab.addresses,
