@@ -86,10 +86,10 @@ class NodeOptions(Struct, frozen=True):
 
 
 class WrongCallError(ClassifiedError[str]):
-    """Raised when the node's options are invalid.
+    """Raised when the node's command-line options are invalid.
 
-    If the problem is in a file that an option specifies, the kind is that of the underlying
-    `SecretError` or `RoomFileError`.
+    If an option names an unusable secret file or rooms file, this error takes its `kind` from the
+    underlying `SecretError` or `RoomFileError`.
     """
 
 
@@ -524,8 +524,10 @@ def warn_if_unauthenticated(options: NodeOptions) -> None:
 
 
 def _open_store(options: NodeOptions, config: Config) -> Store:
-    """Open the data directory. With `--restored`, accept a directory that was previously rejected
-    as outdated.
+    """Open the node's data directory.
+
+    A directory that was once rejected as outdated stays rejected, unless the user passes
+    `--restored`.
     """
     from cluster.runtime.datadir import unmark_older_copy
     from cluster.runtime.disk import Store
@@ -537,7 +539,9 @@ def _open_store(options: NodeOptions, config: Config) -> Store:
 
 
 async def _run_with_rooms(options: NodeOptions, config: Config, *, json_errors: bool) -> int:
-    """Run the node, with a worker process if it has a rooms file."""
+    """Run the node. If a file with application code was given (`--rooms`), also start a worker
+    process to run that code.
+    """
     if not options.rooms:
         return await _run(options, config, json_errors=json_errors)
 

@@ -634,7 +634,7 @@ class FlowConfig(Struct, frozen=True):
 
 
 class ObserveConfig(Struct, frozen=True):
-    """Settings for the metrics and events (facts) that a node reports."""
+    """Settings for the metrics and events that a node reports."""
 
     pulse_period_us: int = 250 * MS
     """Interval between metrics reports, in microseconds. A report contains exact totals, rates and

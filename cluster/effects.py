@@ -125,13 +125,13 @@ class Persist(Struct, frozen=True, gc=False):
 
 
 class TopicHistory(Struct, frozen=True):
-    """The messages of a topic that this node retains, in order of arrival."""
+    """The recent messages of one publish/subscribe topic that this node keeps, in order of arrival."""
 
     items: tuple[BroadcastItem, ...]
 
 
 class ScatterResult(Struct, frozen=True):
-    """The result of a `ScatterCommand`."""
+    """The result of sending a separate copy of a message to every subscriber (`ScatterCommand`)."""
 
     subscribers: dict[NodeId, int]
     """Number of subscribers that the message was sent to, for each member that has subscribers."""
@@ -141,7 +141,9 @@ class ScatterResult(Struct, frozen=True):
 
 
 class ClusterRooms(Struct, frozen=True):
-    """The rooms of the whole cluster, each with the node that runs it."""
+    """A list of all rooms (named, stateful processes) in the cluster, with the node that runs each
+    room.
+    """
 
     rooms: tuple[tuple[NodeId, RoomRow], ...]
     """(node, room) pairs, sorted by room name. A room appears twice if two instances are running.
@@ -195,7 +197,7 @@ class Reply(Struct, frozen=True, gc=False):
 
 @final
 class Emit(Struct, frozen=True, gc=False):
-    """An effect that publishes a fact to observers."""
+    """An instruction to publish an event to the node's observers, such as the dashboard."""
 
     fact: Fact
 
@@ -222,8 +224,8 @@ HaltKind = Literal[
 
 
 class Halt(Struct, frozen=True):
-    """An effect that stops the node, for example because it has left or another process has its
-    name.
+    """An instruction to stop the node. For example, a node stops when it has left the cluster, or
+    when another process has taken its name.
     """
 
     reason: str

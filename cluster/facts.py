@@ -56,7 +56,7 @@ Basis = Literal["reported", "inferred", "polled"]
 
 
 class FactId(NamedTuple):
-    """The globally unique identifier of a fact."""
+    """The globally unique identifier of an event that a node reports."""
 
     node: NodeId
     epoch: int
@@ -67,7 +67,7 @@ class FactId(NamedTuple):
 
 
 class NodeStarted(Struct, frozen=True, array_like=True, tag="node.start"):
-    """A node started. The envelope's `epoch` identifies the new boot."""
+    """A node started. The `epoch` field of the enclosing `Fact` identifies this run of the node."""
 
     profile: str
     pid: int
@@ -81,7 +81,9 @@ class NodeStopped(Struct, frozen=True, array_like=True, tag="node.stop"):
 
 
 class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
-    """A snapshot of a node's complete state, from which an observer can start following its facts."""
+    """A snapshot of a node's complete state. An observer starts from the snapshot and then applies
+    the node's later events.
+    """
 
     name: NodeId
     incarnation: int
@@ -228,7 +230,9 @@ class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):
 
 
 class FactsLost(Struct, frozen=True, array_like=True, tag="facts.lost"):
-    """An observer missed facts because it was too slow or they had expired. A snapshot follows."""
+    """An observer missed some of a node's events, because it read too slowly or the events had
+    expired. The node sends a snapshot next.
+    """
 
     count: int
 
@@ -336,7 +340,9 @@ class SuspicionRaised(Struct, frozen=True, array_like=True, tag="suspect.open"):
 
 
 class SuspicionConfirmed(Struct, frozen=True, array_like=True, tag="suspect.confirm"):
-    """Another member reported that it suspects the same incarnation of `subject`."""
+    """Another member reported that it also suspects the node `subject` of having failed. Both
+    suspicions refer to the same incarnation.
+    """
 
     subject: NodeId
     accuser: NodeId
@@ -345,7 +351,9 @@ class SuspicionConfirmed(Struct, frozen=True, array_like=True, tag="suspect.conf
 
 
 class SuspicionRefuted(Struct, frozen=True, array_like=True, tag="suspect.refute"):
-    """The node learned that it was suspected, and refuted the suspicion by raising its incarnation."""
+    """The node learned that a peer suspected it of having failed. It announced that it is alive,
+    with a higher incarnation number.
+    """
 
     incarnation: int
     was: MemberState
@@ -363,7 +371,9 @@ class MemberChanged(Struct, frozen=True, array_like=True, tag="member.state"):
 
 
 class HealthChanged(Struct, frozen=True, array_like=True, tag="health.change"):
-    """The node's local health score changed. A higher score means less trust in its own probes."""
+    """The node's local health score changed. The higher the score, the less the node trusts its own
+    failure detection.
+    """
 
     old: int
     new: int
@@ -371,7 +381,9 @@ class HealthChanged(Struct, frozen=True, array_like=True, tag="health.change"):
 
 
 class MemberFlapped(Struct, frozen=True, array_like=True, tag="member.flap"):
-    """A member became alive again and has now recovered `flaps` times within `window_us`."""
+    """A member is flapping: it repeatedly fails and recovers. It has recovered `flaps` times in the
+    last `window_us` microseconds.
+    """
 
     subject: NodeId
     flaps: int
@@ -458,7 +470,9 @@ class TransferFinished(Struct, frozen=True, array_like=True, tag="xfer.done"):
 
 
 class PartitionFilled(Struct, frozen=True, array_like=True, tag="owner.filled"):
-    """A new owner has merged data from enough previous owners to serve reads for a partition."""
+    """This node can now serve reads for a partition that it recently gained. It has copied the data
+    from enough of the previous owners.
+    """
 
     partition: int
     remaining: int
@@ -466,8 +480,8 @@ class PartitionFilled(Struct, frozen=True, array_like=True, tag="owner.filled"):
 
 
 class DrainProgressed(Struct, frozen=True, array_like=True, tag="drain.progress"):
-    """A progress report from a draining node, sent when the drain starts and then at a limited
-    rate.
+    """A progress report from a node that is moving its data to other nodes (draining). The node
+    reports when the drain starts, and then at a limited rate.
     """
 
     row: DrainRow
@@ -539,9 +553,11 @@ class SiblingsKept(Struct, frozen=True, array_like=True, tag="sibling.create"):
 
 
 class HintStored(Struct, frozen=True, array_like=True, tag="hint.add"):
-    """The node stored a hint for an unreachable owner. Only traced writes report this fact.
+    """The node stored a hint, which is a reminder to deliver a write to an unreachable replica
+    later.
 
-    `depth` is the exact number of hints for the target.
+    Only traced writes report this event. `depth` is the exact number of hints that are stored for
+    that replica.
     """
 
     target: NodeId
@@ -567,7 +583,9 @@ class HintsExpired(Struct, frozen=True, array_like=True, tag="hint.expire"):
 
 
 class HintsHandedOver(Struct, frozen=True, array_like=True, tag="hint.over"):
-    """A draining node passed its hints for an unreachable member to other nodes."""
+    """This node is being drained, so it passed its undelivered writes (hints) for an unreachable
+    member to other nodes.
+    """
 
     target: NodeId
     count: int
@@ -608,8 +626,8 @@ class TreeRebuilt(Struct, frozen=True, array_like=True, tag="aae.rebuild"):
 
 
 class CopiesDropped(Struct, frozen=True, array_like=True, tag="aae.drop"):
-    """The node deleted its copy of a partition that it doesn't own, after every owner persisted the
-    data.
+    """The node deleted its leftover copy of a partition that it doesn't own. Every owner had first
+    confirmed that the data is on its disk.
     """
 
     partition: int
@@ -638,7 +656,9 @@ class TombstonesReaped(Struct, frozen=True, array_like=True, tag="tombstone.reap
 
 
 class ReapingWaited(Struct, frozen=True, array_like=True, tag="tombstone.wait"):
-    """Tombstones past their grace period can't be removed yet. Reported when the reason changes."""
+    """Some tombstones are old enough to be removed, but their removal is blocked. The node reports
+    this event whenever the reason changes.
+    """
 
     partition: int
     count: int
@@ -674,7 +694,9 @@ class TermEnded(Struct, frozen=True, array_like=True, tag="reign.end"):
 
 
 class WritesDiscarded(Struct, frozen=True, array_like=True, tag="reign.discard"):
-    """A former master discarded writes that it had acknowledged, in order to copy another master."""
+    """A former master replaced its data with a copy from the new master. This discarded writes that
+    it had already acknowledged to clients.
+    """
 
     count: int
     master: NodeId
@@ -704,10 +726,10 @@ ExitReason = Literal["closed", "crashed", "moved", "lost", "escalated", "failed"
 
 
 class NameClaimed(Struct, frozen=True, array_like=True, tag="name.claim"):
-    """The node registered itself as the owner of a room by persisting the fencing token `token` on
-    a write quorum.
+    """This node registered itself as the owner of a room (a named, stateful process).
 
-    `over` is the highest earlier token.
+    It did so by storing the fencing token `token` on a write quorum. `over` is the highest earlier
+    token.
     """
 
     room: str
@@ -716,7 +738,9 @@ class NameClaimed(Struct, frozen=True, array_like=True, tag="name.claim"):
 
 
 class NameWon(Struct, frozen=True, array_like=True, tag="name.win"):
-    """Two instances of a room were running. This node's instance continues with the merged state."""
+    """The same room (a named, stateful process) was running on two nodes, and this node won the
+    conflict. Its instance continues with the merged state of both.
+    """
 
     room: str
     token: Token
@@ -724,8 +748,8 @@ class NameWon(Struct, frozen=True, array_like=True, tag="name.win"):
 
 
 class NameLost(Struct, frozen=True, array_like=True, tag="name.lose"):
-    """Two instances of a room were running. This node's instance stopped after `winner` saved its
-    state.
+    """The same room (a named, stateful process) was running on two nodes, and this node lost the
+    conflict. Its instance stopped after the node `winner` had saved the state.
     """
 
     room: str
@@ -734,7 +758,9 @@ class NameLost(Struct, frozen=True, array_like=True, tag="name.lose"):
 
 
 class NameFenced(Struct, frozen=True, array_like=True, tag="name.fence"):
-    """A room instance was blocked from writing or responding by the newer fencing token `by`."""
+    """An outdated instance of a room was prevented from writing or responding. A newer instance
+    exists, and has the fencing token `by`.
+    """
 
     room: str
     token: Token
@@ -763,10 +789,10 @@ class RoomExited(Struct, frozen=True, array_like=True, tag="proc.exit"):
 
 
 class RoomCheckpointed(Struct, frozen=True, array_like=True, tag="proc.checkpoint"):
-    """A room's state was persisted on a write quorum, and the waiting callers received their
-    responses.
+    """A room saved its state on a write quorum, and then responded to the callers that were waiting
+    for the save.
 
-    `answers` is the number of those callers. Only traced checkpoints report this fact.
+    `answers` is the number of those callers. Only traced checkpoints report this event.
     """
 
     room: str
@@ -915,9 +941,10 @@ class FlowOverflowed(Struct, frozen=True, array_like=True, tag="flow.refuse"):
 
 
 class FlowLost(Struct, frozen=True, array_like=True, tag="flow.lose"):
-    """Items that a stage on this node sent to the next stage were lost.
+    """Items were lost between a pipeline stage on this node and the next stage.
 
-    A negative count corrects an earlier report, if the next stage was wrongly considered dead.
+    A negative count corrects an earlier report. That happens if the next stage was wrongly
+    considered dead.
     """
 
     flow: str
@@ -952,8 +979,8 @@ class FaultHealed(Struct, frozen=True, array_like=True, tag="fault.heal"):
 
 
 class ProcessObserved(Struct, frozen=True, array_like=True, tag="proc.state"):
-    """The state of a node's process as seen by the launcher, which is the only direct evidence of a
-    kill.
+    """The launcher observed the state of a node's process, such as running or paused. This event is
+    the only direct evidence that a node was killed.
     """
 
     subject: NodeId
@@ -975,10 +1002,11 @@ class WindowClosed(Struct, frozen=True, array_like=True, tag="window.close"):
 
 
 class WindowTried(Struct, frozen=True, array_like=True, tag="window.try"):
-    """A test connection to a node's HTTP API had a different result than the previous one.
+    """A node's HTTP API started or stopped accepting new connections, or now fails in a different
+    way.
 
-    The observer opens a new connection, as a client would. The node's facts may still arrive over
-    an older connection.
+    The observer tests this by opening a new connection, as a client would. The node's events may
+    still arrive over an older connection.
     """
 
     subject: NodeId
@@ -1042,10 +1070,10 @@ class RoomCounted(Struct, frozen=True, array_like=True, tag="room.count"):
 
 
 class WatchSampled(Struct, frozen=True, array_like=True, tag="watch.sample"):
-    """A summary of a cluster that is too large for the observer to follow every node.
+    """A summary of a large cluster.
 
-    The observer follows only the nodes in `watched`. The launcher computes the counts over all
-    nodes.
+    The observer can't follow every node of such a cluster, so it follows only the nodes in
+    `watched`. The launcher computes the counts over all nodes.
     """
 
     nodes: int
@@ -1058,7 +1086,9 @@ class WatchSampled(Struct, frozen=True, array_like=True, tag="watch.sample"):
 
 
 class ServiceObserved(Struct, frozen=True, array_like=True, tag="service.seen"):
-    """The health findings or the polling interval of an external cluster changed."""
+    """An update about a monitored external cluster, such as Redis. Either its list of health
+    problems or its polling interval has changed.
+    """
 
     troubles: tuple[Finding, ...]
     """All current findings, most severe first."""
@@ -1069,10 +1099,10 @@ class ServiceObserved(Struct, frozen=True, array_like=True, tag="service.seen"):
 
 
 class KindUnknown(Struct, frozen=True, array_like=True, tag="kind.unknown"):
-    """A placeholder for a fact that this version can't decode.
+    """A placeholder for an event that this release can't decode.
 
-    Only the decoder creates it. It keeps the original sequence number, so that no fact appears to
-    be missing.
+    Only the decoder creates placeholders. A placeholder keeps the original sequence number, so that
+    no event appears to be missing.
     """
 
     kind: str
@@ -1183,7 +1213,7 @@ class Fact(Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def id(self) -> FactId:
-        """The identifier by which later facts refer to this fact in `causes`."""
+        """The unique ID of this event. A later event that it caused lists the ID in `causes`."""
         # This is a faster equivalent of `FactId(...)`. It runs twice for each traced message.
         return tuple.__new__(FactId, (self.node, self.epoch, self.seq))  # pyrefly: ignore[bad-specialization]
 
@@ -1200,7 +1230,7 @@ _string_decoder = msgspec.msgpack.Decoder(str)
 
 
 class _Envelope(Struct, frozen=True, array_like=True):
-    """A fact whose payload hasn't been decoded yet."""
+    """An event whose header has been decoded, but whose payload is still raw bytes."""
 
     node: NodeId
     epoch: int
@@ -1249,7 +1279,9 @@ def _decode_envelope(envelope: _Envelope) -> Fact:
 
 
 def read_facts(data: bytes) -> list[Fact]:
-    """Decode a list of facts. Raise `msgspec.MsgspecError` if the data isn't a list of facts."""
+    """Decode a list of node events (`Fact` objects). Raise `msgspec.MsgspecError` if the data isn't
+    such a list.
+    """
     try:
         return _get_fact_list_decoder().decode(data)
     except msgspec.ValidationError:
@@ -1257,7 +1289,7 @@ def read_facts(data: bytes) -> list[Fact]:
 
 
 def read_fact(data: bytes) -> Fact:
-    """Decode one fact. Raise `msgspec.MsgspecError` if the data isn't a fact."""
+    """Decode one node event (a `Fact`). Raise `msgspec.MsgspecError` if the data isn't an event."""
     try:
         return _get_fact_decoder().decode(data)
     except msgspec.ValidationError:
@@ -1265,7 +1297,9 @@ def read_fact(data: bytes) -> Fact:
 
 
 def read_payload(raw: msgspec.Raw) -> Payload:
-    """Decode the payload of a fact. Return `KindUnknown` if this version can't decode it."""
+    """Decode the payload of a node event. Return a `KindUnknown` placeholder if this release can't
+    decode the payload.
+    """
     try:
         return _get_payload_decoder().decode(raw)
     except msgspec.ValidationError:

@@ -41,7 +41,9 @@ DELAY_MS_MAX: Final = 60_000
 
 
 class Fault(NamedTuple):  # A msgspec Struct would add 20 ms to `masterless --help`.
-    """A kind of fault, with its arguments, its inverse and its display text."""
+    """A kind of fault that can be injected. It defines the fault's arguments, the action that
+    undoes the fault, and the text to display.
+    """
 
     kind: FaultKind
     takes: FaultArguments

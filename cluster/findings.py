@@ -63,7 +63,9 @@ Severity = Literal["critical", "warning", "info"]
 
 
 class Finding(Struct, frozen=True, array_like=True):
-    """One conclusion about a cluster. No text field ends with a period."""
+    """One result of a cluster health check, with its impact, cause and suggested next step. The
+    text fields don't end with a period.
+    """
 
     code: FindingCode = field(name="word")
     """Stable identifier of the kind of finding."""
@@ -106,14 +108,18 @@ class Finding(Struct, frozen=True, array_like=True):
 
     @property
     def severity(self) -> Severity:
-        """The urgency: critical if clients are affected, warning if they are only at risk."""
+        """The severity of the finding. A problem is critical if clients are affected, and a warning
+        if they are only at risk. Any other finding is informational.
+        """
         if not self.alarm:
             return "info"
         return "warning" if self.clients_served else "critical"
 
     @property
     def detail(self) -> str:
-        """The cause followed by the next step."""
+        """The explanation to display: the cause of the problem, followed by the suggested next
+        step.
+        """
         return "; ".join(part for part in (self.cause, self.next_step) if part)
 
 

@@ -88,8 +88,8 @@ _FlowMessage = FlowDemand | FlowItems | FlowAnnouncement
 
 
 def _has_new_disk(packet: Packet, sender_claim: Claim) -> bool:
-    """Return whether a member that was declared permanently lost has returned with a new data
-    directory.
+    """Return whether the sender now runs with a new data directory. This lets a member return after
+    an operator has declared it permanently lost.
     """
     view = packet.body.claims if isinstance(packet.body, PushPull) else ()
     return any(
@@ -302,8 +302,8 @@ class Inbox:
                 self.report.reject(Rejected("unknown", event.source, detail, "client-message"))
 
     def _validate_sender(self, sender: NodeId) -> bool:
-        """Return whether the sender is a known member, and report its message as rejected if it
-        isn't.
+        """Return whether the sender is a known member of the cluster. If the sender is unknown,
+        also report that its message was rejected.
         """
         if sender in self.members.claims:
             return True

@@ -69,8 +69,8 @@ class Received(Struct, frozen=True, gc=False):
 
 
 class Rejected(Struct, frozen=True):
-    """The driver dropped incoming data because it was malformed, too large or hit by an injected
-    fault.
+    """A notice that the network layer dropped incoming data. The data was malformed or too large,
+    or an injected fault blocked it.
     """
 
     reason: DropReason
@@ -92,7 +92,9 @@ class LinkClosed(Struct, frozen=True):
 
 
 class TimerFired(Struct, frozen=True, gc=False):
-    """A timer that was scheduled for `due` expired. `now - due` is the driver's delay."""
+    """A timer expired. `due` is the time for which it was scheduled, so `now - due` shows how late
+    it fired.
+    """
 
     timer: TimerKey
     due: int
@@ -149,8 +151,8 @@ class LeaveCommand(Struct, frozen=True):
 
 
 class DrainCommand(Struct, frozen=True):
-    """A request to move the node's partitions to other nodes, or to take partitions again if `on`
-    is false.
+    """A request to move all of this node's partitions to other nodes. If `on` is false, the drain
+    is undone and the node owns partitions again.
 
     The node keeps running and responds immediately. `SnapshotTaken.drain` reports the progress.
     """
@@ -222,10 +224,10 @@ class SubscribeCommand(Struct, frozen=True):
 
 
 class ListenCommand(Struct, frozen=True):
-    """A request to set the number of listeners that receive a topic through the driver.
+    """A request to set how many real clients listen to a topic on this node.
 
-    While the number is above 0, the node emits `DeliverToListeners` for the topic's messages. The
-    node responds immediately.
+    While the number is above 0, the node emits `DeliverToListeners` for each message on the topic.
+    The node responds immediately.
     """
 
     topic: str
@@ -239,8 +241,8 @@ class TopicQuery(Struct, frozen=True):
 
 
 class LinksCommand(Struct, frozen=True):
-    """A request to forward broadcasts to specific peers. An empty `links` restores the broadcast
-    tree.
+    """A request to forward broadcasts to the peers in `links` instead of along the usual broadcast
+    tree. An empty list restores the tree.
     """
 
     links: tuple[NodeId, ...]
@@ -330,7 +332,9 @@ class FaultChanged(Struct, frozen=True):
 
 
 class ProcessMeasured(Struct, frozen=True):
-    """Process metrics that the driver supplies before each metrics report."""
+    """Measurements of the node's process, such as event loop lag and memory use. The runtime
+    supplies them before each metrics report.
+    """
 
     lag_us: int
     resident_bytes: int

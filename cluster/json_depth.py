@@ -20,6 +20,8 @@ def check_json_depth(document: str, depth_max: int = JSON_DEPTH_MAX) -> None:
 
 
 def nests_deeper(structure: str, depth_max: int) -> bool:
-    """Return whether brackets and braces nest deeper than `depth_max` in a text without strings."""
+    """Return whether brackets and braces are nested more than `depth_max` levels deep. The caller
+    must first remove all string literals from the text.
+    """
     steps = (1 if match[0] in "[{" else -1 for match in re.finditer(r"[][{}]", structure))
     return any(depth > depth_max for depth in accumulate(steps))

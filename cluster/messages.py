@@ -234,8 +234,8 @@ class UpdateRequest(Struct, frozen=True, array_like=True, tag=35):
 
 
 class WriteResponse(Struct, frozen=True, array_like=True, gc=False, tag=23):
-    """The result of a write. It lists the replicas that persisted the write, and counts how many of
-    them own the key.
+    """The result of a successful write. `replicas` lists the nodes that stored the write on disk.
+    `primaries` is the number of those nodes that own the key.
     """
 
     outcome: str
@@ -403,8 +403,8 @@ class ReplicaValue(Struct, frozen=True, array_like=True, gc=False, tag=9):
 
 
 class Compound(Struct, frozen=True, array_like=True, gc=False, tag=82):
-    """A batch of replica or client messages of one kind, from one iteration of the sender's event
-    loop.
+    """A batch of messages that are sent in one packet. They are replica or client messages of the
+    same kind, from one iteration of the sender's event loop.
 
     The receiver handles the messages in order, as if each had arrived separately. Traced messages
     are never batched.
@@ -441,10 +441,12 @@ class Forwarded(Struct, frozen=True, array_like=True, tag=11):
 
 
 class Fetch(Struct, frozen=True, array_like=True, tag=12):
-    """A new owner's request for the page of a partition that follows the key `after`.
+    """A request for the next page of a partition's records, starting after the key `after`. A node
+    sends it when it becomes an owner of the partition.
 
-    The source serves the request only if its ring has the same `digest`. Such a source turns late
-    writes for the old ring into hints for the new owners, so the transfer misses no write.
+    The source serves the request only if both nodes use the same ring, which `digest` identifies.
+    Such a source forwards late writes for the old ring to the new owners as hints, so the transfer
+    misses no write.
     """
 
     number: Number
@@ -476,12 +478,12 @@ class FetchPage(Struct, frozen=True, array_like=True, tag=13):
 
 
 class DrainAsk(Struct, frozen=True, array_like=True, tag=16):
-    """A draining member's request for a remaining owner's progress. The response is a
-    `DrainAnswer`.
+    """A progress query from a node that is being drained to a node that takes over its data. The
+    response is a `DrainAnswer`.
 
-    The member sends it to every ring member in each retry interval until the drain is complete.
-    `owed` lists the partitions that the receiver must fetch from the sender, regardless of its
-    other sources.
+    The draining node sends the query to every ring member in each retry interval, until the drain
+    is complete. `owed` lists the partitions that the receiver must fetch from the sender,
+    regardless of its other sources.
     """
 
     number: Number
@@ -489,10 +491,11 @@ class DrainAsk(Struct, frozen=True, array_like=True, tag=16):
 
 
 class DrainAnswer(Struct, frozen=True, array_like=True, tag=17):
-    """An owner's remaining work for a drain, under the ring with this `digest`.
+    """The response to a draining node's progress query. It lists the partitions that the responder
+    still has to fetch.
 
-    `unfilled` lists the partitions that it owns but can't serve yet. `owed` lists the partitions
-    that it must still fetch from the draining member.
+    `unfilled` has the partitions that the responder owns but can't serve yet. `owed` has those that
+    it must still fetch from the draining node. `digest` identifies the responder's ring.
     """
 
     number: Number
@@ -517,7 +520,8 @@ class TreeRoots(Struct, frozen=True, array_like=True, tag=30):
 
 
 class TreeLeaves(Struct, frozen=True, array_like=True, tag=31):
-    """The partitions whose root hashes differ, with the leaf hashes of the first few.
+    """The response in a Merkle tree comparison. It lists the partitions whose root hashes differ,
+    and includes the leaf hashes for the first few of them.
 
     `unready` is the number of partitions whose tree isn't ready on the responder. If `refused` is
     set, the responder uses another ring or has already started a comparison with the requester.
@@ -533,7 +537,8 @@ class TreeLeaves(Struct, frozen=True, array_like=True, tag=31):
 
 
 class LeafKeys(Struct, frozen=True, array_like=True, tag=32):
-    """The sender's keys and their hashes in a leaf that differs. The response is a `LeafRecords`.
+    """A request to compare one Merkle tree leaf key by key. It lists the sender's keys in that
+    leaf, with their hashes. The response is a `LeafRecords`.
 
     The message covers the keys after `after` and up to `upto`. An empty `upto` means the end of the
     leaf.
@@ -549,7 +554,8 @@ class LeafKeys(Struct, frozen=True, array_like=True, tag=32):
 
 
 class LeafRecords(Struct, frozen=True, array_like=True, tag=33):
-    """The responder's differing records in a leaf, and the keys that it lacks.
+    """The result of comparing one Merkle tree leaf key by key. It contains the responder's records
+    that differ, and lists the keys that the responder lacks.
 
     The message covers the keys up to `upto`, or to the end of the leaf if `upto` is empty. The
     requester sends any missing versions in a `LeafPush`, and then continues after `upto`.
@@ -592,10 +598,11 @@ class ReapAsk(Struct, frozen=True, array_like=True, tag=36):
 
 
 class ReapAnswer(Struct, frozen=True, array_like=True, tag=37):
-    """A member's response to a `ReapAsk`, as indexes into its rows.
+    """A member's response to a proposal to remove tombstones (`ReapAsk`). Both lists contain
+    indexes into the proposal's rows.
 
-    The member has durably promised to reject the versions in `agreed`. It stores different versions
-    for the rows in `unlike`.
+    `agreed` lists the tombstones that may be removed. The member has durably promised to reject
+    those versions. `unlike` lists the keys for which the member stores different versions.
     """
 
     number: Number
@@ -802,7 +809,8 @@ class RoomAnswer(Struct, frozen=True, array_like=True, tag=63):
 
 
 class RoomHandoff(Struct, frozen=True, array_like=True, tag=64):
-    """The state of a stopped room, sent to the node that should run the room next.
+    """A message that moves a room (a named, stateful process) to another node. It carries the state
+    of the stopped room.
 
     The receiver merges the state into its own instance of the room, if it has one. It then
     registers itself as the room's owner with a fencing token above those of both instances. It
@@ -840,8 +848,8 @@ class RoomHandoffAck(Struct, frozen=True, array_like=True, tag=65):
 
 
 class RoomRecall(Struct, frozen=True, array_like=True, tag=66):
-    """A request to hand over a room, sent by the node that should run the room to the node that
-    last ran it.
+    """A request to hand over a room (a named, stateful process). The node that should now run the
+    room sends it to the node that ran the room last.
 
     The response is a `RoomHandoff` or a `RoomNotHere`.
     """
@@ -871,8 +879,8 @@ class RoomListAnswer(Struct, frozen=True, array_like=True, tag=69):
 
 
 class RoomWatch(Struct, frozen=True, array_like=True, tag=80):
-    """A periodic notice to a room's node that the sender has listeners for the room. It has no
-    response.
+    """A periodic notice that clients on the sending node are listening to a room. It goes to the
+    node that runs the room, and has no response.
 
     A room stops publishing when these notices stop, so that rooms without listeners don't use
     bandwidth.
@@ -957,11 +965,11 @@ class BroadcastDigest(Struct, frozen=True, array_like=True, tag=46):
 
 
 class SubscriberMessage(Struct, frozen=True, array_like=True, tag=47):
-    """A message for a single subscriber on the receiving node, where subscribers are numbered from
-    1.
+    """A message that is addressed to one subscriber on the receiving node. Subscribers are numbered
+    from 1.
 
-    `ScatterCommand` and `PublishCommand.apart` send one for each subscriber. It isn't acknowledged,
-    retained or recovered after a loss.
+    `ScatterCommand` and `PublishCommand.apart` send one such message for each subscriber. The
+    message isn't acknowledged, retained or recovered after a loss.
     """
 
     topic: Topic
@@ -1029,8 +1037,8 @@ class FlowDemand(Struct, frozen=True, array_like=True, tag=76):
 
 
 class FlowItem(Struct, frozen=True, array_like=True):
-    """An item in a pipeline. It has only a number and an age, because pipelines demonstrate
-    queueing.
+    """An item that flows through a pipeline. It carries only a number and an age, and no data,
+    because pipelines exist to demonstrate queueing.
     """
 
     number: Count

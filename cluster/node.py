@@ -345,8 +345,8 @@ class Node:
         self.rooms.boot()
 
     def _load_disk_epoch(self, *, new: bool) -> int:
-        """Return the boot epoch in which this disk was first used, or 0 if an earlier release
-        created it.
+        """Return when this disk was first used, as the boot epoch of that run. Return 0 if an
+        earlier release created the disk.
         """
         saved_epoch = self._records.meta(DISK_EPOCH_KEY)
         if saved_epoch and not new:
@@ -370,8 +370,8 @@ class Node:
         return self.identity.alone or (bool(founders.names) and not founders.established)
 
     def _mark_all_incomplete(self) -> None:
-        """Mark all local partitions as incomplete, so that they are merged with other replicas
-        before reads.
+        """Mark all local partitions as possibly missing writes. Each partition must then be merged
+        with other replicas before it serves reads.
         """
         if self.policy.merges:
             self.transfers.restart_all()
@@ -600,8 +600,8 @@ class Departure:
             self._send_gossip(name)
 
     def on_drain_ended(self, how: DrainOutcome) -> None:
-        """Leave the cluster after the drain has ended. If the local data is no longer needed,
-        record that on disk first.
+        """Finish leaving the cluster, now that the transfer of this node's data has ended. If the
+        local data is no longer needed, first record that on disk.
         """
         if how == "drained" and self._placement.has_quorum_of_members():
             # The mark must be durable before the announcement, because peers then expect this node

@@ -10,7 +10,8 @@ NEWER_OPTIONS: Final = ("--restored", "--json-errors")
 
 
 class OptionParser(argparse.ArgumentParser):
-    """Resolves an ambiguous abbreviation in favour of the older option.
+    """An argument parser that keeps old option abbreviations working. If an abbreviation matches
+    several options, the older option wins.
 
     An option with two names lists its standard name first and its original name last. For example,
     `--n` still means `--name`, although `--no-leave` is the standard name of `--keep-places`.

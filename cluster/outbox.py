@@ -44,7 +44,9 @@ OnDisk = Callable[[str], None]
 
 
 class Outbox:
-    """An ordered collection of the effects of one call to `Node.handle`."""
+    """Collects the actions that a node requests while it handles one input, in order. Examples are
+    sending a packet, setting a timer and writing to disk.
+    """
 
     def __init__(self, name: NodeId, epoch: int, config: Config) -> None:
         self.name = name
@@ -97,11 +99,11 @@ class Outbox:
     # --- facts -------------------------------------------------------------------------------
 
     def set_causes(self, causes: tuple[FactId, ...]) -> tuple[FactId, ...]:
-        """Set the default causes of the facts that the current input emits, and return the previous
-        causes.
+        """Set the causes that are attached by default to the events emitted for the current input.
+        Return the previous causes.
 
-        Use this when a timer or a pending operation separates a fact from its cause, such as a
-        missed ping from the resulting suspicion.
+        Use this method when a timer or a pending operation separates an event from its cause. For
+        example, a suspicion comes some time after the missed ping that caused it.
         """
         previous, self._cause = self._cause, causes
         return previous
@@ -115,7 +117,9 @@ class Outbox:
         return self._seq
 
     def emit(self, payload: Payload, causes: tuple[FactId, ...] | None = None) -> Fact:
-        """Emit a fact and return it, so that later facts can list its ID as a cause."""
+        """Publish an event to observers. Return the event, so that later events can list its ID as
+        a cause.
+        """
         self._seq += 1
         if causes is None:
             causes = self._cause
@@ -126,9 +130,10 @@ class Outbox:
         return fact
 
     def make_private_fact(self, payload: Payload) -> Fact:
-        """Create a fact for one requester, without publishing the fact to other observers.
+        """Create an event for a single requester, without publishing it to other observers.
 
-        The fact reuses the latest sequence number, so that the node's published facts have no gaps.
+        The event reuses the latest sequence number, so that the numbers of the published events
+        have no gaps.
         """
         return Fact(self.name, self.epoch, self._seq, self.now, self._advance_clock(), payload)
 
@@ -137,7 +142,7 @@ class Outbox:
     def record_received(self, packet: Packet) -> None:
         """Count a received packet and advance the logical clock.
 
-        If the packet is traced, its arrival becomes the cause of the facts that follow.
+        If the packet is traced, its arrival is recorded as the cause of the events that follow.
         """
         body, received = packet.body, self.received
         if type(body) is Compound:  # A batch has one kind of message and is never traced.
@@ -153,7 +158,9 @@ class Outbox:
             self._cause = (fact.id,)
 
     def may_trace(self, cost: int = 1) -> bool:
-        """Take `cost` messages from the tracing budget, and return whether the budget had enough."""
+        """Return whether the rate limit for tracing allows `cost` more messages. If so, count them
+        against the limit.
+        """
         rate = self.config.observe.traced_messages_per_s
         tokens = self._trace_tokens + (self.now - self._trace_at) * rate / 1_000_000
         if tokens > rate:
@@ -176,11 +183,11 @@ class Outbox:
         claims: tuple[Claim, ...] = (),
         room: int = 0,
     ) -> tuple[FactId, ...]:
-        """Send a message, and return the ID of its `MessageSent` fact, or an empty tuple if it
-        isn't traced.
+        """Send a message to another node.
 
-        If `traced` is None, the tracing budget decides. `room` is the number of bytes available for
-        piggybacked membership updates.
+        Return the ID of the `MessageSent` event if the message is traced, and an empty tuple
+        otherwise. If `traced` is None, the rate limit for tracing decides. `room` is the number of
+        bytes available for piggybacked membership updates.
         """
         kind, sent = KINDS[type(body)], self.sent
         sent[kind] = sent.get(kind, 0) + 1
@@ -224,10 +231,10 @@ class Outbox:
         self.effects.append(CancelTimer(timer))
 
     def persist(self, writes: tuple[DiskWrite, ...], then: OnDisk | None = None) -> None:
-        """Request disk writes, and call `then` with an empty string on success or with an error
-        message.
+        """Request disk writes, and call the callback `then` when they finish.
 
-        If `writes` is empty, `then` is called once all earlier writes are durable.
+        The callback receives an empty string on success, and an error message on failure. If
+        `writes` is empty, the callback runs once all earlier writes are durable.
         """
         self._token += 1
         if writes:
@@ -246,7 +253,9 @@ class Outbox:
             callback("")
 
     def persist_refused(self, token: int, reason: str) -> None:
-        """Run the callback of the failed write `token` with its error message."""
+        """Report a failed disk write to its callback. `token` identifies the write, and `reason` is
+        the error message.
+        """
         entry = self._callbacks.pop(token, None)
         if entry is not None:
             self._cause, callback = entry

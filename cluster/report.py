@@ -82,7 +82,9 @@ class NodeReport(Struct):
         self.started_at = self.pulsed_at = self.out.now
 
     def reject(self, event: Rejected) -> None:
-        """Count a dropped packet, and emit a fact for the first few in each metrics interval."""
+        """Count a dropped packet. Only the first few drops in each metrics interval are also
+        reported as events.
+        """
         drop = MessageDropped(event.reason, event.peer[:128], event.detail[:256], event.code)
         if drop.other_secret:
             self.other_secrets.pop(drop.peer, None)
@@ -97,11 +99,11 @@ class NodeReport(Struct):
             self.out.emit(drop)
 
     def _should_report_rejection(self, refusal: str) -> bool:
-        """Return whether a rejection has persisted long enough to be reported, and wasn't reported
-        recently.
+        """Return whether to report that this node is rejecting a peer's packets.
 
-        Members briefly reject a new node until they learn of it. A node of another cluster keeps
-        retrying indefinitely.
+        A rejection is reported only if it has lasted for a while and wasn't reported recently.
+        Short rejections are normal, because members reject a new node until they learn of it. In
+        contrast, a node of another cluster keeps retrying indefinitely.
         """
         due = self.refusals.get(refusal)
         if due is None:
@@ -118,7 +120,9 @@ class NodeReport(Struct):
         return sum(map(self.sources.records.keys, self.sources.placement.owned()))
 
     def _tree_comparisons(self) -> tuple[TreeComparison, ...]:
-        """Return the hash tree comparisons, which are empty if replicas follow a master."""
+        """Return the latest results of comparing Merkle trees with peers. The result is empty in
+        architectures where replicas copy a master.
+        """
         merges = self.sources.coordinator.policy.merges
         return self.sources.antientropy.comparisons() if merges else ()
 

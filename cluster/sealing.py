@@ -164,8 +164,8 @@ BOOT_RESPONSES_MAX: Final = 256
 
 
 class Session:
-    """The cipher and the replay window for the datagrams from one sender, valid until that sender
-    restarts.
+    """The decryption state for one sender's datagrams: a cipher, and a window for detecting
+    replays. It is valid until the sender restarts.
     """
 
     __slots__ = ("_highest", "_seen", "cipher")
@@ -226,10 +226,10 @@ class DatagramSeal:
         self._responses_sent = 0
 
     def refresh(self, *, changed: bool) -> None:
-        """Reset the rate limit for boot ID responses. If the secrets have changed, also reset all
-        sessions.
+        """Perform periodic maintenance. This resets the rate limit for sending this node's boot ID
+        to peers.
 
-        Call this method periodically.
+        If `changed` is true, the secrets have changed, so all encryption sessions are reset too.
         """
         self._responses_sent = 0
         if changed:
@@ -313,7 +313,11 @@ class DatagramSeal:
     def _send_boot_id(
         self, data: bytes, place: SocketAddress, secret: Secret, sender: bytes
     ) -> None:
-        """Send this node's boot ID and secret ID to a peer, unless `data` is itself such a notice."""
+        """Send a peer this node's boot ID and secret ID, which the peer needs to encrypt datagrams
+        for this node.
+
+        Nothing is sent if the received datagram, `data`, is itself such a notice.
+        """
         self._responses_sent += 1
         if len(data) > DATAGRAM_OVERHEAD and self._responses_sent <= BOOT_RESPONSES_MAX:
             self._send(self._encrypt(secret, sender, b""), place)
@@ -468,8 +472,10 @@ class LinkSeal:
         return rest
 
     def _choose_secret(self, greeting: bytes) -> Secret | None:
-        """Return the secret that encrypts this connection: the first of the accepting node's
-        secrets that the connecting node also knows.
+        """Return the shared secret to use for encrypting this connection.
+
+        The accepting node's secrets are checked in order. The first one that the connecting node
+        also has is chosen.
         """
         ids = greeting[len(GREETING) + NUMBER_BYTES :]
         if self._dialled:

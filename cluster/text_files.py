@@ -57,8 +57,10 @@ def has_encoding_mark(data: bytes) -> bool:
 
 
 def decode_text(data: bytes) -> str:
-    """Decode a text file and normalize its line endings. Raise `UnicodeError` or
-    `UnknownTextError`.
+    """Decode the bytes of a text file and normalize its line endings.
+
+    Raise `UnknownTextError` if the encoding can't be determined, and `UnicodeError` if the bytes
+    are invalid in that encoding.
     """
     encoding = _detect_encoding(data)
     text = _decode(data, encoding) if encoding else _decode_without_bom(data)

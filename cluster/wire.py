@@ -103,7 +103,7 @@ def encode_calls(cluster: str, calls: list[bytes], *, compound: bool) -> bytes:
 
 
 class _UnreadCompound(msgspec.Struct, array_like=True, tag=82):
-    """A `Compound` whose messages are still encoded."""
+    """A batch of messages (`Compound`) whose individual messages haven't been decoded yet."""
 
     messages: tuple[msgspec.Raw, ...]
 
@@ -123,8 +123,8 @@ _decode_call = msgspec.msgpack.Decoder(ClientCall).decode
 
 
 def recover_valid_calls(data: bytes | memoryview) -> list[ClientCall]:
-    """Return the valid calls in a malformed `Compound`, so that one invalid call doesn't fail the
-    rest.
+    """Return the client calls that can still be decoded from a malformed batch. This keeps one
+    invalid call from failing the other calls in the batch.
     """
     calls: list[ClientCall] = []
     with suppress(*UNDECODABLE):

@@ -125,8 +125,8 @@ class Election:
 
     @property
     def origin(self) -> int:
-        """The identifier of the cluster founding from which this node's data comes (see
-        `Heartbeat.origin`).
+        """The ID of the cluster that this node's data comes from. A cluster gets a new ID each time
+        it is created from scratch (see `Heartbeat.origin`).
         """
         return self._promise.origin
 
@@ -154,34 +154,38 @@ class Election:
         return "voter" if self._promise.copied else "empty"
 
     def voted_for(self, master: NodeId) -> bool:
-        """Return whether this node's latest vote was for `master` and was cast since the process
-        started.
+        """Return whether this node's latest vote was for `master`. A vote from before the last
+        restart doesn't count.
         """
         return self._voted_term == self._promise.term and self._promise.to == master
 
     def may_acknowledge(self, master: NodeId) -> bool:
         """Return whether this node may acknowledge messages from `master`.
 
-        The node may do so only if it can't have forgotten a vote in a later term, as a node with a
-        wiped disk could.
+        The node must be sure that it hasn't voted in a later term. A node whose disk was wiped
+        could have forgotten such a vote.
         """
         return self._promise.copied or self.voted_for(master)
 
     def has_other_origin(self, origin: int) -> bool:
-        """Return whether `origin` identifies a separately founded cluster, although this node
-        already has data from a cluster that served requests.
+        """Return whether the cluster ID `origin` conflicts with the ID of this node's data.
+
+        Different IDs mean that the two clusters were created separately. That is a conflict only if
+        this node's cluster has already served requests.
         """
         return self._promise.served and 0 != self._promise.origin != origin != 0
 
     def replace_origin(self, origin: int) -> None:
-        """Switch to the current master's cluster founding, `origin`, if this node's data comes from
-        another founding that never served requests.
+        """Adopt the current master's cluster ID, `origin`, if this node has a different one.
+
+        This applies when the node's data comes from a separately created cluster that never served
+        requests.
         """
         if 0 != self._promise.origin != origin != 0:
             self._save(replace(self._promise, origin=origin))
 
     def mark_damaged(self) -> None:
-        """Record that the disk is corrupt, so that this node can't vote until it has copied a
+        """Record that this node's disk is corrupt. The node can't vote again until it has copied a
         master's data.
         """
         self._candidacy, self.current = (0, False), False
@@ -189,8 +193,8 @@ class Election:
             self._save(replace(self._promise, lost=True))
 
     def mark_intact(self, origin: int = 0) -> None:
-        """Record that this node has a complete copy of a master's data. `origin` identifies the
-        cluster founding from which that data comes.
+        """Record that this node has a complete copy of a master's data. `origin` is the ID of the
+        cluster that the data comes from.
         """
         self.current = True
         origin = origin or self._promise.origin
@@ -253,7 +257,9 @@ class Election:
         return self._request_votes(self.promised + 1, rehearsal=True)
 
     def start_election(self, then: Callable[[], None]) -> None:
-        """Start an election in a new term. Call `then` if this node's own vote is enough to win it."""
+        """Start an election in a new term. If this node wins with only its own vote, call the
+        callback `then`.
+        """
         term = self._voted_term = self.promised + 1
 
         def on_vote_stored() -> None:
@@ -303,7 +309,9 @@ class Election:
         return "could" if body.rehearsal else "elected"
 
     def wins_by_timeout(self) -> bool:
-        """Return whether the election is won now that the wait for unresponsive voters has ended."""
+        """Check the election again after a wait for unresponsive voters. Return True if this node
+        can now win without them.
+        """
         term, rehearsal = self._candidacy
         return bool(term) and not rehearsal and self.quorum is None and self._decide()
 
@@ -333,8 +341,8 @@ class Election:
         return None
 
     def _may_resume(self) -> bool:
-        """Return whether the disks of all voters, taken together, can be trusted to contain every
-        acknowledged write.
+        """Return whether the cluster can safely resume from the voters' disks. Together, the disks
+        must contain every acknowledged write.
         """
         enrolled = 0
         for vote in self._votes.values():
@@ -350,8 +358,8 @@ class Election:
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether the majority depends on a voter whose disk might have been restored from a backup
-        without that voter knowing.
+        """Whether the majority of votes relies on a voter whose data might be outdated. A voter's
+        disk could have been restored from a backup without the voter knowing.
         """
         return (
             sum(vote.copied and vote.current for vote in self._granted_votes().values())
@@ -359,10 +367,10 @@ class Election:
         )
 
     def _has_enough_responses(self) -> bool:
-        """Return whether the election may end.
+        """Return whether enough voters have responded to end the election.
 
-        An election that depends on a possibly outdated disk must wait for every reachable, intact
-        voter.
+        If the result relies on a voter whose disk might be outdated, the election must wait for
+        every reachable voter with an intact disk.
         """
         if not self.is_doubtful:
             return True
@@ -384,7 +392,7 @@ class Election:
 
     @property
     def own_counts(self) -> bool:
-        """Whether this node's own vote counts."""
+        """Whether this node's vote for itself is valid and counts toward the majority."""
         own_vote = self._votes.get(self._out.name)
         return own_vote is not None and self._is_valid_vote(own_vote)
 
@@ -398,15 +406,15 @@ class Election:
 
     @property
     def has_served(self) -> bool:
-        """Whether a master has ever served requests, according to this node, a voter or another
-        peer.
+        """Whether this cluster has ever had a master that served requests. The evidence can come
+        from this node, a voter or another peer.
         """
         known = self._promise.served or self._founders.peer_established
         return known or any(vote.served for vote in self._votes.values())
 
     def choose_origin(self) -> int:
-        """Return the identifier of the cluster founding whose data the winner of this election
-        continues to use.
+        """Return the cluster ID that the winner of this election should use. The ID identifies the
+        cluster whose data the new master continues with.
         """
         known = [(vote.served, vote.origin) for vote in self._votes.values() if vote.origin]
         if known:

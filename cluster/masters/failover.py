@@ -41,7 +41,9 @@ _STALL_PERIODS = 5
 
 
 class Failover:
-    """The policy of the `failover` architecture."""
+    """The request handling of the `failover` architecture. One master serves requests, and a
+    follower takes over if the master times out.
+    """
 
     merges = False
 
@@ -118,9 +120,11 @@ class Failover:
         self._schedule_tick()
 
     def _rank(self) -> int:
-        """Return the number of live nodes with a lower name, excluding the current master.
+        """Return this node's position in the line of succession to the master. The position is the
+        number of live nodes whose names sort earlier, not counting the current master.
 
-        A founder that this node hasn't seen yet counts as live, because it may still be starting.
+        A founding member that this node hasn't seen yet counts as live, because it may still be
+        starting.
         """
         live = set(self._members.others(MemberState.SUSPECT))
         unseen = {NodeId(n) for n in self._config.founders} - self._members.claims.keys()

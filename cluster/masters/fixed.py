@@ -79,8 +79,8 @@ class SingleMaster:
 
 
 class Primary(SingleMaster):
-    """The policy of the `primary` architecture, whose master passes one request at a time to a
-    worker.
+    """The request handling of the `primary` architecture. A fixed master queues the requests and
+    passes them to worker nodes, one at a time.
     """
 
     merges = True
@@ -105,7 +105,9 @@ class Primary(SingleMaster):
         operations.on_suboperation = self._on_worker_result
 
     def takes(self, op: Operation) -> bool:
-        """Queue, forward or reject the operation. Return False, because it never runs immediately."""
+        """Take over a client operation by queueing, forwarding or rejecting it. Always return
+        False, which means that the caller must not execute the operation itself.
+        """
         if not self._is_master:
             self._relays.forward_to_master(op, self._master)
         elif self._config.queue_max and len(self._queue) >= self._config.queue_max:
@@ -152,8 +154,8 @@ class Primary(SingleMaster):
         self._process_queue()
 
     def expired(self, op: Operation) -> None:
-        """Handle the timeout of a request. A bounded mailbox drops it, and an unbounded one keeps
-        it.
+        """Handle the timeout of a request. If the master's queue has a size limit, the request is
+        dropped. Otherwise it stays in the queue.
         """
         if not self._is_master:
             self._relays.expired(op)

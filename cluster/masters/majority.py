@@ -103,11 +103,13 @@ from cluster.store.versions import EMPTY, Record, Versions
 
 
 class ReadIndex:
-    """Linearizable reads that wait for a majority to acknowledge a later heartbeat.
+    """A queue of reads that wait until the master has confirmed that it is still the master. This
+    makes the reads linearizable.
 
-    The acknowledgements prove that no other node was master when the read arrived (Ongaro 2014,
-    6.4, "ReadIndex"). Heartbeats are numbered in *rounds*. A master that loses the acknowledgements
-    of a majority must step down. Leases would avoid the round trip, but would depend on clocks.
+    Each read waits for a majority to acknowledge a heartbeat that was sent after the read arrived.
+    That proves that no other node was master at that time (Ongaro 2014, 6.4, "ReadIndex").
+    Heartbeats are numbered in *rounds*. A master that loses the acknowledgements of a majority must
+    step down. Leases would avoid the round trip, but would depend on clocks.
     """
 
     def __init__(self) -> None:
@@ -145,8 +147,8 @@ class ReadIndex:
         self._reads.append((number, op))
 
     def confirmed(self) -> list[Operation]:
-        """Remove and return the pending reads that can now be served, because a majority has
-        acknowledged the heartbeat that they waited for.
+        """Remove and return the queued reads that are ready to be served. A read is ready once a
+        majority has acknowledged the heartbeat that it waits for.
         """
         rounds = sorted((last for _, last in self._acknowledged.values()), reverse=True)
         ready: list[Operation] = []
@@ -243,8 +245,9 @@ class Recovery:
         self._own = [dict(self._read_partition(p)) for p in range(self._out.config.ring.partitions)]
 
     def outcome(self) -> tuple[tuple[PutRecord, ...], int]:
-        """Return the records to store on this node, and the sequence number of the last rewritten
-        record.
+        """Return the result of the recovery as a pair. The first item has the records that this
+        node must store. The second is the sequence number of the last record that was written again
+        in the new term.
         """
         copies = [self._copies[n] for n, reader in self._readers.items() if reader.done]
         writes: list[PutRecord] = []
@@ -284,7 +287,9 @@ _RECOVERY_TIMEOUTS_MAX = 20
 
 
 class Majority:
-    """The policy of the `majority` architecture."""
+    """The request handling of the `majority` architecture. The nodes elect a master, and a write
+    succeeds once a majority has stored it.
+    """
 
     merges = False
 
@@ -405,20 +410,19 @@ class Majority:
         self._schedule_tick()
 
     def _note_complete_copy(self) -> None:
-        """Mark this node's disk as intact once it has a complete copy of the data from a master
-        that is known to be current.
+        """Mark this node's disk as intact if it now has a complete copy of the master's data. The
+        master must be known to be the current one.
         """
         copy, election = self._copy, self._election
         if copy.durable and (self._master_confirmed or election.may_acknowledge(copy.master)):
             election.mark_intact(self._origin)
 
     def _is_cleared(self, peer: NodeId, *, to_vote: bool) -> bool:
-        """Return whether peers have had a chance to detect that this node's disk was restored from
-        an old backup.
+        """Return whether this node may respond to `peer` yet.
 
-        `peer`, to which this node is about to respond, must have checked the disk's commit count.
-        Before a vote, the node also waits for the other reachable voters, for a limited time after
-        startup.
+        This node's disk might have been restored from an old backup, which only its peers can
+        detect. `peer` must therefore have checked the disk's commit count first. Before a vote, the
+        node also waits for the other reachable voters, for a limited time after startup.
         """
         disks = self._members.disks
         if self._election.current or not disks.may_be_older_copy:
@@ -521,7 +525,9 @@ class Majority:
         self._out.persist(writes, on_stored)
 
     def _maybe_serve(self) -> None:
-        """Start serving if enough disks have the data with which this term started."""
+        """Start serving client requests as master, if enough voters have stored the data that was
+        recovered after the election.
+        """
         election = self._election
         if (
             self._serves
@@ -562,8 +568,8 @@ class Majority:
         self._election.record_vote(term, master)
 
     def damaged(self) -> None:
-        """Recover from disk corruption by stepping down as master or copying the master's data
-        again.
+        """Recover from disk corruption. A master steps down, and a follower copies the master's
+        data again.
         """
         self._election.mark_damaged()
         self._pages.clear()
@@ -588,17 +594,20 @@ class Majority:
         return False
 
     def _defer_missing_key(self, op: Operation) -> None:
-        """Postpone an operation on a missing key until the next event, because the disk may yet
-        report that the key's record is corrupt.
+        """Postpone an operation whose key wasn't found until the next event.
+
+        A corrupt record also reads as missing, and the storage layer reports the corruption only
+        afterwards.
         """
         op.asked.add(self._out.name)
         self._absent.append(op)
         self._out.set_timer(("policy", "read"), self._out.now)
 
     def _resume_deferred_work(self) -> None:
-        """Resume the work that waited for a possible report of disk corruption.
+        """Resume the work that was postponed in case a disk read had hit corrupt data.
 
-        If corruption was reported, `damaged` has already discarded the affected work.
+        If corruption was reported in the meantime, `damaged` has already discarded the affected
+        work.
         """
         pages, self._pages = self._pages, []
         for requester, page in pages:
@@ -623,7 +632,9 @@ class Majority:
                 self._writes.write(op, request)
 
     def _finish_confirmed_reads(self) -> None:
-        """Respond to the reads for which a majority has confirmed that this node is still master."""
+        """Respond to the reads that are now safe to serve. A read is safe once a majority has
+        confirmed that this node is still the master.
+        """
         for op in self._read_index.confirmed():
             versions = self._writes.value(op.partition, op.request.key)
             if not versions.siblings and self._out.name not in op.asked:

@@ -73,7 +73,9 @@ class Policy(Protocol):
         ...
 
     def expired(self, op: Operation) -> None:
-        """Finish an operation that timed out while the policy was responsible for it."""
+        """Finish a client operation that timed out after this policy took it over from the
+        coordinator.
+        """
         ...
 
     def peer_lost(self, name: NodeId) -> None:
@@ -130,8 +132,8 @@ class Masterless:
         """Do nothing, because this policy sets no timers."""
 
     def heard(self, body: PolicyMessage, sender: NodeId) -> None:
-        """Ignore the message, which comes from a member that is configured with another
-        architecture.
+        """Ignore a message about masters or elections. Only a member that is configured with
+        another architecture sends such messages.
         """
 
     def damaged(self) -> None:
@@ -178,7 +180,9 @@ class ForwardedRequests:
         self._out.send(master, address, "stream", body, traced=op.traced, key=key)
 
     def refuse(self, op: Operation, error: RefusalCode, why: str) -> None:
-        """Finish an operation with an error that guarantees that it wasn't applied."""
+        """Reject a client operation. The error tells the client that the operation was definitely
+        not applied.
+        """
         is_read = isinstance(op.request, GetRequest)
         prefix = "not read" if is_read else "not written"
         outcome: Outcome = "failed" if is_read else "not written"
@@ -219,8 +223,10 @@ class ForwardedRequests:
                 )
 
     def expired(self, op: Operation, here: str = "") -> None:
-        """Finish an operation that timed out. `here` is the reason to report if this node is the
-        master.
+        """Finish a client operation that timed out.
+
+        If the operation was forwarded, the error says that the master didn't respond. If this node
+        is the master, `here` gives the reason to report.
         """
         if here and not op.relayed_to:
             self.finish_unknown(op, op.trouble or here)

@@ -57,7 +57,9 @@ _ACTOR: Final = re.compile(r"([A-Za-z0-9_.-]{1,64})\.([0-9a-f]{1,14})\.0")
 
 
 def actor_of(master: NodeId, term: int) -> str:
-    """Return the actor ID for a master's writes, in the usual `node.epoch.serial` format."""
+    """Return the writer ID that a master uses in version vectors during a term. The format is the
+    usual `node.epoch.serial`, with the term as the epoch.
+    """
     return f"{master}.{term:x}.0"
 
 
@@ -83,8 +85,8 @@ def _parse_actor(actor: str) -> tuple[int, NodeId] | None:
 
 
 def is_stamped(versions: Versions) -> bool:
-    """Return whether a record has the format that a master writes: a single value, with a causal
-    context that contains only that value's write.
+    """Return whether a record has the format that a master writes. Such a record has exactly one
+    value, and its version vector mentions only the write of that value.
     """
     if len(versions.siblings) != 1 or stamp_of(versions) == NO_WRITE:
         return False
@@ -95,8 +97,8 @@ def is_stamped(versions: Versions) -> bool:
 def make_stamped_record(
     stamp: WriteStamp, value: bytes | None, content_type: str, at: int
 ) -> Versions:
-    """Return a record that contains `value`, versioned with the term, sequence number and master in
-    `stamp`.
+    """Create a record that contains `value`. The record's version is the term, sequence number and
+    master in `stamp`.
     """
     actor = actor_of(stamp.master, stamp.term)
     sibling = Sibling(actor, stamp.seq, value, content_type, at)
@@ -104,7 +106,9 @@ def make_stamped_record(
 
 
 def restamp_record(stamp: WriteStamp, versions: Versions) -> Versions:
-    """Return a copy of a record, versioned with the term, sequence number and master in `stamp`."""
+    """Return a copy of a record with a new version. `stamp` gives the term, sequence number and
+    master of that version.
+    """
     old = versions.siblings[0]
     return make_stamped_record(stamp, old.value, old.content_type, old.written_at)
 
@@ -268,8 +272,8 @@ class MasterCopy:
         self._reader.request_page()
 
     def heartbeat(self, seq: int) -> None:
-        """Handle a heartbeat with the master's write count, and start a full copy if writes are
-        missing.
+        """Handle a heartbeat from the master. `seq` is the master's number of writes. If this node
+        has received fewer writes, it copies all data again.
         """
         if self._reader is not None:
             self._reader.retry_timed_out()
@@ -277,7 +281,9 @@ class MasterCopy:
             self._copy_all()
 
     def accept(self, body: Accept, extra: tuple[DiskWrite, ...], then: OnDisk) -> None:
-        """Store a write from the master together with the writes in `extra`, and then call `then`."""
+        """Store a write that the master has replicated to this node, and then call the callback
+        `then`. `extra` has additional disk writes to store at the same time.
+        """
         is_valid_key = belongs_to(self._out.config, body.partition, body.key)
         if not is_valid_key or not is_stamped(body.versions):
             return  # An invalid write gets no response.
@@ -367,7 +373,7 @@ class MasterCopy:
 
 
 class _PendingWrite(Struct):
-    """A write that too few nodes have persisted so far."""
+    """A write that isn't committed yet, because too few nodes have stored it on disk."""
 
     seq: int
     key: bytes
@@ -490,8 +496,8 @@ class MasterWrites:
         self._out.persist((PutRecord(partition, key, Record(result)),), on_stored)
 
     def on_persisted(self, number: int, holder: NodeId) -> None:
-        """Record that a node has persisted a write, and finish the operation if the write is now
-        committed.
+        """Record that a node has stored a write on disk. If enough nodes now have the write, commit
+        it and respond to the client.
         """
         write = self._writes.get(number)
         if write is None:

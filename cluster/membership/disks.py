@@ -32,7 +32,9 @@ discarded.
 
 
 class ReplacedDisks:
-    """The members that returned with a new disk, tracked until all of them report complete data."""
+    """Tracks the members that have rejoined with a new disk. Tracking ends when all of them have
+    recovered their data.
+    """
 
     def __init__(self) -> None:
         self._previous_disks: dict[NodeId, int] = {}
@@ -43,8 +45,8 @@ class ReplacedDisks:
         return tuple(sorted(self._previous_disks))
 
     def on_claim_replaced(self, claim: Claim, old: Claim) -> None:
-        """Update the set of members with new disks after the membership record `claim` has replaced
-        `old`.
+        """Update the set of members with new disks after a member's record has changed. `claim` is
+        the new membership record, and `old` is the previous one.
         """
         name = claim.name
         if claim.forgotten:
@@ -70,10 +72,10 @@ class ReplacedDisks:
         return True
 
     def claim_to_persist(self, claim: Claim) -> Claim:
-        """Return the membership record to store on disk.
+        """Return the version of a membership record that should be saved to disk.
 
-        While a member with a new disk is still tracked, the stored record refers to the member's
-        old disk.
+        If the member is still tracked as having a new disk, the saved record refers to its old
+        disk.
         """
         previous_disk = self._previous_disks.get(claim.name)
         return claim if previous_disk is None else replace(claim, disk=previous_disk)
@@ -113,8 +115,10 @@ class DiskCommits:
         return reported.highest if reported is not None and reported.disk == claim.disk else 0
 
     def known_before(self, claim: Claim) -> int:
-        """Return the highest commit count that the member reported for this disk before the boot in
-        `claim`, or 0.
+        """Return the highest disk commit count that a member reported before its latest restart, or
+        0 if none is known.
+
+        The membership record `claim` identifies the member, its disk and that restart.
         """
         reported = self._reported.get(claim.name)
         if reported is None or reported.disk != claim.disk or reported.epoch > claim.epoch:

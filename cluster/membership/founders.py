@@ -38,7 +38,9 @@ def describe_founders(founders: tuple[NodeId, ...]) -> str:
 
 
 class Founders:
-    """One node's list of voters, and the evidence that other nodes have another list."""
+    """This node's list of voting members. The class also tracks the peers that were configured with
+    a different list.
+    """
 
     def __init__(self, out: Outbox) -> None:
         self._out = out
@@ -92,8 +94,8 @@ class Founders:
         return view.founders is not None and view.founders != self.names
 
     def accept_checksum(self, checksum: int, sender: NodeId) -> bool:
-        """Return whether a message's checksum of the voter list is compatible with this node's
-        list. Record a conflict if it isn't.
+        """Return whether the sender's list of voters is compatible with this node's list, by
+        comparing checksums. If the lists differ, record the conflict.
         """
         if checksum in (0, self.checksum):
             return True
@@ -101,7 +103,9 @@ class Founders:
         return False
 
     def accept_view(self, view: PushPull, sender: NodeId) -> None:
-        """Record that a peer's push/pull message lists the same voters as this node."""
+        """Record that a peer has the same list of voters as this node, and clear any earlier
+        conflict with that peer.
+        """
         self._conflicts.pop(sender, None)
         if view.established and view.founders:
             self.peer_established = True

@@ -60,7 +60,9 @@ def format_cluster_name(cluster: str, identity: str) -> str:
 
 
 class ClusterIdentity:
-    """The identity of a node's cluster. The outbox stores the value and adds it to every packet."""
+    """The ID of the cluster that a node belongs to. Every outgoing packet carries the ID, which is
+    stored in the `Outbox`.
+    """
 
     def __init__(self, out: Outbox, members: Membership) -> None:
         self._out = out
@@ -100,15 +102,16 @@ class ClusterIdentity:
         return len(self._members.claims) == 1
 
     def become_newcomer(self) -> None:
-        """Prepare to adopt the identity of the next cluster that responds, if this node has no
-        peers.
+        """Mark this node as new, so that it adopts the ID of the next cluster that responds. Do
+        nothing if the node already has peers.
         """
         if self.alone:
             self._out.identity = NEWCOMER + self._out.identity[1:]
 
     def takes(self, packet: Packet) -> bool:
-        """Return whether to accept a packet that carries a different cluster ID. If the packet is
-        accepted and its ID is lower, adopt that ID.
+        """Return whether to accept a packet whose cluster ID differs from this node's ID.
+
+        If the packet is accepted, this node keeps the lower of the two IDs.
         """
         if self._has_other_partition_count(packet):
             return False

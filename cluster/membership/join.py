@@ -169,7 +169,9 @@ class ViewExchange:
         self._reconnector.reset_backoff(self._members.address(name))
 
     def on_push_pull(self, body: PushPull, sender: NodeId, source: Address) -> None:
-        """Merge a peer's member list. For a request, first respond with this node's unmerged list."""
+        """Merge a peer's member list into this node's list. If the message is a request, first
+        respond with the list as it was before the merge.
+        """
         sender_claim = next((claim for claim in body.claims if claim.name == sender), None)
         if not body.answer:
             view = self._make_view(answer=True, joins=body.joins, at=body.at)
@@ -199,8 +201,10 @@ class ViewExchange:
             self.on_all_whole()
 
     def _shows_older_copy(self, answer: PushPull) -> bool:
-        """Return whether a peer's response shows that this node's disk is an old copy, because the
-        peer has seen a higher commit count.
+        """Return whether a peer's response shows that this node's disk is an outdated copy, such as
+        a backup.
+
+        That is the case if this node once reported more commits to the peer than the disk has now.
         """
         disks = self._disks
         # Earlier releases send only `known_commits`, which includes the counts of the current boot.
@@ -210,8 +214,8 @@ class ViewExchange:
         )
 
     def reject_founders(self, packet: Packet, view: PushPull, source: Address) -> None:
-        """Handle a push/pull from a node with a different list of voters. This node halts if it is
-        still joining, and otherwise keeps running.
+        """Reject a member list from a node that has a different list of voters. If this node is
+        still joining the cluster, it stops. Otherwise it keeps running.
         """
         founders, sender = self._members.founders, packet.sender
         if not (view.joins or packet.identity == self._out.identity):
@@ -226,7 +230,9 @@ class ViewExchange:
             founders.halt_as_newcomer(view.founders or (), sender)
 
     def refuse(self, packet: Packet, source: Address) -> None:
-        """Respond to a push/pull from another cluster with this cluster's identity and no members."""
+        """Reject a member list exchange from a node of another cluster. The response contains this
+        cluster's ID and an empty member list.
+        """
         is_request = isinstance(packet.body, PushPull) and not packet.body.answer
         if is_request and self._out.now - self._refused_at >= NOTICE_INTERVAL_US:
             self._refused_at = self._out.now
@@ -234,7 +240,9 @@ class ViewExchange:
             self._out.send(packet.sender, source, "datagram", answer)
 
     def notify_superseded(self, later: Claim, source: Address) -> None:
-        """Notify a process that a newer process has taken its name, so that it halts."""
+        """Notify an old process that a newer process now uses the same node name. The old process
+        then stops.
+        """
         if self._pass_rate_limit(self._notified_at, later.name):
             self._out.send(later.name, source, "datagram", Gossip(), claims=(later,))
 
@@ -267,15 +275,19 @@ class ViewExchange:
             self._out.send(sender, claim.gossip, "datagram", Gossip(), claims=(claim,))
 
     def _send_refutation(self, peer: NodeId) -> None:
-        """Send this node's current record to a peer that reported an outdated one."""
+        """Correct a peer that has outdated information about this node, by sending it this node's
+        current membership record.
+        """
         claim = self._members.claims.get(peer)
         if claim is not None and self._pass_rate_limit(self._refuted_at, peer):
             own = self._members.own
             self._out.send(peer, claim.gossip, "datagram", Gossip(), claims=(own,))
 
     def _pass_rate_limit(self, last_sent: dict[NodeId, int], name: NodeId) -> bool:
-        """Return whether `NOTICE_INTERVAL_US` has passed since the last message to a peer. If so,
-        record the time.
+        """Return whether the rate limit allows another notice to a peer. If so, record the current
+        time.
+
+        The limit is one notice per `NOTICE_INTERVAL_US`.
         """
         if self._out.now - last_sent.get(name, -NOTICE_INTERVAL_US) < NOTICE_INTERVAL_US:
             return False
@@ -315,7 +327,9 @@ class Reconnector:
         self._backoffs: dict[Address, _Backoff] = {}
 
     def tick(self, unmet: list[Address]) -> None:
-        """Retry the addresses that are due, including the seeds in `unmet`."""
+        """Try to reconnect to each address whose backoff delay has passed. The candidates are the
+        dead members and the unreached seed addresses in `unmet`.
+        """
         now = self._out.now
         targets = {self._roster.claims[name].gossip: name for name in self._roster.dead_members()}
         for seed in unmet:

@@ -115,8 +115,8 @@ class Claim(Struct, frozen=True, array_like=True):
 
     @property
     def on_ring(self) -> bool:
-        """Whether the member is on the ring, which means that it hasn't left, been removed or
-        drained.
+        """Whether the member is on the hash ring and so can own partitions. A member is off the
+        ring if it has left, was removed or is being drained.
         """
         return self.state <= DEAD and not self.draining
 
@@ -223,7 +223,11 @@ class MemberTable:
                 names.discard(name)
 
     def others(self, worst: MemberState) -> tuple[NodeId, ...]:
-        """Return the sorted names of the other members whose state is `worst` or healthier."""
+        """Return the sorted names of the other members, filtered by state.
+
+        `worst` is the least healthy state to include. For example, `SUSPECT` selects the alive and
+        the suspected members.
+        """
         return self._up_to[worst].all()
 
     def dead_members(self) -> tuple[NodeId, ...]:

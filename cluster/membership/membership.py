@@ -124,7 +124,11 @@ class Membership:
         return claim is not None and claim.state is ALIVE
 
     def others(self, worst: MemberState) -> tuple[NodeId, ...]:
-        """Return the sorted names of the other members whose state is `worst` or healthier."""
+        """Return the sorted names of the other members, filtered by state.
+
+        `worst` is the least healthy state to include. For example, `SUSPECT` selects the alive and
+        the suspected members.
+        """
         return self.roster.others(worst)
 
     def ring_members(self) -> tuple[NodeId, ...]:
@@ -184,7 +188,9 @@ class Membership:
                 self.suspicions.clear_refusal(name)
 
     def note_commits(self, name: NodeId, commits: int) -> None:
-        """Record the commit count that the sender of the current packet reports."""
+        """Record how many disk commits a member has made, as reported in the packet that is being
+        handled.
+        """
         claim = self.claims.get(name)
         if commits and claim is not None and claim.epoch == self._current_sender[1]:
             self.disks.record_commits(claim, commits)
@@ -225,7 +231,12 @@ class Membership:
         self._apply(claim, via, source)
 
     def _evict_departed_member(self, newcomer: Claim) -> bool:
-        """Discard the drained member that left longest ago, and return whether space was freed."""
+        """Try to make space in the member table for a new member, and return whether that
+        succeeded.
+
+        Only a member that has left after transferring its data can be discarded. The member that
+        left first is chosen.
+        """
         if newcomer.state is MemberState.LEFT:
             return False
         left = [
@@ -308,11 +319,11 @@ class Membership:
             self.on_accused(source)
 
     def _halt_if_outdated(self, claim: Claim) -> None:
-        """Halt this node because the cluster no longer accepts its disk, which could restore
-        deleted keys.
+        """Stop this node because the cluster no longer accepts its data directory. The outdated
+        data could bring back deleted keys.
 
-        The node keeps running if the membership update refers to its current boot and it sees a
-        majority of the ring. In that case, a minority wrongly declared the node lost.
+        The node keeps running if the membership update is about its current run and the node can
+        see a majority of the ring. In that case, a minority wrongly declared the node lost.
         """
         if claim.epoch == self.own.epoch and self.sees_majority():
             return
@@ -374,7 +385,9 @@ class Membership:
             self.on_alive(claim.name)
 
     def _trim_forgotten(self) -> None:
-        """Discard the oldest permanently lost members in excess of `FORGOTTEN_MAX`."""
+        """Limit the list of permanently lost members to `FORGOTTEN_MAX` entries, by discarding the
+        oldest.
+        """
         lost = sorted((c.epoch, c.name) for c in self.claims.values() if c.forgotten)
         for _, name in lost[: max(0, len(lost) - FORGOTTEN_MAX)]:
             self._drop(name)
@@ -393,7 +406,9 @@ class Membership:
     # --- suspicion ----------------------------------------------------------------------------
 
     def suspect(self, name: NodeId) -> None:
-        """Suspect a member, or confirm an existing suspicion, after this node's probe of it failed."""
+        """Mark a member as suspect because it didn't respond to this node's probe. If the member is
+        already a suspect, confirm the suspicion.
+        """
         claim = self.claims.get(name)
         if claim is None:
             return
@@ -408,7 +423,9 @@ class Membership:
             self.rumours.add(claim)
 
     def suspicion_expired(self, name: NodeId, late_us: int) -> None:
-        """Declare a suspect dead after its timeout, or extend the timeout if this node was paused."""
+        """Declare a suspected member dead, because its timeout has expired. If this node was itself
+        paused, extend the timeout instead.
+        """
         claim = self.claims.get(name)
         if claim is None or claim.state is not MemberState.SUSPECT:
             return
@@ -422,8 +439,8 @@ class Membership:
     # --- departure ----------------------------------------------------------------------------
 
     def evict(self, name: NodeId, late_us: int) -> None:
-        """Remove a dead member from the ring after its timeout, provided that this node sees a
-        majority.
+        """Remove a member from the hash ring after it has been dead for too long. This node does so
+        only if it can see a majority of the members.
         """
         claim = self.claims.get(name)
         if claim is None or claim.state is not MemberState.DEAD or self.leaving:
@@ -444,7 +461,9 @@ class Membership:
         return 2 * sum(1 for member in ring if self.alive(member)) > len(ring)
 
     def find_forget_obstacle(self, name: NodeId) -> Literal["unknown", "self", "alive"] | None:
-        """Return the reason that a member can't be declared permanently lost, or None if it can be."""
+        """Check whether a member may be declared permanently lost. Return None if so, and otherwise
+        a reason code such as `alive`.
+        """
         claim = self.claims.get(name)
         if claim is None or claim.forgotten:
             return "unknown"
@@ -453,8 +472,8 @@ class Membership:
         return "alive" if claim.state <= MemberState.SUSPECT else None
 
     def describe_forget_obstacle(self, name: NodeId) -> str:
-        """Return a message that explains why a member can't be declared permanently lost, or an
-        empty string if it can be.
+        """Return an error message that explains why a member can't be declared permanently lost.
+        Return an empty string if nothing prevents it.
         """
         match self.find_forget_obstacle(name):
             case "unknown":
@@ -481,8 +500,8 @@ class Membership:
         self._apply(forgotten_claim, "operator", self.me)
 
     def drain(self, *, on: bool) -> None:
-        """Announce that this node gives up its partitions, or takes partitions again if `on` is
-        false.
+        """Announce to the cluster that this node is handing its partitions to other nodes. If `on`
+        is false, announce that it accepts partitions again.
         """
         own = self.own
         changed = replace(own, incarnation=own.incarnation + 1, draining=on)
@@ -514,7 +533,9 @@ class Membership:
         self.rumours.add(left)
 
     def set_disk_epoch(self, disk: int) -> None:
-        """Set the boot epoch in which this node's disk was first used, as reported to peers."""
+        """Record when this node's disk was first used, as a boot epoch. Peers receive the value in
+        the node's membership record.
+        """
         self._set(replace(self.own, disk=disk))
 
     def restore(self, claims: tuple[Claim, ...]) -> None:

@@ -124,7 +124,8 @@ class Prober:
     def _probe_duration_us(self, target: NodeId) -> int:
         """Return the total time allowed for a probe, in microseconds.
 
-        After a refused connection, the time isn't scaled by this node's health score.
+        The time normally grows when this node is unhealthy. It doesn't grow if the target recently
+        refused a connection.
         """
         if self._members.suspicions.recently_refused(target):
             return self._config.probe_period_us
@@ -179,7 +180,10 @@ class Prober:
         return proxied
 
     def proxy_ping_timed_out(self, number: int) -> None:
-        """Send a nack to the requesting node. A later ack from the target is still forwarded."""
+        """Handle the timeout of a ping that was sent on behalf of another node, by sending that
+        node a negative acknowledgement. If the target responds later, its response is still
+        forwarded.
+        """
         proxied = self._proxy_pings.get(number)
         if proxied is not None:
             self._send_to_requester(proxied, Nack(proxied.number, proxied.target))
@@ -190,8 +194,8 @@ class Prober:
             self._out.send(proxied.asker, address, "datagram", response, about=proxied.target)
 
     def on_ack(self, ack: Ack, sender: NodeId) -> None:
-        """Complete the probe that an ack belongs to, or forward the ack to the node that requested
-        it.
+        """Handle the response to a ping, and complete the probe. If the ping was sent on behalf of
+        another node, forward the response to that node instead.
         """
         self._members.note_commits(sender, ack.commits)
         proxied = self._end_proxy_ping(ack.number)
@@ -252,8 +256,8 @@ class Prober:
             )
 
     def probe_ended(self, number: int, late_us: int) -> None:
-        """Suspect the target of a probe that got no response, or probe it again if this node was
-        paused.
+        """Mark a member as suspect because its probe got no response. If this node was paused
+        during the probe, repeat the probe instead.
         """
         probe = self._probes.get(number)
         if probe is None:
@@ -270,7 +274,12 @@ class Prober:
         self._members.suspect(probe.target)
 
     def _update_local_health(self, probe: Probe) -> None:
-        """Raise the local health score after a failed probe, unless every expected nack arrived."""
+        """Lower this node's trust in its own failure detector after a failed probe, by raising its
+        health score.
+
+        The score is unchanged if every peer that was asked to help reported a failure too, because
+        that shows that this node's network works.
+        """
         if not probe.asked:
             self._health.change(+1, "failed")
         elif len(probe.nacked) < probe.asked:

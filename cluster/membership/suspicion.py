@@ -64,7 +64,9 @@ def suspicion_timeout_us(
 
 
 class _Suspicion(Struct):
-    """An active suspicion of one incarnation of a member."""
+    """The state of an ongoing suspicion that a member has failed. It applies to one incarnation of
+    the member.
+    """
 
     started: int
     accusers: set[NodeId]
@@ -75,7 +77,7 @@ class _Suspicion(Struct):
 
 
 class Suspicions:
-    """The active suspicions of one node, with their timers."""
+    """Tracks the members that this node suspects of having failed, with a timer for each member."""
 
     def __init__(self, out: Outbox, config: MembershipConfig, roster: MemberTable) -> None:
         self._out = out
@@ -86,7 +88,9 @@ class Suspicions:
         """Time at which each member last refused a connection."""
 
     def open(self, claim: Claim) -> None:
-        """Start a suspicion of the member and incarnation in `claim`, and set its timer."""
+        """Start suspecting a member of having failed, and set the timer for declaring it dead.
+        `claim` gives the member and its incarnation.
+        """
         now = self._out.now
         accusers = {claim.accuser} if claim.accuser else set[NodeId]()
         evidence: SuspicionEvidence = "refused" if self.recently_refused(claim.name) else "silent"
@@ -107,8 +111,8 @@ class Suspicions:
         self._out.set_timer(("suspect", claim.name), suspicion.deadline)
 
     def cause(self, name: NodeId) -> tuple[FactId, ...]:
-        """Return the ID of the fact that started a member's suspicion, or an empty tuple if there
-        is none.
+        """Return the ID of the event with which this node started to suspect a member. Return an
+        empty tuple if the member isn't suspected.
         """
         suspicion = self._active.get(name)
         return suspicion.cause if suspicion is not None else ()
@@ -119,8 +123,8 @@ class Suspicions:
             self._out.cancel_timer(("suspect", name))
 
     def confirm(self, claim: Claim) -> bool:
-        """Record a confirmation of a suspicion, and return whether it is new and should be
-        gossiped.
+        """Record that another node suspects the same member. Return True if this confirmation is
+        new and should be gossiped.
         """
         suspicion = self._active.get(claim.name)
         if suspicion is None or self._config.suspicion == "fixed":
@@ -207,7 +211,11 @@ class LocalHealth:
             self._out.emit(HealthChanged(old, self.score, why))
 
     def record_timer_lag(self, lag_us: int) -> None:
-        """Raise the score if the driver's longest recent timer delay exceeds `health_lag_us`."""
+        """Mark this node as less healthy if its timers fire too late.
+
+        `lag_us` is the longest recent timer delay. The health score rises if that delay exceeds
+        `health_lag_us`.
+        """
         if lag_us > self._config.health_lag_us:
             self.change(+1, "late")
 
@@ -239,8 +247,8 @@ class FlapCounter:
         self._recoveries: dict[NodeId, deque[int]] = {}
 
     def record_recovery(self, name: NodeId) -> None:
-        """Record that a suspect, dead or removed member is alive again, and report it if it is
-        flapping.
+        """Record that a member is alive again after being suspect, dead or removed. If the member
+        recovers repeatedly, report it as flapping.
         """
         times = self._recoveries.get(name)
         if times is None:

@@ -133,17 +133,20 @@ class MisplacedCopies:
         self._dropping = {p: at for p, at in self._dropping.items() if p in self.partitions}
 
     def ring_changed(self) -> None:
-        """Discard all confirmations, because the nodes that gave them might no longer be owners."""
+        """Handle a change in partition ownership. Earlier confirmations that an owner has this
+        node's data are discarded, because those nodes might no longer be owners.
+        """
         self._confirmations.clear()
         self._last_compared.clear()
         self._dropping.clear()
         self.refresh()
 
     def unconfirmed_partitions(self, owner: NodeId) -> list[int]:
-        """Return the partitions that this node stores without owning them, and whose data `owner`
-        has yet to confirm that it has.
+        """Return the partitions that still have to be compared with the node `owner`, in
+        round-robin order.
 
-        Only partitions of `owner` are included, in round-robin order.
+        These partitions belong to `owner`, but this node has a leftover copy. `owner` hasn't yet
+        confirmed that it has all of the data in that copy.
         """
         owners = self._placement.ring.owners
         partitions = [
@@ -155,15 +158,15 @@ class MisplacedCopies:
         ]
 
     def complete_owners(self, partition: int) -> int:
-        """Return the number of owners that are known to have persisted all of this node's data in a
-        partition.
+        """Count the owners of a partition that have confirmed that all of this node's data for the
+        partition is on their disks.
         """
         owners = self._placement.ring.owners[partition]
         return sum(self._is_confirmed(partition, owner) for owner in owners)
 
     def owners(self) -> list[NodeId]:
-        """Return the sorted names of the owners of the partitions that this node stores without
-        owning them.
+        """Return the sorted names of the nodes that own this node's leftover partitions. A leftover
+        partition is one that this node stores but doesn't own.
         """
         return sorted({o for p in self.partitions for o in self._placement.ring.owners[p]})
 
@@ -180,10 +183,10 @@ class MisplacedCopies:
         return owner in owners and root == self._trees.root(partition)
 
     def confirm_owner(self, partition: int, owner: NodeId, root: int) -> None:
-        """Record that `owner` has persisted all data that this node had when the root hash was
-        `root`.
+        """Record that the node `owner` has stored all data from this node's copy of a partition.
+        `root` is the Merkle root hash of the copy that was confirmed.
 
-        Deletion of the local copy starts when every owner has confirmed the current root hash.
+        This node starts to delete its copy when every owner has confirmed the current root hash.
         """
         if partition not in self.partitions or self._trees.root(partition) != root:
             return
@@ -198,8 +201,8 @@ class MisplacedCopies:
                 self._out.set_timer(("misplaced",), self._out.now)
 
     def tick(self) -> None:
-        """Delete the next page of a partition that this node doesn't own, if every owner has
-        confirmed that it has the data.
+        """Delete the next page of records from a leftover copy of a partition. A copy is deleted
+        only after every owner has confirmed that it has the data.
         """
         if not self._dropping:
             return
@@ -307,8 +310,8 @@ class AntiEntropy:
     def _record_comparison(
         self, comparison: TreeComparison, compared: int, round_: ComparisonRound | None
     ) -> None:
-        """Store the result of a comparison, and emit a fact if leaves differed or the trees have
-        become equal.
+        """Store the result of a Merkle tree comparison with a peer. Report an event if the
+        comparison found differences, or if the trees have become equal.
         """
         previous = self._comparisons.get(comparison.peer)
         self._comparisons[comparison.peer] = comparison
@@ -416,8 +419,8 @@ class AntiEntropy:
         self._schedule_tick()
 
     def verify_misplaced_copies(self) -> None:
-        """Compare the partitions that this node stores but doesn't own with their owners
-        immediately, even under heavy client load.
+        """Start comparing this node's leftover partitions with their owners now, even under heavy
+        client load. A leftover partition is one that this node stores but doesn't own.
 
         A draining node calls this method, because it can't leave until the owners confirm that they
         have its data.
@@ -432,8 +435,8 @@ class AntiEntropy:
             self._schedule_tick()
 
     def ring_changed(self) -> None:
-        """Reset all comparisons after a ring change, and schedule early comparisons for the
-        partitions that this node stores but doesn't own.
+        """Reset all comparisons after a change in partition ownership. Partitions that this node
+        stores but doesn't own are scheduled for an early comparison.
         """
         self._round = None
         self._comparisons.clear()
@@ -537,8 +540,8 @@ class AntiEntropy:
     def _queue_misplaced_leaves(
         self, round_: ComparisonRound, partition: int, remote_leaves: tuple[int, ...]
     ) -> None:
-        """Queue the differing hash tree leaves of a partition that this node stores but doesn't
-        own.
+        """Queue the Merkle tree leaves in which this node's leftover copy of a partition differs
+        from the owner's copy.
 
         If any of these leaves can't be compared now, this round can't confirm that the owner has
         all of the data.
@@ -555,8 +558,9 @@ class AntiEntropy:
             round_.leaves.extend((partition, leaf) for leaf in differing_leaves)
 
     def _send_next_keys(self) -> None:
-        """Send the next page of keys of the first differing leaf, or end the round if no leaves
-        remain.
+        """Continue the repair round by sending the peer the next page of keys to compare. The keys
+        come from the first Merkle tree leaf that still differs. If no such leaf remains, end the
+        round.
         """
         round_ = self._round
         if round_ is None:
@@ -613,8 +617,8 @@ class AntiEntropy:
         self._out.send(sender, self._members.address(sender), "stream", body)
 
     def on_push_response(self, number: int, sender: NodeId, refused: str) -> None:
-        """Handle the peer's response to a push, and continue with the next page if the push was
-        persisted.
+        """Handle the peer's response to the records that this node sent it. If the peer stored
+        them, continue with the next page.
         """
         round_ = self._matching_round(REPAIR_NUMBERS - number, sender)
         if round_ is None or not round_.pushing:
@@ -667,8 +671,8 @@ class AntiEntropy:
         self._respond_when_durable(sender, TreeLeaves(roots.number, "", unready, tuple(differing)))
 
     def on_keys(self, keys: LeafKeys, sender: NodeId) -> None:
-        """Respond to a peer's page of keys with the records that differ and the keys that this node
-        lacks.
+        """Compare a peer's page of keys with the local data, and respond. The response contains the
+        records that differ and lists the keys that this node lacks.
         """
         refused = self._rejection_reason(keys.digest, sender)
         if not refused and not self._owns(keys.partition):

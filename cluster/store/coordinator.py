@@ -219,7 +219,7 @@ class Coordinator:
         self._out.set_timer(("ops",), due)
 
     def _wake_by(self, due: int) -> None:
-        """Move the timer forward to `due` if it is currently set for a later time."""
+        """Make sure that the timer for pending operations fires no later than the time `due`."""
         if self._timer_due > due:
             self._timer_due = due
             self._out.set_timer(("ops",), due)
@@ -271,8 +271,8 @@ class Coordinator:
             self.writes.replace(op, op.request, unresponsive_node)
 
     def peer_lost(self, name: NodeId) -> None:
-        """Handle a lost connection by replacing that node in every operation that awaits its
-        response.
+        """Handle a lost connection to a node. Every operation that is waiting for that node
+        continues with another replica.
         """
         self.policy.peer_lost(name)
         for op in list(self.operations.open.values()):

@@ -57,10 +57,11 @@ F = TypeVar("F")
 
 
 class SeenDots(Struct, frozen=True, array_like=True):
-    """A set of update IDs (dots), stored as a version vector plus the IDs that come after a gap.
+    """The set of updates that a replica has seen. Each update is identified by an (actor, counter)
+    pair, called a dot.
 
-    A dot is an (actor, counter) pair. `upto` has the highest contiguous counter of each actor, and
-    `cloud` has the remaining dots. A delta needs `cloud`, because it has seen only a few dots.
+    `upto` is a version vector with the highest contiguous counter of each actor. `cloud` has the
+    dots that come after a gap. A delta needs `cloud`, because it has seen only a few dots.
     """
 
     upto: Context = {}
@@ -74,8 +75,11 @@ NO_DOTS = SeenDots()
 
 
 def _compact(upto: Context, dots: Iterable[Dot]) -> SeenDots:
-    """Build a compact set of update IDs (dots) by folding consecutive counters into the version
-    vector `upto`, which is modified in place.
+    """Return a compact form of a set of update IDs (dots).
+
+    Consecutive counters are folded into the version vector `upto`, which is modified in place. For
+    example, if `upto` has 2 for an actor, the counters 3 and 5 raise it to 3, and 5 is listed
+    separately.
     """
     cloud: list[Dot] = []
     for actor, counter in sorted(set(dots)):
@@ -194,7 +198,11 @@ def is_removal(update: Update) -> bool:
 
 
 def needs_read(update: Update) -> bool:
-    """Return whether an update removes or replaces only the values that its replica has seen."""
+    """Return whether the key should be read before this update is applied.
+
+    That is true for removals and register assignments, because they affect only the values that the
+    replica has already seen.
+    """
     change = update.update if isinstance(update, MapUpdate) else update
     return isinstance(change, SetRemove | MapRemove | RegisterSet)
 
@@ -254,8 +262,8 @@ class Counter(Struct, frozen=True, array_like=True):
 def _add_to_entry(
     entries: CounterEntries, amount: int, dot: Dot
 ) -> tuple[CounterEntries, list[Dot]]:
-    """Return the actor's new counter entry after adding `amount`, and the update IDs (dots) of the
-    entries that it replaces.
+    """Add `amount` to one writer's total in a counter. Return the writer's new entry, and the IDs
+    (dots) of the old entries that it replaces.
     """
     actor_dots = [entry_dot for entry_dot in entries if entry_dot[0] == dot[0]]
     return {dot: sum(entries[entry_dot] for entry_dot in actor_dots) + amount}, actor_dots
@@ -303,8 +311,8 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
 def _changed_members(
     members: Members, update: SetAdd | SetRemove, dot: Dot
 ) -> tuple[Members, list[Dot]]:
-    """Return the set elements to put in an update's delta, and the IDs (dots) of the earlier
-    additions that the update replaces.
+    """Compute the change that an addition or removal makes to a set. Return the elements of the
+    delta, and the IDs (dots) of the earlier additions that the update replaces.
 
     One addition can store several elements under the same ID. If an update affects only some of
     those elements, the delta repeats the rest. Otherwise, the merge would treat them as removed
@@ -455,8 +463,8 @@ class FieldMap(Struct, frozen=True, array_like=True):
         )
 
     def shown(self) -> dict[str, object]:
-        """Return the field values by name. A name with several types maps to a dictionary of values
-        by type.
+        """Return the map's values as a dictionary, keyed by field name. If fields of different
+        types share a name, that name maps to a nested dictionary, keyed by type.
         """
         by_name: dict[str, dict[str, object]] = {}
         for name, entries in self.counters.items():
@@ -721,8 +729,8 @@ def apply(state: State, update: Update, dot: Dot, at: int = 0) -> State:
 def update_versions(
     held: Versions, actor: str, update: Update, at: int, limits: DataConfig
 ) -> Versions | UpdateRejection:
-    """Apply an update to a key's versions as `actor`, and return the new versions or the reason for
-    rejection.
+    """Apply a CRDT update to a key's stored versions, and return the new versions. `actor` is the
+    ID of the writer. If the update can't be applied, return an `UpdateRejection`.
     """
     update_type = TYPE_OF[type(update)]
     has_live_value = any(sibling.value is not None for sibling in held.siblings)

@@ -40,7 +40,9 @@ DrainOutcome = Literal["drained", "timeout", "alone", "undone"]
 
 
 class _OwnerProgress(Struct):
-    """The latest drain request to one member of the new ring, and that member's response."""
+    """The progress of one node that takes over data from this draining node. It has the latest
+    query to that node and the response.
+    """
 
     number: int = 0
     """Number of the latest request."""
@@ -203,10 +205,11 @@ class Drain:
             self._out.send(name, self._members.address(name), "stream", request)
 
     def _assign_partitions(self) -> dict[NodeId, list[int]]:
-        """Assign each remaining partition to the live owner that should fetch it, and return the
-        partitions by owner.
+        """Choose which node should fetch each of this node's remaining partitions. Return the
+        partitions, grouped by the chosen node.
 
-        A new owner is preferred, because it has to fetch the partition anyway.
+        The chosen node is a live owner of the partition. A new owner is preferred, because it has
+        to fetch the partition anyway.
         """
         assignments: dict[NodeId, list[int]] = {}
         ring = self._placement.ring
@@ -259,8 +262,8 @@ class Drain:
         self._progress = DrainRow(self._leaving, done, len(blockers), hints, waiting_on)
 
     def _blocking_condition(self, partition: int) -> str:
-        """Return what the drain of a partition is waiting for, or an empty string if the partition
-        is safely replicated.
+        """Return the reason that a partition can't be handed over yet. Return an empty string if
+        the partition is safely replicated on other nodes.
         """
         ring = self._placement.ring
         owners = ring.owners[partition]

@@ -41,7 +41,9 @@ HintKey = tuple[int, bytes]
 
 
 class _Hint(Struct, frozen=True):
-    """In-memory state of one hint."""
+    """The in-memory state of one hint, which is a reminder to deliver a key to a replica that
+    missed a write.
+    """
 
     at: int
     """Time when the hint was created, in microseconds. Later writes to the key don't change it."""
@@ -50,7 +52,7 @@ class _Hint(Struct, frozen=True):
 
 
 class _Batch(Struct):
-    """The hints for one target that are in flight."""
+    """A batch of hints (missed writes) that was sent to one node and is awaiting acknowledgement."""
 
     started: int
     waiting: dict[int, tuple[HintKey, _Hint]]
@@ -163,8 +165,8 @@ class Hints:
         self._out.set_timer(("hints", target), self._out.now + self._config.hint_retry_us)
 
     def retry(self, target: NodeId) -> None:
-        """Abandon a batch that has timed out, expire old hints, and try to deliver the remaining
-        hints.
+        """Retry the delivery of missed writes (hints) to the node `target`. First abandon any batch
+        that has timed out, and drop the hints that have expired.
         """
         batch = self._batches.get(target)
         if batch is not None and self._out.now - batch.started >= self._config.hint_retry_us:
@@ -197,10 +199,11 @@ class Hints:
         self._out.emit(HintsExpired(target, len(expired), oldest_created_at))
 
     def deliver(self, target: NodeId) -> None:
-        """Send the next batch of hints for `target`, unless a batch is already in flight.
+        """Send the next batch of missed writes (hints) to the node `target`. Do nothing if a batch
+        is already in flight.
 
-        If the target is down, a draining node sends the batch to other nodes, and any other node
-        waits.
+        If the target is down, this node normally waits. A draining node can't wait, so it passes
+        the batch to other nodes.
         """
         hints = self._hints_by_target.get(target)
         is_down = not self._members.alive(target)
@@ -310,8 +313,8 @@ class Hints:
             self.deliver(target)
 
     def _reassign_hints(self, target: NodeId, ring: Ring) -> None:
-        """Reassign the hints of a member that has left the ring to the current owners of their
-        partitions.
+        """Redirect the undelivered writes (hints) of a member that has left the ring. Each hint
+        goes to the current owners of its partition instead.
         """
         if target in self._batches:
             self._finish_batch(target)

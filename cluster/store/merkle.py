@@ -89,8 +89,8 @@ FINGERPRINTS_MAX: Final = 16_384
 
 
 class _Build(Struct):
-    """A hash tree that is being built from disk. So far, `leaves` covers the keys up to the
-    position `at`.
+    """A Merkle tree that is still being built from the records on disk. `leaves` covers the keys up
+    to the scan position `at`.
     """
 
     partition: int
@@ -101,7 +101,9 @@ class _Build(Struct):
 
 
 class _BuildTotals(Struct):
-    """Totals for the trees that were built since the build queue was last empty."""
+    """Running totals for the current series of Merkle tree rebuilds. They start from zero whenever
+    the build queue becomes empty.
+    """
 
     partitions: int = 0
     keys: int = 0
@@ -202,8 +204,8 @@ class Trees:
         self._schedule_tick()
 
     def invalidate(self, partitions: Iterable[int]) -> None:
-        """Invalidate the trees of these partitions and rebuild them, after a rolled-back write or a
-        corrupt record.
+        """Mark the Merkle trees of these partitions as invalid, and rebuild them from disk. This is
+        needed after a write was rolled back or a corrupt record was found.
         """
         self._fingerprints.clear()
         for partition in partitions:
@@ -228,7 +230,9 @@ class Trees:
         self._out.set_timer(("trees",), due)
 
     def tick(self) -> None:
-        """Read the next page of the pending builds, and start a full rebuild if one is due."""
+        """Continue building Merkle trees by reading the next page of records from disk. Also start
+        the periodic rebuild of all trees if it is due.
+        """
         now = self._out.now
         if now >= self._rebuild_at:
             self._rebuild_at = now + self._config.rebuild_period_us

@@ -250,8 +250,10 @@ class Operations:
         return op
 
     def _should_trace(self, request: DataRequest) -> bool:
-        """Return whether to trace a request. A client's choice applies within the rate limit, and
-        other requests are sampled.
+        """Return whether to trace a request.
+
+        A client can ask for tracing, subject to a rate limit, or opt out. If the client does
+        neither, requests are sampled.
         """
         requested = request.trace if isinstance(request, PutRequest | GetRequest) else None
         if requested is False:
@@ -281,7 +283,9 @@ class Operations:
         return suboperation
 
     def read_for(self, op: Operation, on_result: Callable[[ClientResponse], None]) -> Operation:
-        """Open the read that precedes an update. The read isn't counted as a client operation."""
+        """Create the internal read that runs before a CRDT update. The read isn't counted as a
+        client operation.
+        """
         read = self.suboperation(op)
         read.request = GetRequest(op.request.key)
         read.on_result = on_result
@@ -303,8 +307,8 @@ class Operations:
         self.open.pop(op.number, None)
 
     def respond(self, op: Operation, response: ClientResponse, outcome: Outcome) -> None:
-        """Send an operation's response. The operation stays open, because some replicas might not
-        have responded yet.
+        """Send an operation's response to the requester. The operation remains open afterwards,
+        because some replicas might not have responded yet.
         """
         op.answered = True
         if op.suboperation:

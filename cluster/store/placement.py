@@ -22,8 +22,8 @@ from cluster.store.ring import Ring, build_layout
 
 
 class Target(Struct, frozen=True):
-    """One destination of a write. For a fallback node, `hint_for` names the unavailable owner that
-    it replaces.
+    """One node that a write is sent to. If the node is a fallback for an unavailable owner,
+    `hint_for` is the name of that owner.
     """
 
     node: NodeId

@@ -145,8 +145,8 @@ class Reads:
         return op.primaries + min(len(op.done) - op.primaries, max(0, op.w - alive))
 
     def _check_progress(self, op: Operation) -> None:
-        """Finish the read if it has a quorum, and otherwise query another node or fail if no
-        response is pending.
+        """Decide the next step of a read. If enough replicas have responded, finish the read.
+        Otherwise, if no response is pending, query another node or fail the read.
         """
         if op.answered:
             return
@@ -159,7 +159,9 @@ class Reads:
                 self._fail(op)
 
     def _awaits_owner(self, op: Operation) -> bool:
-        """Return whether an owner has yet to respond and hasn't timed out."""
+        """Return whether a read is still waiting for one of the key's owners. An owner that has
+        timed out doesn't count.
+        """
         owners = self._placement.ring.owners[op.partition]
         return any(node in op.pending and node not in op.covered for node in owners)
 
@@ -205,8 +207,10 @@ class Reads:
         return was_ever_written(op.versions)
 
     def _is_proven_absent(self, op: Operation) -> bool:
-        """Return whether so many owners lack the key that no write quorum of owners can have stored
-        it.
+        """Return whether the read has proved that the key doesn't exist.
+
+        That is the case when so many owners lack the key that the remaining owners can't form a
+        write quorum.
         """
         return op.denials > self._placement.ring.replicas - self._write_quorum()
 
@@ -215,8 +219,8 @@ class Reads:
         return min(self._config.write_quorum, self._placement.ring.replicas)
 
     def _unreachable_members(self, op: Operation) -> tuple[NodeId, ...]:
-        """Return the members that didn't respond, if they are enough to form a write quorum by
-        themselves.
+        """Return the unresponsive members that could be hiding a write from this read. The result
+        is empty if they are too few to form a write quorum by themselves.
 
         The result includes members that weren't queried because they returned after the read
         started or haven't rejoined the ring yet.

@@ -220,8 +220,8 @@ class Replica:
                 return result
 
     def find_fence(self, partition: int, key: bytes, versions: Versions) -> Token:
-        """Return the token that fences off a coordinator's write, or `NO_TOKEN` if the write is
-        allowed.
+        """Check whether a write comes from an outdated owner of a room. Return the newer fencing
+        token that blocks the write, or `NO_TOKEN` if the write is allowed.
 
         Only new writes are checked. Versions from hints, anti-entropy and transfers have already
         been accepted by a replica.
@@ -231,8 +231,8 @@ class Replica:
         return fencing_token(record.versions, versions)
 
     def fence_message(self, partition: int, key: bytes, versions: Versions) -> str:
-        """Return the error message for a write that a higher fencing token blocks, or an empty
-        string if the write is allowed.
+        """Return an error message if a write must be rejected because a newer fencing token exists.
+        Return an empty string if the write is allowed.
         """
         higher_token = self.find_fence(partition, key, versions)
         return fence_text(higher_token, self._out.name) if higher_token.number else ""
@@ -270,8 +270,8 @@ class Replica:
         self._store(partition, key, Record(after, record.mine), hint_for, then)
 
     def _hint_targets(self, partition: int, hint_for: NodeId) -> tuple[NodeId, ...]:
-        """Return the nodes for which a write must be stored as a hint. The result is empty if this
-        node owns the partition.
+        """Return the nodes to which this node must deliver a write later (hinted handoff). The
+        result is empty if this node owns the partition itself.
         """
         if self._placement.owns(partition):
             return ()
@@ -302,8 +302,8 @@ class Replica:
 
 
 def _find_higher_token(key: bytes, before: Versions, after: Versions, actor: str) -> Token:
-    """Return the higher token that fences off a new write to a room's record, or `NO_TOKEN` if
-    there is none.
+    """Check a new write to a room's record against the stored fencing tokens. Return the higher
+    token that blocks the write, or `NO_TOKEN` if the write is allowed.
     """
     if room_of(key) is None:
         return NO_TOKEN

@@ -101,8 +101,10 @@ def _score(partition: int, member: NodeId) -> int:
 
 @lru_cache(maxsize=4_096)
 def _scored_partitions(member: NodeId, partitions: int) -> tuple[tuple[int, int, NodeId], ...]:
-    """Return a member's (negated score, partition, member) entries, best first. They don't depend
-    on the other members.
+    """Return a member's hash score for every partition, best score first.
+
+    Each entry is a (negated score, partition, member) tuple. The scores don't depend on the other
+    members.
     """
     return tuple(sorted((-_score(p, member), p, member) for p in range(partitions)))
 

@@ -51,8 +51,8 @@ REAPED_KEYS_BLOB: Final = "sealed"
 
 
 class _ReapedKey(Struct, frozen=True, array_like=True):
-    """The causal context of a key whose tombstone was removed. The entry expires at `until`, by
-    this node's clock.
+    """A temporary record of a deleted key whose tombstone has been removed. It keeps the key's
+    version vector until the time `until`, by this node's clock.
     """
 
     partition: int
@@ -66,13 +66,13 @@ _decoder: Final = msgspec.msgpack.Decoder(tuple[_ReapedKey, ...])
 
 
 class ReapedKeys:
-    """The causal contexts of recently reaped keys, which prevent late writes from resurrecting
-    them.
+    """Remembers the keys whose tombstones were recently removed (reaped), so that a late write
+    can't bring them back.
 
-    A node persists an entry before it confirms that the key can be reaped. A write can arrive late,
-    for example from the socket of a paused process or in a page of a transfer. If the key has no
-    record, such a write is reduced to the versions that the delete didn't cover. A new record of
-    the key starts from the entry's context.
+    Each entry has the key's causal context. A node persists an entry before it confirms that the
+    key can be reaped. A write can arrive late, for example from the socket of a paused process or
+    in a page of a transfer. If the key has no record, such a write is reduced to the versions that
+    the delete didn't cover. A new record of the key starts from the entry's context.
 
     An entry expires after one more grace period. A message that arrives after that would have had
     to wait in its sender for longer than `tombstone_grace_us` after the sender confirmed.
@@ -119,15 +119,15 @@ class ReapedKeys:
             del self._entries[location]
 
     def context(self, partition: int, key: bytes) -> Context:
-        """Return the causal context of the delete whose tombstone was removed for this key, or an
-        empty context if there is none.
+        """Return the version vector that a deleted key had when its tombstone was removed. Return
+        an empty vector if the key has no entry.
         """
         entry = self._entries.get((partition, key)) if self._entries else None
         return entry.context if entry is not None else {}
 
     def filter_write(self, partition: int, key: bytes, versions: Versions) -> Versions:
-        """Remove from an incoming write the versions that were already deleted, even though their
-        tombstone is gone.
+        """Return an incoming write without the versions that were already deleted. This keeps a
+        late write from restoring a key whose tombstone is gone.
 
         The result might contain no versions.
         """
@@ -140,7 +140,7 @@ _ROW_BYTES = 64
 
 
 class _Round(Struct):
-    """The state of a reaping proposal that this node has made."""
+    """The state of this node's current proposal to remove a batch of tombstones."""
 
     number: int
     partition: int
@@ -205,7 +205,9 @@ class Reaper:
     # --- proposing ----------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Scan for tombstones whose grace period has passed, and propose to reap a batch of them."""
+        """Scan for tombstones whose grace period has passed, and ask the other members to agree to
+        removing a batch of them.
+        """
         self._out.set_timer(("reap",), self._out.now + self._config.period_us)
         self._reaped_keys.expire()
         round_ = self._round
@@ -224,8 +226,8 @@ class Reaper:
         self._propose(partition, rows)
 
     def _scan_for_tombstones(self) -> tuple[int, RecordPage]:
-        """Scan a limited number of bytes, and return a partition with its next tombstones that are
-        old enough to be removed.
+        """Find the next batch of tombstones that are old enough to be removed. Return their
+        partition and the batch. Each call scans only a limited number of bytes.
         """
         partitions = self._placement.ring.partitions
         byte_budget = self._config.scan_bytes
@@ -260,8 +262,8 @@ class Reaper:
         return 0, ()
 
     def _is_due(self, partition: int, versions: Versions) -> bool:
-        """Return whether the versions are all tombstones, and old enough for this node to propose
-        their removal.
+        """Return whether this node should propose to remove a deleted key's record. All of the
+        key's versions must be tombstones, and they must be old enough.
         """
         if any(sibling.value is not None for sibling in versions.siblings):
             return False
@@ -299,8 +301,8 @@ class Reaper:
             self._out.emit(ReapingWaited(partition, keys, reason))
 
     def on_response(self, answer: ReapAnswer, sender: NodeId) -> None:
-        """Handle a member's response to a reaping proposal, and commit when every member has
-        confirmed.
+        """Handle a member's response to this node's proposal to remove tombstones. When every
+        member has agreed, commit the removal.
         """
         round_ = self._round
         if round_ is None or round_.number != answer.number or sender not in round_.waiting:
@@ -334,7 +336,7 @@ class Reaper:
     # --- confirming ---------------------------------------------------------------------------
 
     def on_proposal(self, ask: ReapAsk, sender: NodeId) -> None:
-        """Validate another node's reaping proposal and respond to it."""
+        """Validate another node's proposal to remove tombstones, and respond to it."""
         is_valid = ask.partition < self._placement.ring.partitions
         if is_valid and sender in self._members.claims and len(ask.rows) <= self._config.batch:
             self._confirm(ask, sender)
@@ -372,7 +374,9 @@ class Reaper:
             self._out.send(proposer, self._members.address(proposer), "stream", answer)
 
     def on_commit(self, commit: ReapCommit, sender: NodeId) -> None:
-        """Handle a commit message, which means that every member has confirmed the proposal."""
+        """Handle the notice that every member has agreed to remove a batch of tombstones, by
+        deleting them locally.
+        """
         is_valid = commit.partition < self._placement.ring.partitions
         if is_valid and sender in self._members.claims and len(commit.rows) <= self._config.batch:
             self.delete_records(commit)

@@ -217,8 +217,10 @@ class SourceChoice:
         """For each draining member, the partitions whose data this node has fetched completely."""
 
     def ring_changed(self, new: Ring) -> None:
-        """Forget what was fetched from members that have rejoined the ring, because they receive
-        new writes again.
+        """Update the record of fetched partitions after a ring change.
+
+        If a draining member has rejoined the ring, it receives new writes again. Its partitions
+        therefore no longer count as fetched.
         """
         for name in self._fetched.keys() & set(new.members):
             del self._fetched[name]
@@ -237,7 +239,9 @@ class SourceChoice:
         return max(1, self._placement.ring.replicas - self._config.write_quorum + 1)
 
     def is_complete(self, transfer: PartitionTransfer) -> bool:
-        """Return whether a transfer has merged enough sources, or all sources that it can get."""
+        """Return whether a partition transfer is finished. It is finished when it has copied from
+        enough replicas, or from all replicas that it can get.
+        """
         if self.undrained(transfer):
             return False
         if transfer.only_drainers or len(transfer.merged) >= self.needed():
@@ -248,9 +252,10 @@ class SourceChoice:
         return owners <= fetched_from and live_members <= fetched_from
 
     def new_disks(self, partition: int) -> int:
-        """Count the owners of a partition that may have lost their disks together with this node.
+        """Count the owners of a partition that may have lost their data at the same time as this
+        node.
 
-        These are the owners whose disks are about as new as this node's disk, or newer.
+        An owner counts if its disk is about as new as this node's disk, or newer.
         """
         claims, owners = self._members.claims, self._placement.ring.owners[partition]
         cutoff = self._members.own.disk - DISK_REPLACEMENT_WINDOW_MS
@@ -272,8 +277,10 @@ class SourceChoice:
         }
 
     def next_source(self, transfer: PartitionTransfer) -> NodeId | None:
-        """Return the next source to try, preferring draining members, then owners, then fallback
-        nodes, then any live member.
+        """Return the node to fetch a partition from next.
+
+        Draining members are tried first. They are followed by the partition's owners, its fallback
+        nodes, and finally any live member.
         """
         drainers = sorted(self.undrained(transfer))
         if drainers or transfer.only_drainers:
@@ -286,8 +293,8 @@ class SourceChoice:
         return min(names, key=lambda n: n in transfer.silent, default=None)
 
     def is_recheck(self, transfer: PartitionTransfer) -> bool:
-        """Return whether the current source has already sent an incomplete replica, so that it
-        should send data again only if its replica is now complete.
+        """Return whether this node is querying a source that has already sent an incomplete copy of
+        the partition. Such a source should send data again only if its copy is now complete.
         """
         return transfer.source in transfer.given and transfer.source not in self.undrained(transfer)
 
@@ -361,8 +368,8 @@ class TransferSource:
                 self._successors[partition] &= set(owners)
 
     def dropping(self, partition: int) -> None:
-        """Stop offering a formerly owned partition as a complete source for transfers, because the
-        local copy is being deleted.
+        """Record that this node is deleting its copy of a partition that it used to own. The copy
+        is no longer offered to other nodes as complete.
         """
         self._successors.pop(partition, None)
 
@@ -554,11 +561,11 @@ class Transfers:
             self._out.persist((PutMeta(_progress_name(partition), b""),))
 
     def fetch_from_draining(self, leaver: NodeId, partitions: tuple[int, ...]) -> tuple[int, ...]:
-        """Return the subset of `partitions` that this node still has to fetch from a draining
-        member.
+        """Start fetching partitions from a member that is being drained, and return the partitions
+        that haven't been fetched yet.
 
-        For each such partition that this node owns, add the member as a source, and start a
-        transfer if none is running.
+        For each of these partitions that this node owns, the member is added as a source. A
+        transfer is started if none is running.
         """
         remaining = tuple(p for p in partitions if not self._choice.has_fetched(leaver, p))
         for partition in remaining:
@@ -651,8 +658,8 @@ class Transfers:
         transfer.source = NOBODY
 
     def _stall(self, transfer: PartitionTransfer, reason: str) -> None:
-        """Report that the current source has failed, so that the transfer tries another source
-        first.
+        """Give up on a transfer's current source because it has failed, and report the failure. The
+        transfer tries other sources before it retries this one.
         """
         self._out.emit(TransferStalled(transfer.partition, transfer.source, reason))
         transfer.silent.add(transfer.source)
@@ -677,8 +684,8 @@ class Transfers:
             self._request_page(transfer)
 
     def _retry_later(self, transfer: PartitionTransfer) -> None:
-        """Schedule another attempt with all sources, because the live members didn't have enough
-        data.
+        """Schedule a later retry of a transfer, because the live members didn't have enough data.
+        The retry queries all sources again.
         """
         self._set_waiting(transfer, self._choice.describe_wait(transfer))
         transfer.asked.clear()
@@ -750,8 +757,8 @@ class Transfers:
     def _progress_writes(
         self, transfer: PartitionTransfer, new_progress: SourceProgress, *, last: bool
     ) -> tuple[PutMeta, ...]:
-        """Return the progress record to persist with a page. A partition that fits in one page
-        needs none.
+        """Return the disk write that saves a transfer's progress along with a received page. Return
+        no write if the whole partition fits in one page.
         """
         partition = transfer.partition
         if last and partition not in self._stored:
@@ -843,8 +850,10 @@ class Transfers:
         self._out.set_timer(("remember",), self._out.now + self._config.transfer_retry_us)
 
     def _update_unproven(self, transfer: PartitionTransfer) -> None:
-        """Record whether a transferred partition might be missing writes, because too many of its
-        owners have new disks.
+        """Record whether a transferred partition might still be missing writes.
+
+        That can happen if the transfer found too few complete replicas, and too many of the
+        partition's owners have new disks.
         """
         if len(transfer.merged) >= self._choice.needed():
             self.unproven.discard(transfer.partition)

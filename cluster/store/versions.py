@@ -70,8 +70,8 @@ def join_contexts(a: Context, b: Context) -> Context:
 
 
 def _replaces(new: Versions, old: Versions) -> bool:
-    """Return whether `new` is a single value that supersedes all of `old`, which is the common
-    case.
+    """Return whether `new` has exactly one value and that value supersedes every version in `old`.
+    This is the common case in a merge.
     """
     if len(new.siblings) != 1:
         return False

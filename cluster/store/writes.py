@@ -46,7 +46,9 @@ class Writes:
         self._operations = operations
 
     def mints_here(self, op: Operation) -> bool:
-        """Return whether `begin` would apply the write on this node instead of forwarding it."""
+        """Return whether this node would apply a write itself, instead of forwarding the write to a
+        replica.
+        """
         if op.reply_to.node and not op.reply_to.relayed:
             return True
         return any(t.node == self._out.name for t in self._placement.targets(op.partition))
@@ -189,7 +191,10 @@ class Writes:
     def _send_to_fallback(
         self, op: Operation, unresponsive_node: NodeId, hint_target: NodeId
     ) -> None:
-        """Send the write with a hint to a fallback node, at most once per unresponsive replica."""
+        """Send a write to a fallback node in place of a replica that isn't responding. The fallback
+        node stores a hint, so that it can deliver the write later. Each replica is replaced at most
+        once.
+        """
         if unresponsive_node in op.covered:
             return
         op.covered.add(unresponsive_node)
@@ -202,7 +207,9 @@ class Writes:
             self._replica.write(op.partition, op.request.key, op.versions, hint_target)
 
     def expire(self, op: Operation) -> None:
-        """Close a write whose deadline has passed, and report "maybe written" if it has no quorum."""
+        """Close a write whose deadline has passed. If too few replicas have acknowledged it, the
+        client gets the response "maybe written".
+        """
         if op.answered:
             self._operations.close(op)
             return

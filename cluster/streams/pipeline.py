@@ -72,12 +72,16 @@ class FlowSpec(Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def low(self) -> int:
-        """The effective `min_demand`, with the default resolved to half of `max_demand`."""
+        """The level at which a stage requests more items. It is `min_demand`, which defaults to
+        half of `max_demand`.
+        """
         return self.max_demand // 2 if self.min_demand == HALF_OF_MAX_DEMAND else self.min_demand
 
 
 class FlowEntry(Struct, frozen=True, array_like=True):
-    """A versioned pipeline definition that nodes exchange. For each name, the highest `order` wins."""
+    """A pipeline definition with a version, as nodes exchange it. If two entries have the same
+    pipeline name, the one with the higher `order` wins.
+    """
 
     spec: FlowSpec
     version: Count

@@ -67,7 +67,9 @@ class Inlet:
         self._early: set[int] = set()
 
     def renew(self, link: int, epoch: int) -> None:
-        """Open a new link with no outstanding demand. Items on the previous link are then ignored."""
+        """Start a new link to the upstream stage, with no items requested yet. Items that still
+        arrive on the previous link are ignored.
+        """
         if epoch != self.epoch:
             self.had = 0
         self.link, self.epoch, self.broken = link, epoch, False
@@ -100,7 +102,9 @@ class Inlet:
         return True
 
     def stuck(self) -> bool:
-        """Return whether items are missing and none has arrived since the previous call."""
+        """Return whether the link appears to be stuck. It is stuck if some sent items haven't
+        arrived, and no item has arrived since the previous call.
+        """
         if self._sent <= self.got:
             self._stuck_at = -1
             return False
@@ -144,8 +148,8 @@ class Outlet:
 
     @property
     def room(self) -> int:
-        """The number of additional items that the stage may start without exceeding the receiver's
-        demand.
+        """The number of additional items that this stage may start processing. It is limited by how
+        many items the next stage has requested.
         """
         if not self.open or self.closed:
             return 0
@@ -182,7 +186,9 @@ class Outlet:
         self.open = False
 
     def close(self) -> None:
-        """Discard a dead receiver's demand, and count the items that it hadn't forwarded as lost."""
+        """Close the link because the receiving stage is dead. Its requests for items are discarded.
+        Items that it hadn't passed on count as lost.
+        """
         self.closed = True
         self._lost_this_boot = self.total - self._settled
 
@@ -266,8 +272,8 @@ class PipelineStage:
     # --- incoming items ----------------------------------------------------------------------
 
     def take_from_source(self, now: int) -> None:
-        """Move waiting items from the source into the queue. With `demand`, take only the requested
-        number.
+        """Move waiting items from the source into this stage's queue. With the `demand` strategy
+        (backpressure), take only as many items as the next stage has requested.
         """
         source, outlet = self.source, self.outlet
         if source is None or outlet is None:
@@ -282,8 +288,8 @@ class PipelineStage:
         source.taken += count
 
     def next_arrival(self) -> int | None:
-        """Return when the source next has an item, or None if it is exhausted or there is no
-        demand.
+        """Return the time at which the source will have its next item. Return None if the source is
+        exhausted, or if the next stage hasn't requested more items.
         """
         source, outlet = self.source, self.outlet
         if source is None or outlet is None:
@@ -343,7 +349,9 @@ class PipelineStage:
             self.leave((age,))
 
     def leave(self, ages_us: tuple[int, ...]) -> None:
-        """Count items that were forwarded or, in the last stage, completed, and sample their ages."""
+        """Record that items have left this stage, and sample their ages for the latency metrics. An
+        item leaves when it is forwarded, or when the last stage completes it.
+        """
         self.left += len(ages_us)
         capacity = self._config.latencies_max - len(self._ages)
         self._ages += ages_us[: max(0, capacity)]
@@ -746,7 +754,9 @@ class Pipelines:
     # --- periodic checks -----------------------------------------------------------------------
 
     def _check_links(self) -> None:
-        """Repeat each stage's demand, and check for failed neighbours, restarts and missing items."""
+        """Run the periodic check of the links between stages. Each stage repeats its request for
+        items. The check also detects failed or restarted neighbours and missing items.
+        """
         now = self._out.now
         self._out.set_timer(CHECK_TIMER, now + self._config.look_period_us)
         for stage in self.stages.values():
@@ -773,7 +783,9 @@ class Pipelines:
     # --- reporting ----------------------------------------------------------------------------
 
     def _report_losses(self, key: tuple[str, int], stage: PipelineStage) -> None:
-        """Emit facts for a stage's first overflow and for any change in its count of lost items."""
+        """Report a stage's losses as events. One event is emitted when its queue first overflows,
+        and another whenever its count of lost items changes.
+        """
         flow, name = key[0], stage.spec.name
         if stage.refused and key not in self._reported_full:
             self._reported_full.add(key)
@@ -785,7 +797,7 @@ class Pipelines:
             self._out.emit(FlowLost(flow, name, stage.node(+1), additional))
 
     def pulse(self) -> None:
-        """Emit the metrics of all local stages, with one fact per pipeline."""
+        """Report the metrics of all stages on this node, as one event per pipeline."""
         if not self.stages:
             return
         self._run_stages()

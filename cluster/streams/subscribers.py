@@ -56,11 +56,13 @@ class _Budget:
 
 
 class BroadcastTracing:
-    """The sampling of broadcasts whose path through the cluster is reported as facts.
+    """Selects a sample of broadcasts for tracing, and reports their path through the cluster as
+    events.
 
-    The origin marks up to `traced_broadcasts_per_s` messages per second with a timestamp. Every
-    node reports the arrival of a marked message, up to `told_broadcasts_per_s` times per second.
-    Half of the origin's budget is reserved for clients, so that rooms can't use all of it.
+    The publishing node marks up to `traced_broadcasts_per_s` messages per second with a timestamp.
+    Every node reports the arrival of a marked message, up to `told_broadcasts_per_s` times per
+    second. Half of the publishing node's budget is reserved for clients, so that rooms can't use
+    all of it.
     """
 
     def __init__(self, out: Outbox, observe: ObserveConfig) -> None:
@@ -100,8 +102,10 @@ class BroadcastTracing:
             )
 
     def report_scatter(self, topic: str, size: int, apart: Mapping[NodeId, int]) -> None:
-        """Report a message that was sent separately to each subscriber, if the tracing rate limit
-        allows. `apart` is each node's subscriber count.
+        """Emit a trace event for a message that was sent separately to each subscriber. The event
+        is skipped if tracing has reached its rate limit.
+
+        `apart` is the number of subscribers on each node.
         """
         out = self._out
         if self.mark(client=True):
@@ -233,8 +237,8 @@ CENSUS = ("spread", "census")
 
 
 class _PendingCensus(Struct):
-    """A request to send a message separately to each subscriber, which is waiting for the nodes'
-    subscriber counts.
+    """A message that is waiting for the other nodes to report their subscriber counts. It will then
+    be sent separately to each subscriber.
     """
 
     asker: RequestId

@@ -171,8 +171,8 @@ class MessageLog:
         return True
 
     def _reserve_stream(self) -> bool:
-        """Return whether another stream can be added, evicting a stream without messages if
-        necessary.
+        """Try to make space for tracking another publisher's messages, and return whether there is
+        space. If the log is full, a publisher with no retained messages is evicted.
         """
         if len(self._streams) < self._config.streams_max:
             return True
@@ -239,8 +239,8 @@ class MessageLog:
                 yield kept.item
 
     def evicted_positions(self, heads: tuple[StreamPosition, ...]) -> tuple[StreamPosition, ...]:
-        """Return the position of each stream in which a peer is missing messages that this node no
-        longer retains.
+        """Find the messages that a peer is missing but that this node no longer keeps. Return one
+        position for each affected publisher, so that the peer can stop waiting for those messages.
         """
         peer_heads = {(h.origin, h.epoch): h for h in heads}
         positions: list[StreamPosition] = []
@@ -262,11 +262,11 @@ class MessageLog:
         return 0
 
     def give_up(self, head: StreamPosition) -> int:
-        """Stop waiting for the messages up to `head`, which a peer has evicted. Return the number
-        lost.
+        """Stop waiting for a publisher's messages up to the position `head`, because a peer no
+        longer keeps them. Return the number of messages that were lost.
 
-        The result is 0 for an unknown stream, because its messages were published before this node
-        joined.
+        The result is 0 for an unknown publisher, because its messages were published before this
+        node joined.
         """
         key = (head.origin, head.epoch)
         stream = self._streams.get(key)
@@ -371,8 +371,8 @@ class Topics:
         return None
 
     def announce(self, topic: str, payload: bytes) -> None:
-        """Publish a message from an internal component, and silently drop it if it would be
-        rejected.
+        """Publish a message for an internal component of the node. If the message exceeds a limit
+        or is otherwise invalid, drop it silently.
         """
         if self._validate(topic, payload) is None:
             self.publish(topic, payload)
