@@ -74,7 +74,8 @@ _REMOVED: Final = MemberState.REMOVED
 
 
 class Opinion(NamedTuple):
-    """One node's opinion of another member, with the details that incident tracking needs.
+    """One node's view of another member's state, such as alive, suspect or dead. It includes the
+    details that incident tracking needs.
 
     Unlike `tui.view.model.Belief`, which the screens display, an opinion records when a dead member
     was first suspected. It also treats a forgotten member as removed, so that the member's incident
@@ -154,7 +155,9 @@ class ActiveFault(Struct, frozen=True):
 
 
 class ObservedCluster(Struct, frozen=True, dict=True):
-    """The state of all nodes and faults, according to the facts that have been applied so far."""
+    """The state of all nodes and injected faults, as reconstructed from the events (facts) received
+    so far.
+    """
 
     at: int = 0
     nodes: dict[NodeId, ObservedNode] = {}
@@ -184,8 +187,8 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         return OpinionIndex(self.nodes, self.living)
 
     def _move_index_to(self, after: ObservedCluster) -> ObservedCluster:
-        """Move the cached opinion index to the next cluster state, `after`, and return that state.
-        The caller must update the index.
+        """Transfer the cached index of the nodes' opinions from this cluster state to the next
+        state, `after`. Return `after`. The caller must then update the index.
         """
         if "by_subject" in vars(self):
             vars(after)["by_subject"] = vars(self).pop("by_subject")
@@ -234,9 +237,10 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         return max(own_faults or partition_faults or related, key=lambda f: f.at, default=None)
 
     def last_heard_at(self, subject: NodeId, observer: NodeId, before: int) -> int:
-        """Return the last time at which `observer` or the poller heard from `subject`.
+        """Return the last time at which the node `subject` was known to be responding. The evidence
+        comes from the node `observer` or from the poller.
 
-        The result is at most `before`. If neither has ever heard from the subject, return `before`.
+        The result is at most `before`. If neither has ever heard from `subject`, return `before`.
         """
         node = self.node(subject)
         last_polled = node.answered if not node.reachable else 0
@@ -270,8 +274,8 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         return after
 
     def later(self, at: int) -> ObservedCluster:
-        """Return the cluster state at the later time `at`. Nodes that haven't reported within
-        `RECENT_US` are no longer live.
+        """Return a copy of the cluster state with its clock advanced to `at`. A node that hasn't
+        reported within `RECENT_US` no longer counts as live.
         """
         recent, living, oldest = at - RECENT_US, self.living, self.oldest
         if oldest < recent:
@@ -293,8 +297,8 @@ class ObservedCluster(Struct, frozen=True, dict=True):
 
 
 def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> ObservedCluster:
-    """Return the cluster state after applying one fact. A fact from an earlier epoch of its node is
-    ignored.
+    """Apply one event (fact) to the cluster state, and return the new state. An event from an
+    earlier boot of its node is ignored.
     """
     if fact.at > cluster.at:
         cluster = cluster.later(fact.at)
@@ -334,8 +338,8 @@ def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
 
 
 def _is_part_of(fault: ActiveFault, heal: FaultHealed) -> bool:
-    """Return whether `fault` is one of the link cuts that make up the larger fault that `heal`
-    ends.
+    """Return whether healing a larger fault also ends the link cut `fault`. For example, isolating
+    a node consists of one cut for each of its links.
 
     The node that reported such a cut also reports the end of the cut shortly afterwards.
     """
@@ -414,10 +418,10 @@ def _apply_node_fact(cluster: ObservedCluster, fact: Fact, payload: FromNode) ->
 
 
 def _member_state(claim: Claim) -> MemberState:
-    """Return the state to store for a membership record.
+    """Return the state of the member that a membership record describes.
 
-    A member that an operator declared permanently lost didn't leave gracefully, so it counts as
-    removed from the ring.
+    If an operator declared the member permanently lost, the result is `REMOVED`, because the member
+    didn't leave gracefully.
     """
     return MemberState.REMOVED if claim.forgotten else claim.state
 
@@ -457,9 +461,10 @@ def count_led_partitions(table: RingTable) -> Counter[NodeId]:
 
 
 def find_successors(before: RingTable | None, after: RingTable) -> dict[NodeId, NodeId]:
-    """Map each member that stopped being a master between two partition tables to its successor.
+    """Return a mapping from each former master to the member that replaced it.
 
-    The successor is the member that took over most of the former master's partitions.
+    A former master leads partitions in the table `before`, but not in `after`. Its replacement is
+    the member that took over most of those partitions.
     """
     if before is None:
         return {}
@@ -584,8 +589,8 @@ def changed_names(before: Mapping[NodeId, object], after: Mapping[NodeId, object
 
 
 def subject_of(payload: Payload) -> NodeId | None:
-    """Return the member whose state an event reports, or None if the event doesn't report a
-    member's state.
+    """Return the name of the member that a membership event is about, such as the suspected member.
+    Return None for other events.
     """
     match payload:
         case MemberChanged(claim=claim):

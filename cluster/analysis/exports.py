@@ -59,7 +59,7 @@ class JepsenOp(Struct, frozen=True):
 
 
 class OpInterval(Struct, frozen=True):
-    """One operation from invocation to completion, before it is assigned to a process."""
+    """One client operation, from its start to its completion. It has no Jepsen process number yet."""
 
     f: str
     key: str
@@ -156,8 +156,8 @@ def _to_hashable(value: object) -> object:
 
 
 def elle_files(history: list[JepsenOp]) -> list[ElleFile]:
-    """Return all elle-cli files for a history. The data type of each key is inferred from its
-    operations.
+    """Convert a history to input files for elle-cli, a consistency checker. The data type of each
+    key is inferred from the operations on that key.
     """
     keys = list(dict.fromkeys(op.key for op in history))
     functions = {key: {op.f for op in history if op.key == key} for key in keys}
@@ -240,8 +240,8 @@ def counter_export(history: list[JepsenOp], key: str) -> ElleFile:
 
 
 def _find_reads(history: list[JepsenOp], predicate: Callable[[object], bool]) -> frozenset[int]:
-    """Return the indexes of the invocation and the completion of each read whose result satisfies
-    `predicate`.
+    """Find the reads whose result satisfies `predicate`, and return their positions in the history.
+    Each read has two positions, for its invocation and its completion.
     """
     indexes: set[int] = set()
     open_at: dict[int, int] = {}
@@ -335,9 +335,11 @@ def _message_id(fact: Fact) -> MessageId:
 
 
 def _in_causal_order(rows: dict[str, deque[Fact]], awaited: set[MessageId]) -> Iterable[Fact]:
-    """Yield all facts so that each node's facts stay in order and every send precedes its receipt.
+    """Yield the events of all nodes in causal order. Each node's events keep their order, and a
+    message is always sent before it is received.
 
-    Timestamps from different nodes are used only to choose between facts that could both come next.
+    Timestamps from different nodes are used only to choose between events that could both come
+    next.
     """
     while rows:
         ready = [node for node, row in rows.items() if not _awaits_send(row[0], awaited)]

@@ -71,8 +71,8 @@ class ClientOperation(Struct):
         return self.outcome != "failed"
 
     def plain(self) -> ClientOperation:
-        """Return a copy without the client-specific fields of a subclass, for storage or
-        transmission.
+        """Return a copy of the operation as a plain `ClientOperation`, for storage or transmission.
+        Any fields that a subclass added are omitted.
         """
         return ClientOperation(*(getattr(self, name) for name in ClientOperation.__struct_fields__))
 
@@ -95,8 +95,8 @@ class OperationLog(Generic[Recorded]):
     """
 
     def __init__(self, kept_max: int | None = None) -> None:
-        """Create a log that retains the latest `kept_max` completed operations, or all of them if
-        it is None.
+        """Create an empty log. `kept_max` is the number of completed operations to retain. If it is
+        None, the log retains all operations.
         """
         self.operations: dict[int, Recorded] = {}
         """Operations by number, in order of invocation."""
@@ -152,8 +152,8 @@ class OperationLog(Generic[Recorded]):
         return self._writers.get((key, value))
 
     def seen(self, key: str, values: Iterable[str], *, deleted: bool = False) -> tuple[int, ...]:
-        """Return the operation numbers of the writes that a client has observed after reading
-        `values`.
+        """Return the operation numbers of the writes that produced `values`, which a client has
+        read from `key`.
 
         Set `deleted` if the read returned a tombstone. A tombstone doesn't identify the delete that
         created it, so every delete of the key so far is included.

@@ -229,8 +229,8 @@ REMOVED: Final = MemberState.REMOVED
 
 
 class IncidentUpdate:
-    """A mutable working copy of an incident that the stage rules update. `stages` is in stage
-    order.
+    """A mutable copy of an incident, which is used while the incident's stages are updated.
+    `stages` lists the stages in order.
     """
 
     def __init__(self, incident: Incident, cluster: ObservedCluster, fact: Fact) -> None:
@@ -292,10 +292,10 @@ class IncidentUpdate:
     def move_transition_earlier(
         self, before: StageName, name: StageName, at: int, witness: NodeId
     ) -> None:
-        """Set the end of the stage `before` and the start of the open stage `name` to the earlier
-        time `at`.
+        """Move the boundary between two consecutive stages back to the time `at`. The stage
+        `before` then ends at that time, and the open stage `name` starts.
 
-        This is necessary because facts from different nodes can arrive slightly out of order.
+        This is necessary because events from different nodes can arrive slightly out of order.
         """
         old, stage = self.stages[before], self.stages[name]
         if stage.open and old.began <= at < stage.began:
@@ -338,8 +338,8 @@ class IncidentUpdate:
             self._put(replace(self.stages[name], count=number))
 
     def record_declarations(self, opinions: Mapping[NodeId, Opinion]) -> None:
-        """Record when each node declared the failed member dead, before the node's view of that
-        member changes again.
+        """Record the time at which each node declared the failed member dead. The times must be
+        saved now, because a node overwrites them when the member's state changes again.
         """
         known = dict(self.declarations)
         self.declarations += tuple(
@@ -382,7 +382,8 @@ class IncidentUpdate:
 
 
 def with_milestones(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
-    """Return the incident with its milestones, such as the first missed probe, brought up to date.
+    """Return the incident with updated milestones. A milestone is a notable moment, such as the
+    first missed probe.
 
     The milestones come from this fact and from events before the incident was opened. Facts from
     different nodes can arrive slightly out of order, so an earlier time replaces a later one.
@@ -416,8 +417,8 @@ def _record_fault(incident: Incident, cluster: ObservedCluster) -> Incident:
 
 
 def _record_missed_probes(incident: Incident, cluster: ObservedCluster) -> Incident:
-    """Update the "missed probe" milestone from all probes that were missed since the incident
-    began, including those before the first suspicion.
+    """Record in the incident when the failed member first missed a probe. All probes since the
+    incident began are considered, including those before the first suspicion.
     """
     for miss in cluster.missed(incident.subject):
         if miss.at >= incident.began:
@@ -427,8 +428,11 @@ def _record_missed_probes(incident: Incident, cluster: ObservedCluster) -> Incid
 
 
 def _record_oldest_hint(incident: Incident, fact: Fact, pulse: PulseReported) -> Incident:
-    """Update the "fallback write" milestone from the time of the oldest hint in a periodic report.
-    Nodes don't emit a fact for every hint.
+    """Record in the incident when the first write for the failed member was stored on a fallback
+    node.
+
+    The time comes from the oldest hint in a node's periodic report, because nodes don't emit an
+    event for every hint.
     """
     for depth in pulse.hints:
         if depth.target == incident.subject and depth.count:
@@ -471,8 +475,8 @@ alarm.
 
 
 def advance_stages(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
-    """Return the incident after applying the stage rules for `fact`. The fact must already have
-    been applied to `cluster`.
+    """Update the stages of an incident for one new event, `fact`, and return the updated incident.
+    The event must already have been applied to `cluster`.
     """
     update = IncidentUpdate(with_milestones(incident, cluster, fact), cluster, fact)
     _update_recovery(update)
@@ -529,8 +533,8 @@ def _update_counts(update: IncidentUpdate) -> None:
 
 
 def _update_detection(update: IncidentUpdate) -> None:
-    """Update the "silent", "suspected" and "dead" stages from the states that the other nodes
-    report for the failed process.
+    """Update the stages of an incident that track failure detection: "silent", "suspected" and
+    "dead". They depend on the state that the other nodes report for the failed process.
     """
     if update["dead"].settled and update["suspected"].settled and update["silent"].settled:
         return
@@ -627,16 +631,16 @@ def _update_hints(update: IncidentUpdate) -> None:
 def total_hints_to_deliver(
     hints: IncidentStage, returned: IncidentStage, left: int, *, removed: bool
 ) -> int:
-    """Return the total number of hints for a returning member, given that `left` hints are still
-    pending.
+    """Return the total number of hints (stored writes) for a member that has come back. The total
+    includes the hints that were already delivered and the `left` hints that are still pending.
     """
     total = left + returned.count
     return total if removed else max(hints.count, total)
 
 
 def _update_rebuilt(update: IncidentUpdate) -> None:
-    """Update the "rebuilt" stage, in which other nodes take over the partitions of a failed member
-    that was removed from the ring.
+    """Update the "rebuilt" stage of an incident. This stage follows the removal of the failed
+    member from the ring, and lasts while other nodes take over its partitions.
     """
     if update["rebuilt"].settled and not update["hints"].open:
         return
@@ -677,8 +681,8 @@ def _update_rebuilt(update: IncidentUpdate) -> None:
 
 
 def _close_if_departed(update: IncidentUpdate) -> bool:
-    """Close the incident if the member left gracefully but the other nodes missed its announcement.
-    Return whether the incident was closed.
+    """Close the incident if the member turns out to have left gracefully. Such an incident arises
+    when the other nodes miss the member's announcement. Return whether the incident was closed.
     """
     node = update.cluster.node(update.subject)
     if not node.departed or node.epoch != update.incident.epoch or not update["rebuilt"].ended:
@@ -688,8 +692,8 @@ def _close_if_departed(update: IncidentUpdate) -> bool:
 
 
 def _update_back(update: IncidentUpdate) -> None:
-    """Update the "back" stage, which lasts from the return of the failed process until every live
-    node considers the member alive.
+    """Update the "back" stage of an incident. This stage begins when the failed process returns,
+    and ends when every live node considers the member alive.
     """
     incident, cluster = update.incident, update.cluster
     node = cluster.node(update.subject)
@@ -729,10 +733,10 @@ def _update_back(update: IncidentUpdate) -> None:
 
 
 def _is_detected_or_expired(update: IncidentUpdate) -> bool:
-    """Return whether the failure was detected, or the member restarted, or the member has been back
-    for `UNNOTICED_US`.
+    """Return whether to stop waiting for the other nodes to detect a failure.
 
-    Until one of these happens, a probe might still be about to fail.
+    The wait ends when a node suspects the member, when the member restarts, or when the member has
+    been back for `UNNOTICED_US`. Until then, a probe might still be about to fail.
     """
     return bool(
         update["suspected"].began
@@ -801,8 +805,11 @@ def _describe_return_wait(update: IncidentUpdate) -> tuple[WaitCode, str]:
 
 
 def _handle_false_alarm(update: IncidentUpdate) -> bool:
-    """Handle a false alarm, in which the member responded without a restart before any node
-    declared it dead. Return whether the incident is a false alarm.
+    """Check whether the incident is a false alarm, and update it if so. Return True for a false
+    alarm.
+
+    In a false alarm, the member responds again before any node declares it dead, and without having
+    restarted.
     """
     node = update.cluster.node(update.subject)
     accused = bool(update.accusing)
@@ -832,8 +839,8 @@ def _handle_false_alarm(update: IncidentUpdate) -> bool:
 
 
 def _close_false_alarm(update: IncidentUpdate, at: int) -> bool:
-    """Close a false alarm as soon as the hints that were stored during it have been delivered.
-    Always return True.
+    """Close an incident that was a false alarm. If hints were stored for the member, the incident
+    stays open until they have been delivered. Always return True.
     """
     update.false_alarm = True
     if update["hints"].began:
@@ -847,7 +854,9 @@ def _close_false_alarm(update: IncidentUpdate, at: int) -> bool:
 
 
 def _update_returned(update: IncidentUpdate) -> None:
-    """Update the "returned" stage, in which the recovered member receives its hints and partitions."""
+    """Update the "returned" stage of an incident. In this stage, the recovered member receives its
+    partitions and the writes that were stored for it (hints).
+    """
     if not update["back"].ended or update["returned"].settled:
         return
     cluster, subject = update.cluster, update.subject
@@ -885,8 +894,9 @@ def _update_returned(update: IncidentUpdate) -> None:
 
 
 def _update_trees_clean(update: IncidentUpdate) -> None:
-    """Update the "trees clean" stage, which ends when the recovered member's replicas have been
-    compared with those of every other owner and no differences remain.
+    """Update the "trees clean" stage of an incident, which tracks anti-entropy repair. The stage
+    ends when the recovered member has compared its data with every other owner and no differences
+    remain.
     """
     if not update["back"].ended or not update["returned"].settled or update["trees clean"].settled:
         return
@@ -945,8 +955,8 @@ def _update_trees_clean(update: IncidentUpdate) -> None:
 
 
 def _update_one_view(update: IncidentUpdate) -> None:
-    """Update the "one view" stage, which ends when all live nodes agree on the members and the
-    ring.
+    """Update the "one view" stage of an incident. The stage ends when all live nodes agree on the
+    members and the ring.
     """
     cluster = update.cluster
     rejoined = bool(update["back"].ended) and update["returned"].settled

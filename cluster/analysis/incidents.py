@@ -113,8 +113,8 @@ class IncidentLog(Struct, frozen=True):
 
 
 def advance(log: IncidentLog, fact: Fact) -> IncidentLog:
-    """Return the incident log after applying one fact. The result is the same as if the rules were
-    applied to every open incident.
+    """Apply one event (fact) to the incident log, and return the new log. Incidents that the event
+    can't affect are skipped, which doesn't change the result.
     """
     payload = fact.payload
     if type(payload) not in OBSERVED_KINDS:
@@ -176,7 +176,9 @@ _OPENING: Final = frozenset((
 
 
 def _has_changes(before: ObservedNode, after: ObservedNode) -> bool:
-    """Return whether a periodic report changed any node state that the stage rules read."""
+    """Return whether a node's state changed in a way that can affect an incident. For example, the
+    node's hints or its view of the membership may have changed.
+    """
     return (
         before.hints != after.hints
         or before.filling != after.filling
@@ -188,8 +190,8 @@ def _has_changes(before: ObservedNode, after: ObservedNode) -> bool:
 
 
 def _needs_every_report(incident: Incident) -> bool:
-    """Return whether the incident must be updated after every periodic report, because one of its
-    stages is waiting for new reports.
+    """Return whether the incident must be updated every time that a node sends its periodic status
+    report. This is necessary while one of the incident's stages is waiting for new reports.
     """
     return bool(incident.stage("back").began) or incident.stage("rebuilt").open
 
@@ -350,7 +352,9 @@ def _add_incident(
 def _close_superseded(
     incident: Incident, cluster: ObservedCluster, fact: Fact, epoch: int
 ) -> Incident:
-    """Close an incident because its member has failed again, this time in the boot epoch `epoch`."""
+    """Close a member's previous incident, because the member has failed again. `epoch` identifies
+    the boot in which the new failure occurred.
+    """
     update = IncidentUpdate(incident, cluster, fact)
     back = incident.stage("back")
     if back.open and incident.epoch < epoch > cluster.node(incident.subject).epoch:
@@ -375,7 +379,7 @@ def _close_superseded(
 def _reopen_returned(
     incidents: tuple[Incident, ...], cluster: ObservedCluster
 ) -> tuple[Incident, ...]:
-    """Reopen the last incident of a removed member that has returned."""
+    """Reopen the last incident of a member that has come back after it was removed from the ring."""
     for index in range(len(incidents) - 1, -1, -1):
         old = incidents[index]
         if not old.ended or old.stage("back").settled or not old.removed:
@@ -421,10 +425,11 @@ def _is_echo(
     subjects: OpenSubjects,
     views: Mapping[NodeId, Opinion],
 ) -> bool:
-    """Return whether every report that the member is down originates from a node that has failed
-    itself.
+    """Return whether only failed nodes claim that the member is down, which makes the claim
+    unreliable.
 
-    This includes reports that healthy nodes only learned through gossip.
+    A report from a healthy node also counts as unreliable if that node only learned it from a
+    failed node through gossip.
     """
     if incident.confirmed:
         return False
@@ -468,7 +473,7 @@ def _was_failing(name: NodeId, at: int, incidents: tuple[Incident, ...]) -> bool
 
 
 class FactScope(NamedTuple):
-    """The set of incidents that a fact can affect."""
+    """The set of incidents that one event (fact) can affect."""
 
     all: bool = False
     subjects: frozenset[NodeId] = frozenset()
@@ -480,7 +485,7 @@ class FactScope(NamedTuple):
     """Time of the previous fact, in microseconds."""
 
     def concerns(self, incident: Incident) -> bool:
-        """Return whether the fact can affect this incident, so that the incident's stages must be
+        """Return whether a new event can affect this incident. If so, the incident's stages must be
         evaluated again.
         """
         if self.all or incident.subject in self.subjects:
@@ -497,7 +502,9 @@ EVERY_INCIDENT: Final = FactScope(all=True)
 
 
 def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> FactScope:
-    """Return the incidents that a fact can affect, given the cluster state before and after it."""
+    """Return the set of incidents that an event (fact) can affect. `before` and `after` are the
+    cluster states before and after the event.
+    """
     if after.living is not before.living or after.faults is not before.faults:
         return EVERY_INCIDENT
     old, new = before.node(fact.node), after.node(fact.node)
@@ -526,7 +533,8 @@ def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> Fac
 
 
 def progressed(old: Incident, new: Incident) -> bool:
-    """Return whether an incident changed in a way that requires its stages to be evaluated again.
+    """Return whether an incident has made progress between two versions, `old` and `new`. If so,
+    its stages must be evaluated again.
 
     Changes to what a stage is waiting for are ignored, because they are only displayed.
     """
@@ -543,8 +551,8 @@ def _without_wait(stage: IncidentStage) -> IncidentStage:
 
 
 def _reports_match(old: ObservedNode, new: ObservedNode) -> bool:
-    """Return whether two reports of a node have the same hints, pending partitions, ring and tree
-    comparisons.
+    """Return whether two status reports from a node show the same recovery progress. The comparison
+    covers hints, pending partitions, the ring and Merkle tree comparisons.
     """
     return (
         old.hints == new.hints

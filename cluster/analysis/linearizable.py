@@ -59,7 +59,7 @@ equal.
 
 
 class OrderedStep(Struct, frozen=True):
-    """One read or write of a register, as input for the search."""
+    """One read or write of a register, in the form that the linearizability check uses."""
 
     value: str
     """The value that was written or read."""
@@ -78,8 +78,10 @@ class SearchResult(Struct, frozen=True):
 
 
 def steps_of(operations: Sequence[ClientOperation]) -> list[OrderedStep]:
-    """Convert the operations on one register to search steps, omitting failed writes and reads that
-    have no result. Each read must have returned at most one value.
+    """Convert the operations on one register to the input of the linearizability check.
+
+    Failed writes and reads that have no result are omitted. Each read must have returned at most
+    one value.
     """
     steps: list[OrderedStep] = []
     for op in operations:
@@ -126,8 +128,8 @@ _State = tuple[int, str]
 
 
 class _Search:
-    """The search space of one register. Steps are sorted by start time, and sets of steps are bit
-    masks.
+    """A search for a valid sequential order of the operations on one register. The operations are
+    sorted by start time, and a set of operations is stored as a bit mask.
     """
 
     def __init__(self, steps: Sequence[OrderedStep]) -> None:
@@ -148,8 +150,8 @@ class _Search:
         return not self._required & ~state[0]
 
     def forced(self, placed: int, value: str) -> _State:
-        """Append to the order every operation whose position needs no search, and return the
-        resulting search state.
+        """Extend a partial ordering with the operations that can safely come next, such as reads of
+        the current value. These operations need no backtracking. Return the new search state.
         """
         while True:
             candidates = self._candidates(placed)
@@ -204,7 +206,9 @@ class _Search:
         return [index for index in indexes if self._steps[index].invoked <= limit]
 
     def _pending_reads(self, value: str, placed: int) -> int:
-        """Return a bit mask of the reads that returned `value` and aren't in the order yet."""
+        """Return the reads of `value` that the search hasn't placed in its ordering yet, as a bit
+        mask.
+        """
         return self._reads.get(value, 0) & ~placed
 
     def _is_unread_write(self, index: int, placed: int) -> bool:
@@ -255,8 +259,8 @@ class ValueCluster(Struct, frozen=True):
     """Latest start time of the operations. The value hadn't been overwritten by this time."""
 
     def witnesses(self, other: ValueCluster) -> list[ClientOperation]:
-        """Return the operations that prove a contradiction, in which this group of operations must
-        come both before and after `other`.
+        """Return the operations that prove a violation of linearizability. They show that this
+        group of operations must come both before and after the group `other`, which is impossible.
         """
         after = [op for op in self.operations if op.invoked > other.settled]
         witnesses = [op for op in self.operations if op.changes]
@@ -267,7 +271,8 @@ class ValueCluster(Struct, frozen=True):
 
 
 def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOperation, ...]:
-    """Return operations that prove that two values must each have been written before the other.
+    """Look for two values that must each have been written before the other, which is impossible.
+    Return the operations that prove this contradiction.
 
     Return an empty tuple if there is no such pair of values. If there are several pairs, choose the
     pair that occurred first.
@@ -355,9 +360,11 @@ def shrink_counterexample(
 def _shortest_failing_prefix(
     ended: list[ClientOperation], is_counterexample: Callable[[Sequence[ClientOperation]], bool]
 ) -> list[ClientOperation]:
-    """Return the shortest prefix of the history, by end time, that isn't linearizable. Writes that
-    are in progress at the end of the prefix are included with an unknown outcome, so that every
-    prefix of a linearizable history is linearizable.
+    """Return the shortest prefix of the history that isn't linearizable. The operations are ordered
+    by end time.
+
+    Writes that are in progress at the end of the prefix are included with an unknown outcome. This
+    ensures that every prefix of a linearizable history is linearizable.
     """
     low, high = 1, len(ended)
     while low < high:
@@ -465,8 +472,9 @@ class Anomaly(Struct, frozen=True):
 
 
 def impossible_read(key_history: KeyHistory) -> Anomaly | None:
-    """Return an anomaly for the first read that returned several values, or a value that no write
-    could have produced. Return None if there is no such read.
+    """Look for a read whose result is impossible for a register, and return the first such read as
+    an anomaly. A result is impossible if it has several values, or a value that no write could have
+    produced. Return None if there is no such read.
     """
     anomalies: list[Anomaly] = []
     multi_read = min(
@@ -493,8 +501,8 @@ def impossible_read(key_history: KeyHistory) -> Anomaly | None:
 
 
 def name_anomaly(core: Sequence[ClientOperation], history: Sequence[ClientOperation]) -> Anomaly:
-    """Classify the counterexample `core` and describe it. `history` contains all operations on the
-    same key.
+    """Classify and describe a violation of linearizability, such as a stale read. `core` contains
+    the operations that prove the violation, and `history` contains all operations on the same key.
     """
     key_history = KeyHistory(core, siblings=False, complete=True)
     stale = key_history.stale()
@@ -548,8 +556,8 @@ def _describe_missed_write(
 
 
 def _was_lost(write: ClientOperation, history: Sequence[ClientOperation]) -> bool:
-    """Return whether no read ever returned the write's value, and the last read after the write
-    returned an older value.
+    """Return whether a write was lost. A write is lost if no read ever returned its value, and the
+    last read after the write returned an older value.
     """
     reads = [op for op in history if op.kind == "read" and op.outcome == "ok"]
     if any(write.value in read.told for read in reads):
@@ -624,8 +632,10 @@ def check_linearizable(
     complete: bool = True,
     states_max: int = HISTORY_CHECK.states_max,
 ) -> HistoryVerdict:
-    """Check whether the history of each register is linearizable. If `complete` is false, a key
-    that has a value of unknown origin is reported as undecided.
+    """Check whether the history of each register is linearizable.
+
+    Set `complete` to false if the history might be missing some writes. A key is then reported as
+    undecided if it has a value that no known write produced.
     """
     keys: dict[str, list[ClientOperation]] = {}
     for op in operations:
@@ -669,8 +679,8 @@ def check_key(
 def with_final_reads(
     operations: Iterable[ClientOperation], final: dict[str, tuple[str, ...]], at: int
 ) -> list[ClientOperation]:
-    """Return the history followed by a read of each key's final value, so that lost writes are
-    detected.
+    """Return the history with one extra read per key, which returns the key's final value. These
+    reads let the checker detect lost writes.
 
     `at` must be later than all operations. The added reads use the client numbers -1, -2 and so on.
     """

@@ -130,7 +130,9 @@ class KeyHistory:
         self._resolution = _Siblings(self.writes, deletes) if siblings else _LastWriteWins(deletes)
 
     def lost(self, found: Sequence[str]) -> list[LostWrite]:
-        """Return the writes that were lost, given that `found` contains the key's final values."""
+        """Return the acknowledged writes to this key that were lost. `found` contains the key's
+        values at the end of the run.
+        """
         horizon = self._horizon(found, NEVER)
         lost = self._resolution.lost(self.acknowledged, horizon)
         return [LostWrite(op, tuple(found)) for op in lost]
@@ -296,8 +298,8 @@ class _Siblings:
 
 
 def counts_missing(operations: Iterable[ClientOperation], total: int) -> int:
-    """Return how far the counter value `total` is below the lowest value that the counter's
-    operations could have produced.
+    """Return how much of a counter's value has been lost. This is the amount by which `total` falls
+    short of the lowest value that the operations could have produced.
     """
     minimum = 0
     for op in operations:
@@ -355,7 +357,9 @@ def count_moves(
 
 
 class OutcomeCounts(Struct, frozen=True):
-    """The number of operations with each outcome, among those that began in one time bucket."""
+    """The number of operations that succeeded, failed or had another outcome in one time interval.
+    An operation belongs to the interval in which it began.
+    """
 
     began: int
     ok: int = 0

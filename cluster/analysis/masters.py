@@ -42,8 +42,8 @@ Spans = tuple[MasterSpan, ...]
 
 
 class DiscardedWrites(Struct, frozen=True, gc=False):
-    """Writes that a former master had accepted, and then discarded in order to replicate from
-    another master.
+    """A record of writes that a former master discarded. The node had accepted these writes, but
+    dropped them when it became a replica of another master.
     """
 
     at: int
@@ -102,11 +102,13 @@ def _end_span(spans: Spans, node: NodeId, at: int) -> Spans:
 
 
 class MasterHistory:
-    """Collects the periods of mastership and the discarded writes of one run from its facts."""
+    """A record of when each node was master during a run, and of the writes that former masters
+    discarded. It is built from the events that the nodes report.
+    """
 
     def __init__(self, fixed: NodeId = NOBODY) -> None:
-        """Create an empty history. `fixed` is the permanent master of the `single` and `primary`
-        architectures, which no fact announces.
+        """Create an empty history. In the `single` and `primary` architectures, the master never
+        changes and no event announces it, so the caller passes its name as `fixed`.
         """
         self._fixed = fixed
         self._paused: dict[NodeId, int] = {}

@@ -46,7 +46,9 @@ class _Clock(Struct):
 
 
 class NodeClocks:
-    """Estimates the offset of each node's clock from the timestamps of its facts."""
+    """Estimates how far each node's clock differs from the local clock. The estimate uses the
+    timestamps of the events that the node reports.
+    """
 
     def __init__(self) -> None:
         self._clocks: dict[NodeId, _Clock] = {}
@@ -84,7 +86,9 @@ def significant_offset(at: int, heard: int) -> int:
 
 
 def to_local_time(facts: Sequence[Fact], ahead_us: int) -> list[Fact]:
-    """Return the facts of one node with their times converted to the local clock."""
+    """Return one node's events with their timestamps converted to the local clock. `ahead_us` is
+    how far the node's clock is ahead.
+    """
     if not ahead_us:
         return list(facts)
     # Hybrid logical clocks follow the fastest clock in the cluster, so they need a correction only

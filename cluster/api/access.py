@@ -80,8 +80,8 @@ class Tokens:
         self._authorize(request, right)
 
     def guard(self, feed: Feed, request: HttpRequest, right: Right) -> Feed:
-        """Wrap a WebSocket feed so that the feed ends as soon as the request's token loses the
-        scope `right`.
+        """Wrap a WebSocket stream with a continuous authorization check. The stream ends as soon as
+        the request's token no longer grants the scope `right`.
         """
 
         async def guarded(send: Send) -> None:

@@ -58,7 +58,9 @@ class Certificate:
         self._load()
 
     def _load(self, password: str | None = None) -> None:
-        """Use the files for new connections. Without `password`, OpenSSL prompts for an encrypted key."""
+        """Load the certificate and key files, and use them for new connections. If the key is
+        encrypted and `password` is None, OpenSSL prompts for the password.
+        """
         from cryptography import x509
 
         chain, key = (file.path for file in self._files)

@@ -205,7 +205,9 @@ class PeerClient:
     async def update(
         self, key: bytes, update: Update, *, w: int = 0, pw: int = 0
     ) -> WriteResponse | Refusal:
-        """Update a typed value. Retrying after a "maybe written" result can apply the update twice."""
+        """Update a typed value, such as a counter or a set. If the result is "maybe written", a
+        retry can apply the update twice.
+        """
         return _expect_write(await self.call(UpdateRequest(key, update, w, pw)))
 
     async def get(self, key: bytes, *, r: int = 0, pr: int = 0) -> ReadResponse | Refusal:

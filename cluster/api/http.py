@@ -119,10 +119,11 @@ class HttpError(Exception):
 
 
 class Upgrade(Exception):  # noqa: N818 - used for control flow, not as an error
-    """Raised by a handler to turn the connection into a WebSocket that `feed` writes to.
+    """An exception that a request handler raises to switch the connection to a WebSocket. `feed`
+    then writes the messages.
 
-    If `lines` is true, a client that doesn't request a WebSocket receives a streaming response with
-    one message per line.
+    If `lines` is true, the client may use plain HTTP instead. It then receives a streaming response
+    with one message per line.
     """
 
     def __init__(self, feed: Feed, *, lines: bool = False) -> None:
@@ -216,8 +217,9 @@ class ServedNode(Protocol):
         ...
 
     def observe(self, since: tuple[int, int] | None, /) -> FactReader:
-        """Return a reader of the facts after `since`, which is (epoch, seq). If `since` is None,
-        the reader starts with a snapshot of the current state.
+        """Return a reader for the events that the node reports. `since` is the (epoch, seq) of the
+        last event that the caller has received. If `since` is None, the reader starts with a
+        snapshot of the current state.
         """
         ...
 
@@ -226,8 +228,8 @@ class ServedNode(Protocol):
         ...
 
     def record(self) -> list[Fact]:
-        """Return the facts that the node has retained for the incident record, oldest first. The
-        list starts with `FactsLost` if older facts were discarded.
+        """Return the events that the node has retained for investigating incidents, oldest first.
+        The list starts with `FactsLost` if older events were discarded.
         """
         ...
 
@@ -264,8 +266,8 @@ class ApiContext:
         self._parts: dict[object, Any] = {}
 
     def shared(self, kind: Callable[[ServedNode], _Part]) -> _Part:
-        """Return the instance of `kind` that this API's handlers share. Create it as `kind(node)`
-        on first use.
+        """Return an object that all request handlers of this API share. There is one such object
+        for each class `kind`, and it is created as `kind(node)` on first use.
         """
         if kind not in self._parts:
             self._parts[kind] = kind(self.node)
@@ -302,8 +304,8 @@ def check_content(request: HttpRequest) -> None:
 async def serve_untagged(
     handler: Handler, api: ApiContext, argument: Any, request: HttpRequest
 ) -> HttpResponse:
-    """Evaluate the request's conditional headers for a resource that has no ETag, and call the
-    handler if they are satisfied.
+    """Serve a request for a resource that has no ETag. The handler is called only if the request's
+    conditional headers, such as `If-Match`, are satisfied.
     """
     if request.method in ("POST", "PUT"):
         check_content(request)

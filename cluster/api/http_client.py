@@ -39,8 +39,8 @@ that cluster then use TLS.
 def read_env_token() -> str:
     """Return the access token from the environment, or an empty string if none is set.
 
-    If the token file has several tokens, use the last, which is the most privileged in a node's own
-    token file. Raise SecretError if the file or the token is invalid.
+    If the token file has several tokens, the last one is used. In a node's own token file, that
+    token has the most privileges. Raise SecretError if the file or the token is invalid.
     """
     token, source = os.environ.get(TOKEN, "").strip(), TOKEN
     path = os.environ.get(TOKEN_FILE, "")
@@ -150,7 +150,9 @@ class NodeRequests:
         await self._post_json("/command", {"command": "forget", "nodes": nodes})
 
     async def transfer(self, partition: int, do: str) -> None:
-        """Cancel or resume the transfer of one partition to this node."""
+        """Cancel or resume the transfer of one partition to this node. `do` is "cancel" or
+        "resume".
+        """
         await self._post_json("/command", {"command": "transfer", "partition": partition, "do": do})
 
     async def fault(self, kind: str, **what: object) -> tuple[str, ...]:
@@ -223,8 +225,8 @@ class HttpApiClient(NodeRequests):
             raise _no_response(self._address, error.cause) from None
 
     async def facts(self, since: tuple[int, int] | None = None) -> AsyncGenerator[list[Fact]]:
-        """Yield batches of facts as they occur. The stream resumes after `since`, which is (epoch,
-        seq), or else starts with a snapshot.
+        """Yield batches of the node's events as they occur. To resume a stream, pass the (epoch,
+        seq) of the last received event as `since`. Otherwise, the stream starts with a snapshot.
         """
         from cluster.client.async_transport import FAILURES
         from cluster.client.transport import ANSWER_BYTES_MAX

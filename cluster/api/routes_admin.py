@@ -251,7 +251,7 @@ def _parse_since(text: str) -> tuple[int, int] | None:
 
 
 async def facts(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """Upgrade the request to a WebSocket that streams the node's facts (see `FactFeeds`)."""
+    """Switch the connection to a WebSocket that streams the node's events (see `FactFeeds`)."""
     raise api.shared(FactFeeds).connect(request)
 
 

@@ -79,7 +79,9 @@ from cluster.undecodable import UNDECODABLE
 
 
 def parse_update(kind: str, body: bytes) -> Update:
-    """Parse a request body as an update of a typed value of the type `kind`."""
+    """Parse a request body as a change to a typed value. `kind` is the name of the type, such as
+    "counter".
+    """
     crdt = next((crdt for name, crdt in TYPES.items() if name == kind), None)
     if crdt is None:
         known = ", ".join(TYPES)
@@ -94,7 +96,7 @@ def parse_update(kind: str, body: bytes) -> Update:
 
 
 def encode_typed_value(kind: TypeName, value: Shown) -> bytes:
-    """Encode a typed value as JSON."""
+    """Encode a typed value, such as a counter or a set, as JSON."""
     body: dict[str, object] = {"type": kind, "value": value}
     if kind == "lww":
         body["lossy"] = True
@@ -123,7 +125,9 @@ async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpR
 
 
 def describe_copy(node: NodeId, owner: bool, versions: Versions) -> CopyShown:
-    """Convert a node's stored versions of a key to the response format of `?here=1`."""
+    """Describe the versions of a key that one node stores. The result is the response body for a
+    read with `?here=1`.
+    """
     return CopyShown(
         node, owner, versions.context, tuple(map(_describe_sibling, versions.siblings))
     )
@@ -223,7 +227,9 @@ async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespon
 
 
 def _coding_parameter(request: HttpRequest) -> str:
-    """Return the media type parameter that records the body's content codings, if it has any."""
+    """Return the request's `Content-Encoding` as a media type parameter, such as ";
+    content-coding=gzip". Return an empty string if the body isn't encoded.
+    """
     codings = request.headers.get("content-encoding", "").lower().replace(" ", "")
     if codings in ("", "identity"):
         return ""
@@ -238,8 +244,8 @@ def _coding_parameter(request: HttpRequest) -> str:
 
 
 async def delete(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
-    """Delete the versions that the request's causal context covers. Without a context, nothing is
-    deleted.
+    """Delete a key. Only the versions that the client has seen are deleted, as given by the causal
+    context in the request. Without a context, nothing is deleted.
     """
     quorum = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
     condition = _write_condition(api.node, request)
@@ -249,7 +255,9 @@ async def delete(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespo
 
 
 async def update(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
-    """Apply the update in the request body to a typed value. `?type=` specifies the type."""
+    """Update a typed value, such as a counter or a set. The request body contains the change, and
+    `?type=` specifies the type.
+    """
     parameters = request.parameters("type", "w", "pw")
     check_content(request)
     change = parse_update(parameters.pop("type", ""), request.body)
@@ -459,8 +467,8 @@ def _write_response(response: WriteResponse, *, deleted: bool = False) -> HttpRe
 
 
 def _surviving_versions_note(siblings: int, *, deleted: bool) -> str:
-    """Return an explanation if the write didn't replace all of the key's versions, and otherwise an
-    empty string.
+    """Return a note that explains to the client why other versions of the key remain after its
+    write. Return an empty string if the write replaced all versions.
     """
     scope = f"only the versions in its {CONTEXT} header, which a read returns"
     if deleted:
@@ -482,9 +490,10 @@ def _encode_proof(
 
 
 def _safe_type(content_type: str) -> str:
-    """Return a stored content type if it is safe to use in a header, and otherwise the generic
-    binary type. The stored value is untrusted, because clients can also write through the gossip
-    port.
+    """Return the content type to send with a stored value. If the stored type isn't safe to use in
+    a header, return the generic binary type instead.
+
+    The stored type is untrusted, because clients can also write through the gossip port.
     """
     is_safe = len(content_type) <= _MEDIA_TYPE_CHARS_MAX and _MEDIA_TYPE.match(content_type)
     return content_type if is_safe else RAW

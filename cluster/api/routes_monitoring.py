@@ -92,8 +92,8 @@ def _reachable(state: SnapshotTaken) -> set[NodeId]:
 
 
 def _quorum_problem(state: SnapshotTaken) -> str:
-    """Return an error message if the node can reach neither a read quorum nor a write quorum, and
-    otherwise an empty string.
+    """Check that the node can reach enough members to serve reads or writes. Return an error
+    message if it can reach neither quorum, or an empty string otherwise.
     """
     members = sum(member.claim.state is not MemberState.LEFT for member in state.members)
     reachable, quorum = len(_reachable(state)), min(state.read_quorum, state.write_quorum)
@@ -119,9 +119,10 @@ def _master_problem(state: SnapshotTaken) -> str:
 
 
 def _is_on_ring(state: SnapshotTaken) -> bool:
-    """Return whether the node's hash ring contains the node itself and, if the node has peers, at
-    least one other member. This is false just after startup, before any partition transfer has
-    begun.
+    """Return whether the node has been added to its own copy of the hash ring. If the node has
+    peers, the ring must also contain at least one other member.
+
+    The result is false just after startup, before any partition transfer has begun.
     """
     departed = (MemberState.LEFT, MemberState.REMOVED)
     claims = [member.claim for member in state.members]

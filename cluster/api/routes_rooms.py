@@ -174,7 +174,9 @@ def room_name(escaped: str) -> str:
 
 
 async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
-    """Send the request body to a room as a call, or perform the action that `?act=` specifies."""
+    """Handle a POST request to a room. By default, the body is sent to the room as a message that
+    expects a reply. `?act=` selects another action, such as closing the room.
+    """
     parameters = request.parameters("act", "behaviour", "keep", "again")
     act: Act = parse_choice(parameters, "act", _ACTS, "call")
     idempotent = parse_flag(parameters, "again", "if the message is idempotent")
@@ -211,7 +213,7 @@ async def close(api: ApiContext, name: str, request: HttpRequest) -> HttpRespons
 
 
 async def feed(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
-    """Stream the events that a room publishes, on whichever node it runs."""
+    """Stream the events that a room publishes to the client. The room can be running on any node."""
     raise api.shared(TopicFeeds).connect(room_topic(name), request, event)
 
 

@@ -77,7 +77,8 @@ class TopicFeeds:
         """
 
     def connect(self, topic: str, request: HttpRequest, framed: Frame | None = None) -> Upgrade:
-        """Return an `Upgrade` that streams the messages of a topic, encoded by `framed`.
+        """Subscribe a client to a topic. Return the `Upgrade` that switches the connection to a
+        stream of messages. `framed` encodes each message.
 
         With `?kept=1`, the stream starts with the messages that this node retains, so that a client
         can catch up after a failover.
@@ -238,7 +239,9 @@ class FlowsShown(Struct, frozen=True):
 
 
 async def list_flows(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """List all pipelines that this node knows, and their stages that run on this node."""
+    """List all data pipelines that this node knows about. The response also lists the pipeline
+    stages that run on this node.
+    """
     request.parameters()
     known_flows = await request_node(api.node, FlowQuery(), KnownFlows)
     flows = [_describe_flow(entry) for entry in known_flows.entries]
@@ -247,7 +250,7 @@ async def list_flows(api: ApiContext, _rest: str, request: HttpRequest) -> HttpR
 
 
 async def declare_flow(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """Declare a pipeline. The request body is a `FlowSpec` as a JSON object."""
+    """Create a data pipeline. The request body is a `FlowSpec` as a JSON object."""
     request.parameters()
     try:
         spec = _spec_decoder.decode(request.body)

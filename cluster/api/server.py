@@ -190,8 +190,8 @@ class _Connection(web.RequestHandler):
         exc: BaseException | None = None,
         message: str | None = None,
     ) -> web.StreamResponse:
-        """Return the error response for an unparsable request, and close the connection because the
-        rest of the stream can't be parsed either.
+        """Return the error response for a request that can't be parsed. The connection is then
+        closed, because the rest of the stream can't be parsed either.
         """
         if request.writer.output_size > 0:
             raise ConnectionError("a response has already been partially sent")

@@ -123,7 +123,9 @@ class AsyncClient:
     async def update(
         self, key: Key, value_type: ValueType, change: Mapping[str, Any], *, w: int | None = None
     ) -> WriteResult:
-        """Change a typed value. `change` is the JSON body of the HTTP API, such as {"set": "a"}."""
+        """Update a typed value, such as a counter or a set. `change` is the JSON body that the HTTP
+        API expects, such as {"set": "a"}.
+        """
         return await self._run(operations.update(self._nodes, key, value_type, change, w))
 
     # --- rooms -----------------------------------------------------------------------------------
@@ -275,7 +277,9 @@ class AsyncSubscription:
 async def _drive(
     operation: Operation[T], send: Callable[[str, Request], Awaitable[HttpReply]]
 ) -> T:
-    """Perform the steps of an operation and return its result."""
+    """Run a client operation to completion and return its result. The operation is a generator that
+    yields the requests to send and the pauses between them.
+    """
     result: HttpReply | TransportError | None = None
     while True:
         try:

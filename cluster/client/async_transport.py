@@ -107,8 +107,8 @@ class AsyncTransport:
     async def open_stream(
         self, address: str, request: Request
     ) -> tuple[HttpReply, AsyncLineStream | None]:
-        """Send a request and return the response with its stream, which is None unless the status
-        is 200. Raises TransportError.
+        """Send a request for a streaming response. Return the response and a stream of its lines.
+        The stream is None unless the status is 200. Raises TransportError.
         """
         try:
             async with asyncio.timeout(self._timeout_s):

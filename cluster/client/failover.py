@@ -98,8 +98,8 @@ def parse_addresses(
 
 
 class Failover:
-    """Selects the node for each attempt of a client's requests, starting with the node that
-    responded last.
+    """Chooses the node to which a client sends each request, and moves on to another node after a
+    failure. The node that responded most recently is tried first.
     """
 
     def __init__(
@@ -119,10 +119,11 @@ class Failover:
         *,
         retry: bool = True,
     ) -> Operation[HttpReply]:
-        """Try each node until one responds with a status in `accept` and with `required_header`.
+        """Send a request to each node in turn until one succeeds. A successful response has a
+        status in `accept` and contains `required_header`.
 
-        If a node was available but could not serve the request, and `retry` is true, further rounds
-        follow until the retry period ends.
+        A node might be reachable but unable to serve the request. In that case, if `retry` is true,
+        all nodes are tried again until the retry period ends.
         """
         deadline = self._clock() + (self._retry_for_s if retry else 0.0)
         pause_s = FIRST_PAUSE_S

@@ -25,8 +25,8 @@ def is_plaintext_response(error: BaseException | None) -> bool:
 
 
 def is_gossip_port(address: str) -> bool:
-    """Return whether the address is a node's gossip port, by sending one unencrypted request
-    without credentials and checking the error code of the response.
+    """Return whether the address is a node's gossip port instead of its HTTP port. The check sends
+    one unencrypted request without credentials, and reads the error code of the response.
     """
     host, _, port = address.rpartition(":")
     try:

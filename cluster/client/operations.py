@@ -176,7 +176,9 @@ class TopicReader:
         self._gap = True
 
     def decode(self, line: bytes) -> Message | None:
-        """Return the message in a line, or None for a notice or a duplicate."""
+        """Decode one line of a subscription's stream, and return its message. Return None if the
+        line is a notice from the node or repeats an earlier message.
+        """
         try:
             frame = parse_json(line)
             if "error" in frame:

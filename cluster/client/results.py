@@ -94,8 +94,8 @@ class WriteResult(KeyResult):
 
     @property
     def siblings(self) -> int:
-        """The number of concurrent values that the coordinating replica now stores for the key,
-        including the value just written.
+        """The number of concurrent values (siblings) that the key has after this write, including
+        the new value. The count comes from the replica that coordinated the write.
         """
         return int(parse_json(self.response.body)["siblings"])
 

@@ -191,8 +191,8 @@ class Transport:
         return reply
 
     def open_stream(self, address: str, request: Request) -> tuple[HttpReply, LineStream | None]:
-        """Send a request and return the response with its stream, which is None unless the status
-        is 200. Raises TransportError.
+        """Send a request for a streaming response. Return the response and a stream of its lines.
+        The stream is None unless the status is 200. Raises TransportError.
         """
         connection = self._connect(address)
         sock, stream = connection.sock, None

@@ -88,8 +88,8 @@ class _RestoredMember:
 
 @cache
 def _add_missing_members() -> None:
-    """Restore removed members on the classes that are already imported, and register hooks that
-    restore them on classes imported later.
+    """Add removed methods and attributes back to their classes, for backward compatibility. Classes
+    that are already imported are patched now, and other classes are patched when they are imported.
     """
     classes: dict[str, list[tuple[str, dict[str, Row]]]] = {}
     for place, members in _MEMBERS.items():
@@ -141,8 +141,8 @@ def with_renames(value: Any, words: Renames, members: dict[str, Row] | None = No
 
 @cache
 def _adapt(place: str, current: Any) -> Any:
-    """Wrap a class or function so that it accepts the arguments that it took at the old import path
-    `place`.
+    """Wrap a class or function so that it still accepts the arguments of an earlier release.
+    `place` is its import path in that release.
     """
     row = ROWS.get(place)
     module_renames = RENAMED.get(getattr(current, "__module__", ""), {})
@@ -170,7 +170,7 @@ def _with_old_fields(record: Any, renames: tuple[tuple[str, str], ...]) -> Any:
 
 
 def _current(module: str, name: str) -> Any:
-    """Return the object that an old name now refers to according to `old_imports.tsv`, or
+    """Look up an old name in `old_imports.tsv`, and return the object that has replaced it. Return
     `_MISSING` if there is none.
     """
     new_module, new_name = MOVED.locate(module, name)
@@ -210,8 +210,8 @@ def look_up(module: str, name: str) -> Any:
 
 
 def look_up_shared(module: ModuleType, name: str) -> Any:
-    """Return the object for a name in `shared_names.tsv`, adapted to accept both old and current
-    calls.
+    """Return the object for a name whose meaning has changed since an earlier release. The object
+    accepts both the old and the current arguments. `shared_names.tsv` lists these names.
     """
     value = _current(module.__name__, name)
     _add_missing_members()

@@ -141,8 +141,8 @@ def record_with_old_keywords(record: Any, renames: Renames) -> Any:
 
 
 def record_with_old_signature(record: Any, old: OldSignature) -> Any:
-    """Return a substitute for a Struct or a NamedTuple class that accepts the old fields in their
-    old order.
+    """Return a backward-compatible substitute for a Struct or NamedTuple class. Its constructor
+    accepts the old fields in their old order.
 
     If fields have been removed from the class, the instances belong to a subclass that stores those
     fields.
@@ -171,11 +171,11 @@ def record_with_old_signature(record: Any, old: OldSignature) -> Any:
 def record_with_inserted_fields(
     record: Any, inserted: set[str], is_old: Callable[[Any], bool], renames: Renames
 ) -> Any:
-    """Return a substitute for a Struct class into which new fields were inserted. The substitute
-    accepts positional arguments in the old or the new order.
+    """Return a backward-compatible substitute for a Struct class that has gained fields. Its
+    constructor accepts positional arguments in the old or the new order.
 
-    `is_old` determines the order from the first positional argument whose meaning differs between
-    the two.
+    To detect the order, `is_old` is called with the first argument whose meaning differs between
+    the two orders.
     """
     fields: tuple[str, ...] = record.__struct_fields__
     first = min(map(fields.index, inserted))

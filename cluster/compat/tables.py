@@ -62,7 +62,9 @@ class MovedNames:
 
 
 def read_arguments(moved: MovedNames) -> RenamesByModule:
-    """Parse `old_arguments.tsv`, and return the renames by current module and name."""
+    """Read the table of renamed parameters, `old_arguments.tsv`. The result is indexed by current
+    module, and then by the current name of the function or class.
+    """
     table: RenamesByModule = {}
     for line in read_lines("old_arguments.tsv"):
         place, *pairs = line.split("\t")
@@ -75,7 +77,9 @@ def read_arguments(moved: MovedNames) -> RenamesByModule:
 
 
 def arguments(words: Renames) -> Renames:
-    """Return a table row's renames as a mapping of parameter names, without the `()` suffix."""
+    """Return a mapping from old to new parameter names for one row of a compatibility table. The
+    `()` suffix is removed from the old names.
+    """
     return {old.removesuffix("()"): new for old, new in words.items()}
 
 

@@ -47,10 +47,8 @@ reply is sent.
 
 
 class Token(Struct, frozen=True, array_like=True, order=True):
-    """A fencing token that identifies one owner of a room, by a sequence number and the owner's
-    node.
-
-    A higher token invalidates all lower tokens.
+    """A fencing token, which identifies one owner of a room. It contains a sequence number and the
+    owner's node. A higher token invalidates all lower tokens.
     """
 
     number: Count = 0
@@ -69,7 +67,9 @@ NO_TOKEN: Final = Token()
 
 
 class Checkpoint(Struct, frozen=True, array_like=True):
-    """The record of a room, which is stored as the value of the room's key."""
+    """The stored record of a room, which contains its saved state and its owner's fencing token. It
+    is the value of the room's key in the key-value store.
+    """
 
     behaviour: BehaviourName
     keep: Keep
@@ -121,8 +121,8 @@ def encode_checkpoint(checkpoint: Checkpoint) -> bytes:
 
 
 def decode_checkpoint(sibling: Sibling) -> Checkpoint | None:
-    """Decode the room record in a sibling. Return None for a tombstone or a value that isn't a room
-    record.
+    """Decode a room's record from one stored version (sibling) of its key. Return None if that
+    version is a tombstone or isn't a room record.
     """
     if sibling.value is None or sibling.content_type != CONTENT_TYPE:
         return None
@@ -138,15 +138,18 @@ def highest_token(versions: Versions) -> Token:
 
 
 def fence_text(above: Token, where: str) -> str:
-    """Return the message that accompanies a fenced write.
+    """Return the error message for a write that was rejected because a higher fencing token exists.
 
-    Nodes of release 0.1 parse the token out of this sentence, so its wording is part of the protocol.
+    Nodes of release 0.1 parse the token out of this sentence, so its wording is part of the
+    protocol.
     """
     return f"{FENCED} by token {above.number} of {above.node or 'nobody'}, known to {where}"  # verbatim
 
 
 def fence_number(text: str) -> int:
-    """Parse the token number out of the message of a release 0.1 node. Return 0 if it has none."""
+    """Extract the number of a fencing token from an error message. Nodes of release 0.1 report the
+    number only in this way. Return 0 if the message has no number.
+    """
     match = re.match(rf"{FENCED} by token (\d{{1,16}}) ", text)
     return int(match.group(1)) if match else 0
 
@@ -162,12 +165,14 @@ def read_fence(fence: int, text: str) -> int:
 
 
 def fencing_token(held: Versions, coming: Versions) -> Token:
-    """Return the stored token that fences off a write, or `NO_TOKEN` if the write is allowed.
+    """Check whether a write to a room's record comes from an outdated owner. Return the stored
+    fencing token that blocks the write, or `NO_TOKEN` if the write is allowed.
 
-    A write is rejected if the stored versions `held` contain a token that the writer hasn't seen
-    and that is higher than the token in the incoming versions `coming`. The storage layer must make
-    this check, because a process that was paused while another took over its name can't detect that
-    by itself.
+    `held` contains the stored versions, and `coming` contains the incoming versions. A stored token
+    blocks the write if the writer hasn't seen it and it is higher than the incoming token.
+
+    The storage layer must make this check, because a paused process can't detect that another
+    process has taken over its room.
     """
     unseen = tuple(s for s in held.siblings if coming.context.get(s.actor, 0) < s.counter)
     if not unseen:
@@ -190,8 +195,10 @@ class CallbackContext(Struct, frozen=True):
 
 
 class RoomTimer(Struct, frozen=True):
-    """A request to call `handle_info(word)` after `after_us` microseconds. It replaces any timer
-    with the same name. A delay of -1 cancels that timer.
+    """A room's request to set a timer. After `after_us` microseconds, the room's `handle_info` is
+    called with the timer's name, `word`.
+
+    The timer replaces any timer with the same name. A delay of -1 cancels that timer.
     """
 
     word: str
@@ -258,8 +265,8 @@ class Behaviour(Protocol[S]):
         ...
 
     def merge(self, a: S, b: S) -> S:
-        """Merge two states, which come from concurrent processes or from different times in one
-        process.
+        """Merge two states of a room into one. The states can come from two processes that ran
+        concurrently, or one can be an older version of the other.
         """
         ...
 

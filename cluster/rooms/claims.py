@@ -71,7 +71,9 @@ from cluster.store.versions import EMPTY, Context, Versions, join_contexts
 
 
 class ReceivedRoom(Struct, frozen=True):
-    """A room handoff that was received from another node, which is waiting for an acknowledgement."""
+    """A room that another node has handed off to this node. The sender is still waiting for an
+    acknowledgement.
+    """
 
     give: RoomHandoff
     giver: NodeId
@@ -118,8 +120,8 @@ class RoomClaim(Struct):
 
 
 class ClaimedRoom(Struct, frozen=True):
-    """The data with which a room's process starts once this node has been recorded as the room's
-    owner.
+    """The data that is needed to start a room, such as its state and fencing token. The room starts
+    after this node has been recorded as its owner.
     """
 
     behaviour: Behaviour[Any]
@@ -133,8 +135,8 @@ class ClaimedRoom(Struct, frozen=True):
 
 
 class RoomClaims:
-    """Acquires ownership of rooms for one node, with at most `claims_parallel` attempts active at a
-    time.
+    """Makes this node the owner of rooms, so that they can run here. At most `claims_parallel`
+    attempts are active at a time.
     """
 
     def __init__(self, out: Outbox, members: Membership, runner: RoomRunner) -> None:
@@ -200,8 +202,8 @@ class RoomClaims:
             self._read_record(claim)
 
     def _occupied_slots(self, claim: RoomClaim) -> int:
-        """Return the number of active attempts to acquire rooms that count toward the concurrency
-        limit for `claim`.
+        """Return how many other rooms are being acquired, for checking whether the concurrency
+        limit lets `claim` start.
 
         If `claim` has received a room handoff, attempts that are still waiting for a handoff don't
         count. Otherwise, two nodes could deadlock, because the sender might need this handoff to
@@ -262,8 +264,8 @@ class RoomClaims:
     # --- reading the room's record --------------------------------------------------------------
 
     def _is_stale(self, claim: RoomClaim, number: int) -> bool:
-        """Return whether the attempt with this `number` to acquire a room has been replaced or
-        abandoned.
+        """Return whether an attempt to acquire a room is obsolete, because it was abandoned or a
+        newer attempt replaced it. `number` identifies the attempt.
         """
         return claim.number != number or self.open.get(claim.name) is not claim
 
@@ -305,10 +307,11 @@ class RoomClaims:
                 self._out.send(received.giver, self._members.address(received.giver), "stream", ack)
 
     def _is_absence_conclusive(self, claim: RoomClaim, response: ReadResponse) -> bool:
-        """Return whether a room may be treated as nonexistent after a read found no record of it.
+        """Return whether it is safe to conclude that a room doesn't exist. The caller has read the
+        room's key and found no record.
 
-        That is the case if a client is opening the room, or if the owners that didn't respond are
-        too few to form a write quorum. Only responses from owners count, because fallback nodes
+        The conclusion is safe if a client is opening the room, or if the owners that didn't respond
+        are too few to form a write quorum. Only responses from owners count, because fallback nodes
         don't have old records.
         """
         if any(message.request.act == "open" for message in claim.queue):
@@ -337,8 +340,8 @@ class RoomClaims:
         self._out.send(holder, self._members.address(holder), "stream", body)
 
     def on_room_gone(self, name: str, token: Token) -> None:
-        """Handle a response from a room's previous owner, identified by `token`, that it no longer
-        runs the room.
+        """Handle a reply in which a room's previous owner reports that it no longer runs the room.
+        `token` is that owner's fencing token.
         """
         claim = self.open.get(name)
         if claim is not None and claim.step == "bringing":
@@ -358,8 +361,8 @@ class RoomClaims:
     # --- writing the claim ----------------------------------------------------------------------
 
     def _merge_and_write(self, claim: RoomClaim, versions: Versions) -> None:
-        """Merge all known states of the room, and record this node as its owner with a fencing
-        token above all earlier tokens.
+        """Merge all known states of the room, and write a record that makes this node the room's
+        owner. The record has a higher fencing token than all earlier records.
         """
         records = [c for s in versions.siblings if (c := decode_checkpoint(s)) is not None]
         process = self._runner.running.get(claim.name)
@@ -401,8 +404,9 @@ class RoomClaims:
     def _defining_record(
         self, claim: RoomClaim, records: list[Checkpoint], context: Context
     ) -> Checkpoint | None:
-        """Return the record that defines the room's behaviour and durability. If the room doesn't
-        exist or is quarantined, reject the queued messages and return None.
+        """Return the stored record that determines the room's kind and its durability setting.
+
+        If the room doesn't exist or is quarantined, reject the queued messages and return None.
         """
         opener = next((e.request for e in claim.queue if e.request.act == "open"), None)
         newest = max(records, key=Checkpoint.rank, default=None)
@@ -427,7 +431,9 @@ class RoomClaims:
         return newest
 
     def _reject_quarantined(self, claim: RoomClaim, record: Checkpoint, context: Context) -> None:
-        """Reject the messages for a quarantined room, but delete its record for a `close` request."""
+        """Reject the messages for a room that was stopped because it kept failing (quarantined). A
+        `close` request is still accepted, and deletes the room's record.
+        """
         closers = [message for message in claim.queue if message.request.act == "close"]
         for closer in closers:
             claim.queue.remove(closer)
@@ -497,8 +503,9 @@ class RoomClaims:
         self._wait_for_job(claim)
 
     def _wait_for_job(self, claim: RoomClaim) -> None:
-        """Exclude a room from the limit on concurrent starts while its user-defined code runs, so
-        that a slow worker doesn't delay built-in rooms.
+        """Let other rooms start while this room waits for its user-defined code to run. The room
+        stops counting toward the limit on concurrent starts, so a slow worker doesn't delay
+        built-in rooms.
         """
         claim.step = "writing"
         self._active.discard(claim.name)
@@ -630,8 +637,8 @@ class RoomClaims:
     def _merge_into_running(
         self, claim: RoomClaim, process: RoomProcess, records: list[Checkpoint], context: Context
     ) -> None:
-        """Merge the states from other instances of a room into the instance on this node, and take
-        a higher fencing token if necessary.
+        """Merge the states of a room's other instances into the instance that runs on this node. If
+        necessary, this instance also takes a higher fencing token.
         """
         if process.writing or process.status == "moving" or process.closer is not None:
             self._retry(claim)
@@ -674,8 +681,9 @@ class RoomClaims:
     # --- periodic work --------------------------------------------------------------------------
 
     def tick(self) -> bool:
-        """Expire queued messages, and resume the attempts to acquire rooms that are due. Return
-        whether any attempt is still in progress.
+        """Do the periodic work for rooms that this node is trying to acquire. Queued messages that
+        have waited too long are rejected, and attempts that are due are resumed. Return whether any
+        attempt is still in progress.
         """
         now = self._out.now
         # Reject messages before their senders time out, so that the outcome is known.
@@ -697,8 +705,8 @@ class RoomClaims:
         return bool(self.open)
 
     def rows(self) -> list[RoomRow]:
-        """Return a row for each room that is starting. The behaviour is empty if this node doesn't
-        store the room's record.
+        """Return a status entry for each room that is starting on this node. The `behaviour` field
+        is empty if this node doesn't store the room's record.
         """
         known = self._runner.registry.known
         return [

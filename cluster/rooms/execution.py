@@ -51,7 +51,9 @@ def execute(behaviour: JsonBehaviour, job: RoomJob) -> bytes:
 
 
 def execute_in_process(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
-    """Run a job without a worker, under the same limits on its result."""
+    """Run a room callback in the current process instead of a worker process. The result is subject
+    to the same limits as a worker's result.
+    """
     try:
         return decode_result(execute(behaviour, job))
     except UNDECODABLE as error:
@@ -59,7 +61,7 @@ def execute_in_process(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
 
 
 def invalid_result(error: Exception) -> JobResult:
-    """Return the failure that replaces a result that cannot be decoded."""
+    """Return a failed job result that reports that a room callback's output couldn't be decoded."""
     return failed("fatal", f"the callback's result is invalid: {error}")
 
 

@@ -52,8 +52,8 @@ class Handoffs:
             self._queued.setdefault(process.name)
 
     def review(self) -> None:
-        """Recompute which rooms must move to another node, after the assignment of rooms to nodes
-        may have changed.
+        """Recompute which rooms must move to another node. Call this method whenever the assignment
+        of rooms to nodes may have changed.
         """
         homes, own_name = self._runner.homes, self._out.name
         self._queued.clear()
@@ -67,8 +67,8 @@ class Handoffs:
         self.start_queued()
 
     def _redirect(self, process: RoomProcess, home: NodeId | None) -> None:
-        """Send a moving room to its newly assigned node `home`, or cancel the move if no other node
-        is assigned.
+        """Change the destination of a room that is being moved to the node `home`. If `home` is
+        None or this node, cancel the move.
         """
         if home is None or home == self._out.name:
             del self._moving[process.name]
@@ -113,7 +113,9 @@ class Handoffs:
             self._send_state(process)
 
     def on_checkpoint_written(self, process: RoomProcess) -> None:
-        """Send the state of a moving room now that its checkpoint has finished."""
+        """Continue moving a room after its state has been saved, by sending the state to the new
+        node.
+        """
         if process.status == "moving" and not process.given_at:
             self._send_state(process)
 

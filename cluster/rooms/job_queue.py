@@ -43,8 +43,8 @@ class PendingJob(Struct, frozen=True):
 
 
 class JobQueue:
-    """The queued jobs of one node's user-defined rooms. Each running or starting room has at most
-    one job in the queue.
+    """A queue of the callbacks (jobs) that one node's user-defined rooms are waiting to run. Each
+    running or starting room has at most one job in the queue.
     """
 
     def __init__(self, out: Outbox) -> None:

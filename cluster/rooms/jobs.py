@@ -74,12 +74,16 @@ class JobResult(Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def stalled(self) -> bool:
-        """Whether the failure delayed the node's other user-defined rooms."""
+        """Whether the job timed out or failed fatally. Such a failure also delays the node's other
+        user-defined rooms.
+        """
         return self.failure in ("timeout", "fatal")
 
 
 class WorkerReport(Struct, frozen=True, gc=False):
-    """The request with which a worker returns a result, requests a job, or both."""
+    """A message from the worker process to its node. It returns the result of a job, requests the
+    next job, or does both.
+    """
 
     result: JobResult | None = None
     """The result of the job that is running, if there is one."""
@@ -92,8 +96,8 @@ class WorkerReport(Struct, frozen=True, gc=False):
 
 
 class WorkerNotice(Struct, frozen=True, gc=False):
-    """A warning that is sent to the worker instead of a job, because the core can't write to the
-    node's log.
+    """A warning for the node's log. The node's state machine can't write to the log, so it sends
+    the warning to the worker in place of a job.
     """
 
     message: str
@@ -108,7 +112,9 @@ def decode_result(encoded: bytes) -> JobResult:
 
 
 def failed(failure: JobFailure, detail: str) -> JobResult:
-    """Return the result of a failed job, with `detail` as one short and printable line."""
+    """Return the result of a failed job. `detail` is truncated and escaped, so that it forms one
+    printable line.
+    """
     return JobResult(failure, printable(detail[:DETAIL_CHARS_MAX])[:DETAIL_CHARS_MAX])
 
 

@@ -78,8 +78,8 @@ class RoomContext:
         self.events.append(text)
 
     def remind(self, word: str, after_s: float) -> None:
-        """Schedule a call of `handle_info` with `word` after `after_s` seconds, replacing any
-        pending reminder with that name.
+        """Set a reminder named `word`. After `after_s` seconds, the room's `handle_info` is called
+        with that name. Any pending reminder with the same name is replaced.
         """
         if not isinstance(word, str):
             raise TypeError(f"a reminder's name must be a string, not {type(word).__name__}")
@@ -141,8 +141,8 @@ class JsonRoom:
 
 
 def join(a: Any, b: Any) -> Any:
-    """Merge two JSON values into their least upper bound. Objects are merged by key, and otherwise
-    the greater value wins.
+    """Merge two JSON values. Two objects are merged key by key. For any other pair, the greater
+    value wins. The result is the least upper bound of the values.
     """
     root: State = {"": a}
     pending: list[tuple[State, State]] = [(root, {"": b})]
@@ -304,8 +304,8 @@ class JsonBehaviour:
         return f"{kind}{error_message(error)[:MESSAGE_CHARS_MAX]}{self._source_location(error)}"
 
     def _source_location(self, error: BaseException) -> str:
-        """Return the source location in the room's class at which the exception was raised, for the
-        error that the client receives.
+        """Return the location in the user's room class at which an exception was raised. The
+        location is included in the error that the client receives.
         """
         classes = [member for member in type(self._kind).__mro__ if member is not JsonRoom]
         methods = [

@@ -53,7 +53,9 @@ class FailureCounts:
         self._rooms.pop(room, None)
 
     def quarantine_reason(self, room: str) -> str:
-        """Return why the room must be quarantined, or an empty string if it may restart."""
+        """Return the reason for keeping a room stopped after repeated failures (quarantine). Return
+        an empty string if the room may restart.
+        """
         failures = self._rooms.get(room)
         if failures is None:
             return ""
@@ -67,7 +69,9 @@ class FailureCounts:
 
 
 def quarantine_message(room: str, reason: str) -> str:
-    """Return the error message for a room that is quarantined. A built-in room has no `reason`."""
+    """Return the error message for a room that is kept stopped because it failed repeatedly.
+    `reason` is empty for a built-in room.
+    """
     if not reason:
         return (
             f"{room} was stopped because it crashed too often. Open the room again to restart it."

@@ -119,8 +119,8 @@ def with_question(game: Quiz, question: QuizQuestion) -> Quiz:
 
 
 def with_answer(game: Quiz, actor: str, player: str, question: QuizQuestion, right: bool) -> Quiz:
-    """Return the quiz with one more answer counted under `actor`. A new player joins the quiz by
-    answering.
+    """Return a copy of the quiz that includes one more answer. The answer is added to the counters
+    of the process `actor`. A new player joins the quiz by answering.
     """
     ledger = game.ledgers.get(actor, ProcessCounts())
     scores = ledger.scores
@@ -184,8 +184,8 @@ def _merge_counts(a: ProcessCounts, b: ProcessCounts) -> ProcessCounts:
 
 
 def _keep_latest(given: dict[int, dict[str, bool]]) -> dict[int, dict[str, bool]]:
-    """Return the entries with the highest question numbers. Choosing by number keeps merges
-    commutative.
+    """Return the recorded answers for only the most recent questions. The questions are chosen by
+    number, which keeps merges commutative.
     """
     return {number: given[number] for number in sorted(given)[-REMEMBERED_QUESTIONS:]}
 
@@ -330,8 +330,8 @@ class AskQuestion(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class AnswerQuestion(Struct, frozen=True, forbid_unknown_fields=True):
-    """A message with a player's answer, which also joins the quiz. It is counted once per player
-    and question.
+    """A message that submits a player's answer. It also adds the player to the quiz if necessary.
+    Each player's answer to a question is counted only once.
     """
 
     player: _Player
@@ -582,8 +582,8 @@ _scores_decoder: Final = msgspec.json.Decoder(_ScoresReply)
 
 
 def short_quiz(room: str, keep: Keep) -> tuple[RoomRequest, ...]:
-    """Return requests that open a quiz room with the durability `keep`, ask one question and submit
-    an answer for each player.
+    """Return the requests for a short sample quiz. They open a quiz room, ask one question and
+    submit an answer for each player. `keep` is the room's durability setting.
     """
     calls = (ASK, *(answer(player) for player in range(1, PLAYERS + 1)))
     return (

@@ -45,8 +45,8 @@ class RoomHomes:
 
     @property
     def view(self) -> tuple[str, int]:
-        """The ring digest and the membership version. One of them changes whenever a room might be
-        assigned to another node.
+        """A value that changes whenever rooms might be assigned to different nodes. It consists of
+        the ring digest and the membership version.
         """
         return (self._placement.ring.digest, self._members.version)
 
@@ -89,7 +89,7 @@ class RoomHomes:
 
     def might_be_running(self, token: Token) -> bool:
         """Return whether the room process that holds the fencing token `token` might still be
-        running, because its node is reachable and hasn't restarted.
+        running. That is possible if its node is reachable and hasn't restarted.
         """
         claim = self._members.claims.get(NodeId(token.node))
         return claim is not None and self.reachable(claim.name) and claim.epoch == token.epoch

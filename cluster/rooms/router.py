@@ -183,8 +183,8 @@ class RoomRouter:
         self._out.send(home, self._members.address(home), "stream", body)
 
     def on_call_response(self, number: int, response: RoomResponse | Refusal) -> None:
-        """Handle the response to a call, which comes from the room or from a node that doesn't run
-        it.
+        """Handle the response to a client's call to a room. The response comes from the room
+        itself, or from a node that doesn't run the room.
         """
         call = self._calls.get(number)
         if call is None:
@@ -206,7 +206,9 @@ class RoomRouter:
         self._out.reply(call.request_id, response)
 
     def _on_redirect(self, number: int, call: OpenCall, home: NodeId) -> None:
-        """Handle a redirect from a node that doesn't run the room and hasn't applied the call."""
+        """Handle a redirect for a call to a room. The call reached a node that doesn't run the
+        room, so it hasn't been applied.
+        """
         call.hops += 1
         call.asked = False
         known = home == self._out.name or home in self._members.claims
@@ -381,8 +383,8 @@ class RoomService:
 
     @property
     def possible(self) -> bool:
-        """Whether the cluster's architecture supports rooms, which requires replicas that merge
-        their data, or a single node.
+        """Whether the cluster's architecture supports rooms. Rooms require either replicas that
+        merge their data or a single-node architecture.
         """
         return self.policy.merges or self._out.config.architecture.kind == "single"
 
@@ -455,7 +457,9 @@ class RoomService:
             self._out.set_timer(TICK, self._out.now + self._config.tick_us)
 
     def schedule_review(self) -> None:
-        """Schedule a review of which rooms should run on this node, to run after the current input."""
+        """Schedule a check of which rooms should run on this node. The check runs as soon as the
+        node has finished handling the current event.
+        """
         if not self._review_scheduled and (self.registry.known or self.running):
             self._review_scheduled = True
             self._out.set_timer(REVIEW_TIMER, self._out.now)
@@ -621,8 +625,8 @@ class RoomService:
     # --- conflicts and crashes ------------------------------------------------------------------
 
     def _resolve_conflict(self, process: RoomProcess) -> None:
-        """Resolve a conflict with another process that has taken ownership of the room or written
-        to its record.
+        """Resolve a conflict between two instances of the same room. A conflict arises when another
+        instance takes ownership of the room or writes to its record.
         """
         if process.floor >= process.token.number:
             self.runner.fence(process, Token(process.floor))
@@ -637,8 +641,8 @@ class RoomService:
         self._resolve_conflict(process)
 
     def stalled(self) -> None:
-        """Verify that this node still owns its checkpointed rooms after a stall, because other
-        nodes might have taken them over.
+        """Handle a pause of this node's process. Other nodes might have taken over its rooms in the
+        meantime, so the node verifies that it still owns each checkpointed room.
         """
         for process in list(self.running.values()):
             if process.status == "serving" and process.keep == "checkpoint":
@@ -702,7 +706,9 @@ class RoomService:
     def _give_up(
         self, process: RoomProcess, queue: tuple[QueuedMessage, ...], decision: GiveUp
     ) -> None:
-        """Stop restarting the room, on any node, until a client opens it again."""
+        """Stop restarting a room that keeps crashing. No node starts the room until a client opens
+        it again.
+        """
         window = self._config.restarts_window_us
         self._out.emit(SupervisorEscalated(2, process.name, 1, decision.restarts, window))
         self._quarantine(process, queue, "")
@@ -725,8 +731,8 @@ class RoomService:
     # --- reporting ------------------------------------------------------------------------------
 
     def rows(self) -> list[RoomRow]:
-        """Return the status of each room that is running or starting on this node, and of each
-        stopped room that is assigned to this node.
+        """Return the status of this node's rooms. The list includes rooms that are running or
+        starting here, and stopped rooms that are assigned to this node.
         """
         rows = [process.row() for process in self.running.values()] + self.claims.rows()
         if len(self._members.others(MemberState.SUSPECT)) + 1 < self._write_quorum:
@@ -744,8 +750,8 @@ class RoomService:
         return [row for row in rows if row.room not in names] + stopped
 
     def _stopped_rows(self) -> list[RoomRow]:
-        """Return the status of the rooms that are assigned to this node but are quarantined or of
-        an unknown kind.
+        """Return the status of the rooms that this node should run but can't. Such a room is either
+        quarantined after repeated failures or of an unknown kind.
         """
         own_name = self._out.name
         rows: list[RoomRow] = []
@@ -785,8 +791,8 @@ class RoomService:
         return self.runner.tally(len(self.claims.rows()))
 
     def describe_pending_handoff(self) -> str:
-        """Describe the room handoff that a leaving node is waiting for. Return an empty string if
-        no rooms run here.
+        """Describe the room that this node must still hand off before it can leave the cluster.
+        Return an empty string if no rooms run here.
         """
         if not self.running:
             return ""

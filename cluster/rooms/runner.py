@@ -93,10 +93,8 @@ class Escalate(Struct, frozen=True):
 
 
 class GiveUp(Struct, frozen=True):
-    """A supervisor's decision to leave the crashed room stopped, because all rooms were restarted
-    together too often.
-
-    Other rooms keep running.
+    """A supervisor's decision to leave the crashed room stopped. The supervisor makes this decision
+    when it has restarted all rooms too often. Other rooms keep running.
     """
 
     restarts: int
@@ -107,8 +105,9 @@ SupervisorDecision = Restart | Escalate | GiveUp
 
 
 class Supervisor:
-    """The two-level supervisor of one node's built-in rooms, which decides how to respond to each
-    crash.
+    """Decides what to do when one of a node's built-in rooms crashes. The supervisor first restarts
+    only that room. If crashes continue, it restarts all rooms, and eventually leaves the room
+    stopped.
     """
 
     def __init__(self, config: RoomsConfig) -> None:
@@ -189,8 +188,8 @@ class StateHeirs(Generic[S]):
         return len(self._states)
 
     def store_state(self, room: str, token: Token, state: S) -> bool:
-        """Store the state of a crashed process. Return False if the store is full or has a state
-        with a higher token.
+        """Keep the state of a crashed room until the room restarts. Return False if there is no
+        space, or if a state with a higher fencing token is already stored.
         """
         existing = self._states.get(room)
         if existing is None and len(self._states) >= self._rooms_max:
@@ -212,8 +211,8 @@ RoomStatus = Literal["starting", "serving", "moving"]
 
 
 class Caller(Struct, frozen=True):
-    """The recipient of a room's response: a call number, and the node that made the call if it
-    isn't this node.
+    """The address for a room's response. `number` identifies the call. `node` is the node that made
+    the call, and is empty for a local call.
     """
 
     number: int
@@ -239,8 +238,8 @@ def _empty_queue() -> deque[QueuedMessage]:
 
 
 class PendingCallbacks(Struct):
-    """The callbacks that a user-defined room has yet to run, apart from those for the messages in
-    its mailbox.
+    """The callbacks that a user-defined room is waiting to run, such as due reminders. Messages in
+    the room's mailbox aren't included.
     """
 
     behaviour: JsonBehaviour
@@ -543,8 +542,8 @@ class RoomRunner:
         self.apply_result(process, result)
 
     def _acknowledge_handoffs(self, process: RoomProcess) -> None:
-        """Acknowledge the handoffs that were merged into the process, now that its state is
-        persisted.
+        """Send an acknowledgement to each node that handed off this room. The states from those
+        nodes have been merged and persisted by now.
         """
         for giver, token, twin in process.givers:
             if giver in self._members.claims:
@@ -553,7 +552,9 @@ class RoomRunner:
         process.givers.clear()
 
     def run(self, process: RoomProcess, message: QueuedMessage) -> None:
-        """Run a message of a built-in room, or an `open` or `close` request of any room."""
+        """Handle one message for a built-in room. This method also handles the `open` and `close`
+        requests of user-defined rooms.
+        """
         now, request = self._out.now, message.request
         if request.act == "open":
             self.acknowledge(process, message, b"")
@@ -578,8 +579,9 @@ class RoomRunner:
         self.acknowledge(process, message, result.reply)
 
     def acknowledge(self, process: RoomProcess, message: QueuedMessage, reply: bytes) -> None:
-        """Respond to a cast (a one-way message) immediately, and to any other request once the
-        room's state is as durable as its settings require.
+        """Respond to a message that a room has handled. A one-way message (cast) is acknowledged
+        immediately. Any other reply waits until the room's state is as durable as its settings
+        require.
         """
         if message.request.act == "cast":
             self.answer(message.caller, RoomResponse(b"", self._out.name, process.token))
@@ -612,8 +614,8 @@ class RoomRunner:
             self.on_publish(process.name, payload)
 
     def timer(self, room: str, word: str) -> None:
-        """Handle the expiry of a room's timer. The timer is ignored if the room isn't serving,
-        because all timers are recreated before it resumes.
+        """Handle the expiry of a room's timer. The timer is ignored if the room isn't currently
+        serving requests. This is safe because all timers are recreated before the room resumes.
         """
         process = self.running.get(room)
         if process is None or process.status != "serving" or word not in process.words:
@@ -636,7 +638,7 @@ class RoomRunner:
     # --- checkpoints ----------------------------------------------------------------------------
 
     def flush(self, process: RoomProcess) -> None:
-        """Start a checkpoint if the room has unsaved changes, and otherwise send its pending
+        """Save the room's state if it has unsaved changes. Otherwise, send the room's pending
         replies and events. Do nothing while a write is in progress.
         """
         if self.running.get(process.name) is not process or process.writing:

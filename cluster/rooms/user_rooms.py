@@ -66,7 +66,9 @@ class UserRooms:
         states: tuple[bytes, ...],
         on_result: Callable[[JobResult], None],
     ) -> None:
-        """Merge states with the class's `merge`, or with the default rule if that fails."""
+        """Merge several states of a user-defined room, and pass the result to `on_result`. If the
+        room's own `merge` method fails, the default merge rule is used.
+        """
         limit = max(self._runner.config.state_bytes_max, sum(map(len, states)))
         job = RoomJob(behaviour.name, "merge", CallbackContext(0, room, ""), states, limit)
 
@@ -84,7 +86,9 @@ class UserRooms:
         self.jobs.submit(PendingJob(behaviour, lambda: job, finish))
 
     def quarantine(self, room: str, record: Checkpoint, context: Context) -> None:
-        """Store the record that quarantines a room, and report the quarantine."""
+        """Mark a room as failed in its stored record, so that no node restarts it. Also emit an
+        event and log a warning.
+        """
         self._out.emit(RoomExited(room, record.token, "failed", record.reason))
         self.jobs.warn(quarantine_message(room, record.reason))
         self._runner.store_failed(room, record, context)
@@ -99,8 +103,8 @@ class UserRooms:
         return process.status == "serving" and self._runner.running.get(process.name) is process
 
     def _has_callback(self, process: RoomProcess, pending: PendingCallbacks) -> bool:
-        """Return whether the room has a callback to run, after handling any `open` and `close`
-        requests at the front of its mailbox.
+        """Return whether the room has a callback to run. Any `open` and `close` requests at the
+        front of the room's mailbox are handled first.
         """
         queue = process.queue
         while self._is_serving(process) and queue and queue[0].request.act in ("open", "close"):
@@ -119,8 +123,9 @@ class UserRooms:
             )
 
     def _build_job(self, process: RoomProcess, pending: PendingCallbacks) -> RoomJob | None:
-        """Return the room's next job, or None if there is none. The `awake` callback runs first,
-        and then the oldest reminder or message.
+        """Return the next callback that the room must run, as a job for the worker, or None if
+        there is none. The `awake` callback has priority, followed by the oldest reminder or
+        message.
         """
         if not self._has_callback(process, pending):
             pending.scheduled = False

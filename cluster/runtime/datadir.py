@@ -43,8 +43,8 @@ class StoreError(ClassifiedError[StoreErrorKind]):
 
 
 class Identity(Struct, frozen=True):
-    """The name of the node that owns a data directory, with its cluster and its boot epoch, a
-    number that increases at every start.
+    """The identity of the node that owns a data directory. It includes the node's name, its cluster
+    and its boot epoch, which is a number that increases at every start.
     """
 
     name: str
@@ -80,7 +80,7 @@ def classify_os_error(path: Path, error: OSError) -> StoreError:
 
 
 def explain_os_error(path: Path, error: OSError) -> str:
-    """Return the message of `classify_os_error`."""
+    """Return a user-facing error message for a failed file operation in the data directory."""
     return str(classify_os_error(path, error))
 
 

@@ -531,8 +531,8 @@ class Store:
         return disk.f_bavail * disk.f_frsize >= FULL_BYTES
 
     def _check_data_file(self) -> str:
-        """Return an error message if a restart would no longer find the open data file, or ""
-        otherwise.
+        """Check that the open data file still exists at its path. Return an error message if it
+        doesn't, or "" otherwise.
 
         A deleted or unmounted file still accepts writes, but they are lost when the process exits.
         """
@@ -569,7 +569,7 @@ class Store:
 
     @property
     def is_full(self) -> bool:
-        """Whether the latest `trouble` or rejected write was caused by a full disk."""
+        """Whether the most recent storage error was caused by a full disk."""
         return bool(self._disk_full_error) and not self._missing_file_error
 
     def _probe(self) -> None:

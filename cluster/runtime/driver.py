@@ -113,7 +113,9 @@ class Timers:
 
     @property
     def heap_size(self) -> int:
-        """The number of entries in the heap, stale ones included."""
+        """The number of entries in the timer heap, including those of timers that were cancelled or
+        replaced.
+        """
         return len(self._heap)
 
     def set(self, timer: TimerKey, due: int) -> None:
@@ -207,7 +209,9 @@ class _LocalRequest:
 
 
 class Driver:
-    """Runs one node until it halts."""
+    """Runs one node's state machine until it halts, and connects it to the network, the disk and
+    the clock.
+    """
 
     def __init__(
         self,
@@ -511,8 +515,8 @@ class Driver:
         return (await self._submit_and_wait(request)).done.result()
 
     async def snapshot(self) -> tuple[Fact, int]:
-        """Return a snapshot of the node's state, and the position in the event log that follows the
-        snapshot.
+        """Return a snapshot of the node's state and a position in the event log. The events from
+        that position onward occurred after the snapshot.
         """
         pending = await self._submit_and_wait(SnapshotQuery())
         response = pending.done.result()
@@ -532,8 +536,8 @@ class Driver:
         return pending
 
     def observe(self, since: tuple[int, int] | None, /) -> Observer:
-        """Return a reader of the node's events. The reader resumes after `since` (epoch, seq), or
-        starts with a snapshot if `since` is None.
+        """Return a reader of the node's events. `since` is the (epoch, seq) of the last event that
+        the caller has received. If `since` is None, the reader starts with a snapshot.
         """
         return Observer(self, since)
 

@@ -66,8 +66,9 @@ class FactLog:
         return facts + self._ring[: count - len(facts)]
 
     def position_after(self, seq: int) -> int | None:
-        """Return the log position that follows the fact with the sequence number `seq`, or None if
-        reading can't resume from that fact.
+        """Return the log position at which a reader should resume. `seq` is the sequence number of
+        the last event that the reader received. Return None if reading can't resume from that
+        event.
         """
         if not self._ring:
             return self._end if seq == 0 else None
@@ -113,8 +114,8 @@ class FactLogOwner(Protocol):
     log: FactLog
 
     async def snapshot(self) -> tuple[Fact, int]:
-        """Return a snapshot of the node's state, and the position in the event log that follows the
-        snapshot.
+        """Return a snapshot of the node's state and a position in the event log. The events from
+        that position onward occurred after the snapshot.
         """
         ...
 
@@ -283,8 +284,8 @@ class TopicListeners:
         self._on_listener_closed(listener.topic, len(listeners))
 
     def deliver(self, item: BroadcastItem, number: int) -> None:
-        """Deliver a message to one listener of its topic, selected by the 1-based index `number`.
-        If `number` is 0, deliver it to all listeners.
+        """Deliver a message to the listeners of its topic. If `number` is 0, all listeners receive
+        the message. Otherwise, `number` selects a single listener, counting from 1.
         """
         listeners = self._topics.get(item.topic, [])
         for listener in listeners[number - 1 : number] if number else listeners:
@@ -329,7 +330,9 @@ class IncidentFacts:
         self._encoded_facts.append(_encode(fact))
 
     def read(self) -> list[Fact]:
-        """Return the retained facts, oldest first, preceded by `FactsLost` if any were evicted."""
+        """Return the retained events, oldest first. If older events were evicted, the list starts
+        with a `FactsLost` marker.
+        """
         facts = [read_fact(encoded) for encoded in self._encoded_facts]
         if self._last_lost is not None:
             last = read_fact(self._last_lost)

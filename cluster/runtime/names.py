@@ -100,10 +100,12 @@ class Names(Struct, frozen=True):
 def advertised_names(
     gossip: Address, window: Address, advertise: str, advertise_window: str, seeds: tuple[str, ...]
 ) -> Names:
-    """Return the addresses to advertise for a node that is bound to `gossip` and `window` (HTTP).
+    """Return the addresses that a node advertises to its peers. `gossip` and `window` are the
+    addresses to which its gossip port and HTTP API are bound.
 
-    An advertised port of 0 is replaced by the bound port. Unless `advertise_window` is set, an HTTP
-    API that doesn't listen on loopback is advertised with the same host as the gossip address.
+    An advertised port of 0 is replaced by the bound port. By default, the HTTP API is advertised
+    with the same host as the gossip address. This doesn't apply if `advertise_window` is set or the
+    API listens on loopback.
     """
     _, gossip_port = split_name(gossip) or ("", 0)
     window_host, window_port = split_name(window) or ("", 0)

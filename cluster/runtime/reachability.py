@@ -73,8 +73,8 @@ class _Path:
 
 
 class Reachability:
-    """A detector of blocked TCP, blocked UDP and MTU problems on the paths to the peers that this
-    node probes.
+    """Detects network problems between this node and the peers that it probes. The problems are
+    blocked TCP, blocked UDP, and packets that exceed the path's MTU.
     """
 
     def __init__(self) -> None:
@@ -123,8 +123,8 @@ class Reachability:
                 path.tcp.add(now)
 
     def write_stalled(self, peer: NodeId, segment_bytes: int, opened_at: int, now: int) -> None:
-        """Record that a large TCP segment remains unacknowledged after retransmissions, on a
-        connection opened at `opened_at`.
+        """Record that a large TCP segment is still unacknowledged after retransmissions.
+        `opened_at` is the time at which the connection was opened.
 
         Another stall counts only if it occurs on a newer connection, whose handshake proves that
         small packets get through.

@@ -70,8 +70,8 @@ class TimeLimit:
 
 
 def load_rooms(path: Path, run: Run = lambda method: method()) -> None:
-    """Load every `JsonRoom` class from a file and register it to run in the current process instead
-    of a worker.
+    """Load and register every `JsonRoom` class in a file. The rooms then run in the current process
+    instead of a worker process.
     """
     log = LoggedOutput()
     with redirect_stdout(log):

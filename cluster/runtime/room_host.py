@@ -61,7 +61,9 @@ class RoomHost:
         await self._worker.kill()
 
     async def serve(self, driver: Driver) -> None:
-        """Run the node's jobs until the node halts or the task is cancelled."""
+        """Fetch room callbacks (jobs) from the node and run them in the worker process. Continue
+        until the node halts or the task is cancelled.
+        """
         result: JobResult | None = None
         try:
             while True:
@@ -148,8 +150,8 @@ class RoomHost:
 
 
 class _Response:
-    """A receiver for the node's response to one worker report. It has less overhead than
-    `Driver.request`.
+    """Receives the node's response when the worker returns a result or requests a job. This class
+    has less overhead than `Driver.request`.
     """
 
     def __init__(self) -> None:

@@ -601,8 +601,8 @@ QUEUE_BYTES_MAX: Final = 24 * 1_048_576
 
 
 class PeerLink:
-    """The state of the link to one peer: up to two TCP connections, and the frames that are queued
-    until a connection is established.
+    """The connection state for one peer. It holds up to two TCP connections, one in each direction.
+    It also queues frames until a connection is established.
     """
 
     __slots__ = (
@@ -660,8 +660,8 @@ class PeerLink:
         return self.stream is None
 
     def spare(self) -> FramedStream | None:
-        """Return the outgoing connection if it is redundant, and otherwise None. It is redundant
-        when both ends prefer the incoming connection.
+        """Return the outgoing connection to this peer if it is no longer needed, or None otherwise.
+        It isn't needed if there is also an incoming connection, and both nodes prefer that one.
         """
         return self.dialled if self.accepted is not None and not self._dials_first else None
 
@@ -809,10 +809,11 @@ class PeerLinks:
             stream.write(framed)
 
     def _injected_delay_us(self, peer: PeerLink, stream: FramedStream) -> int:
-        """Return the injected delay for the next frame, in microseconds.
+        """Return how long injected network faults delay the next frame, in microseconds.
 
-        Frames behind a lost frame wait for its retransmission and then leave together, so loss
-        applies only to the first. Otherwise a busy connection would stall where a real one doesn't.
+        Simulated packet loss applies only to the first waiting frame, because later frames wait for
+        its retransmission and then leave together. Otherwise, a busy connection would stall where a
+        real one doesn't.
         """
         faults = self._faults
         delay = faults.delay_for_packet_us(peer.name, peer.address, stream=False)
@@ -933,8 +934,8 @@ class PeerLinks:
                 return
 
     def _check_tcp(self, name: NodeId, address: Address) -> None:
-        """Test TCP connectivity by connecting to a peer that is reachable over UDP. Do nothing if a
-        connection exists or was attempted recently.
+        """Test whether TCP works to a peer that is reachable over UDP, by opening a connection. Do
+        nothing if a connection exists or was attempted recently.
         """
         peer = self._peers.get(address) or self._new_peer(address)
         if peer is None or peer.stream is not None or peer.dialling or address == self._own_address:
@@ -1065,8 +1066,8 @@ class PeerLinks:
     def _identify_connection(
         self, stream: FramedStream, packet: Packet, frames: list[memoryview]
     ) -> None:
-        """Determine from the first packet whether an incoming connection is from a node or a
-        client. `packet` is the decoded first element of `frames`.
+        """Determine whether an incoming connection is from a node or a client. The decision is
+        based on `packet`, which is the decoded first element of `frames`.
         """
         if stream not in self._peer_by_stream:
             # A dial reached a program that sends first, which no node does.

@@ -63,7 +63,9 @@ class TransportFaults:
         """Whether any fault is active. If not, callers can skip all checks."""
 
     def apply(self, fault: TransportFault) -> FaultChanges:
-        """Inject or heal a fault, and return the kinds of faults that changed with their peers."""
+        """Inject or heal a network fault. Return each kind of fault that changed, together with the
+        affected peers.
+        """
         peers = fault.peers or (EVERYONE,)
         rules = len(self._cut) + len(self._loss) + len(self._delay_us)
         if fault.kind != "heal" and rules + len(peers) > PEERS_MAX:

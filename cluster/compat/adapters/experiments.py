@@ -74,7 +74,7 @@ def room_call(room: str, body: dict[str, Any], *, again: bool = False) -> Any:
 
 
 def score(self: QuizRooms, asks: list[tuple[str, str]]) -> int:
-    """Send correct answers, and return the number that were acknowledged."""
+    """Send correct answers to quiz rooms, and return the number of answers that were acknowledged."""
     before = sum(self.acknowledged.values())
     self.answer(asks)
     return (sum(self.acknowledged.values()) - before) // POINTS

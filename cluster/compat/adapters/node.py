@@ -40,8 +40,8 @@ def drain_outbox(self: Outbox) -> list[Any]:
 
 
 def send_on(self: Any, letter: Any, to: Any, by: Any) -> None:
-    """Forward a room's message to the node that now runs the room, or redirect the caller to that
-    node.
+    """Handle a message for a room that has moved to another node. A one-way message is forwarded to
+    that node. For any other message, the caller is redirected.
     """
     if letter.request.act == "cast":
         self._out.send(to, self._members.address(to), "stream", RoomAsk(0, letter.request, by, 1))

@@ -35,8 +35,8 @@ class Clients(MixedClients):
 
 
 def ask_room(current: Callable[..., None]) -> Callable[..., None]:
-    """Wrap the method so that it accepts the old keyword `deed`, and callbacks that take no
-    arguments.
+    """Wrap the simulator's method for calling a room so that old code can still use it. The wrapper
+    accepts the old keyword `deed`, and callbacks that take no arguments.
     """
 
     def wrapper(self: object, name: str, deed: object, request: object, then: Any) -> None:
@@ -57,8 +57,8 @@ def give_next(self: Any, queue: deque[Any], busy: dict[Any, Any]) -> None:
 
 
 def serve(current: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap `serve` so that it rejects the old form of the call, which read JSON lines from standard
-    input.
+    """Wrap `serve` so that it raises `RemovedCallError` if it is called with its old arguments. The
+    old version read JSON lines from standard input.
     """
 
     def wrapper(*args: Any, **kwargs: Any) -> Any:
